@@ -149,7 +149,7 @@ def test_malformed_peer_input_raises_value_error(ensemble: Ensemble) -> None:
 
 
 def test_unknown_entry_format_error_suggests_fix(ensemble: Ensemble) -> None:
-    with pytest.raises(EngineError, match=r"format 9.*start the version of RaftKeeper"):
+    with pytest.raises(EngineError, match=r"format 9.*run the RaftKeeper version"):
         ensemble.leader.engine.apply(2, b"\x09whatever", 0)
 
 

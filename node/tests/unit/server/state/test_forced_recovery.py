@@ -190,7 +190,7 @@ def test_log_that_bootstraps_nothing_has_no_successor() -> None:
     files = FaultyFiles()
     write(files, OLD, entries()[:1])
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)
-    with pytest.raises(RecoveryRejected, match="no cluster in this state"):
+    with pytest.raises(RecoveryRejected, match="not bootstrapped"):
         recover(directory)
     assert directory.identity == OLD
     directory.close()

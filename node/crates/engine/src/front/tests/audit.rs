@@ -1,4 +1,4 @@
-//! The audit log: who changed what, as ZooKeeper writes it.
+//! Tests that the audit log matches ZooKeeper's format.
 
 use super::super::limits::AUDIT_BYTES_MAX;
 use super::*;
@@ -12,7 +12,7 @@ fn audited() -> Node {
     node
 }
 
-/// The lines since the last call, with spaces for tabs, and without what all of `client` have.
+/// Returns the new audit lines, with tabs replaced by spaces and the common prefix removed.
 fn lines(node: &mut Node, client: Client) -> Vec<String> {
     let same = format!("audit.Slf4jAuditLogger: session={:#x} ", client.session);
     let lines = node.front.take_audit_lines().replace('\t', " ").replace(&same, "");
@@ -31,7 +31,7 @@ fn set_acl(xid: i32, path: &str, acl: &[(i32, &str, &str)]) -> Vec<u8> {
     request(xid, ops::SET_ACL, &body)
 }
 
-/// Of requests that were framed for themselves.
+/// Builds a multi from individually framed requests.
 fn multi(xid: i32, requests: &[Vec<u8>]) -> Vec<u8> {
     let mut body = Vec::new();
     for framed in requests {
@@ -43,9 +43,8 @@ fn multi(xid: i32, requests: &[Vec<u8>]) -> Vec<u8> {
     request(xid, ops::MULTI, &body)
 }
 
-/// Every write has its line, whether it succeeds or fails; reads have none.
 #[test]
-fn writes_are_told_with_who_and_what() {
+fn logs_successful_and_failed_writes_but_not_reads() {
     let mut node = audited();
     let client = node.client();
     node.feed(client.conn, &auth("digest", b"bob:secret"));
@@ -70,83 +69,79 @@ fn writes_are_told_with_who_and_what() {
         (delete(9, "/a/s-0000000000"), "delete znode=/a/s-0000000000 result=success"),
         (request(10, ops::RECONFIG, b""), "reconfig result=failure"),
     ] {
-        node.ask(client, &frame);
+        node.call(client, &frame);
         let level = if expected.ends_with("success") { "INFO" } else { "ERROR" };
         assert_eq!(lines(&mut node, client), [format!("{level} {identity}={expected}")]);
     }
-    node.ask(client, &get(11, "/a"));
+    node.call(client, &get(11, "/a"));
     assert_eq!(lines(&mut node, client), [""; 0]);
 }
 
-/// A multi that succeeds is told change by change, one that fails as a whole.
 #[test]
-fn multi_is_told_by_its_changes() {
+fn logs_each_change_of_a_multi_but_a_failed_multi_once() {
     let mut node = audited();
     let client = node.client();
     let identity = "user=127.0.0.1 ip=127.0.0.1 operation";
-    node.ask(client, &multi(1, &[create(0, "/a", b""), set(0, "/a", b"1"), delete(0, "/a")]));
+    node.call(client, &multi(1, &[create(0, "/a", b""), set(0, "/a", b"1"), delete(0, "/a")]));
     let expected = [
         "create znode=/a znode_type=persistent result=success",
         "setData znode=/a result=success",
         "delete znode=/a result=success",
     ];
     assert_eq!(lines(&mut node, client), expected.map(|line| format!("INFO {identity}={line}")));
-    node.ask(client, &multi(2, &[create(0, "/a", b""), delete(0, "/none")]));
+    node.call(client, &multi(2, &[create(0, "/a", b""), delete(0, "/none")]));
     assert_eq!(
         lines(&mut node, client),
         [format!("ERROR {identity}=multiOperation result=failure")]
     );
 }
 
-/// Nobody asked for these: the node itself is the user.
 #[test]
-fn ephemeral_znodes_are_told_when_their_session_ends() {
+fn logs_ephemeral_deletions_as_the_server_user() {
     let mut node = audited();
     let (closing, silent) = (node.client(), node.client());
     for (client, path) in [(closing, "/closed"), (silent, "/expired")] {
-        node.ask(client, &create_with(1, path, b"", 1, (31, "world", "anyone")));
+        node.call(client, &create_with(1, path, b"", 1, (31, "world", "anyone")));
     }
     node.front.take_audit_lines();
-    node.ask(closing, &request(2, ops::CLOSE_SESSION, b""));
+    node.call(closing, &request(2, ops::CLOSE_SESSION, b""));
     let identity = "INFO user=keeper operation";
-    let told = |path| format!("{identity}={DELETED_AT_END} znode={path} result=success");
-    assert_eq!(lines(&mut node, closing), [told("/closed")]);
+    let deletion = |path| format!("{identity}={DELETED_AT_END} znode={path} result=success");
+    assert_eq!(lines(&mut node, closing), [deletion("/closed")]);
     node.tick(120);
     node.commit();
-    assert_eq!(lines(&mut node, silent), [told("/expired")]);
+    assert_eq!(lines(&mut node, silent), [deletion("/expired")]);
 }
 
-/// Whoever has left is told all the same. Entries of others, and replayed ones, are not this node's.
 #[test]
-fn write_is_told_by_the_node_that_was_asked() {
+fn only_the_originating_node_logs_a_write_even_after_disconnect() {
     let mut node = audited();
     let mut other = Node::member(2);
     other.front.set_audit_time("now", "keeper");
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b""));
     node.front.disconnect(client.conn);
-    let Some(payload) = node.front.take_entry(5000) else { unreachable!("a write waits") };
+    let Some(payload) = node.front.take_entry(5000) else { unreachable!("a write is pending") };
     node.apply(&payload);
     other.apply(&payload);
     assert_eq!(lines(&mut node, client).len(), 1);
     assert_eq!(lines(&mut other, client).len(), 0);
 }
 
-/// Lines that nobody takes are bounded; further ones are counted. Without an audit log there are none.
 #[test]
-fn lines_that_nobody_takes_are_bounded() {
+fn drops_and_counts_lines_beyond_the_buffer_limit() {
     let mut node = audited();
     let client = node.client();
     let long = format!("/{}", "x".repeat(900_000));
     let count = AUDIT_BYTES_MAX / 900_000 + 3;
     for xid in 0..count {
-        node.ask(client, &delete(xid as i32, &long));
+        node.call(client, &delete(xid as i32, &long));
     }
     let dropped = node.front.auth.audit_lines_dropped();
     let kept = lines(&mut node, client).len();
     assert_eq!((kept + dropped as usize, dropped > 0), (count, true));
     let mut silent = Node::new();
     let client = silent.client();
-    silent.ask(client, &create(1, "/a", b""));
+    silent.call(client, &create(1, "/a", b""));
     assert_eq!(silent.front.take_audit_lines(), "");
 }

@@ -8,7 +8,7 @@ use super::*;
 const FIXED_BYTES: usize = 256 * 1024;
 const EPHEMERAL: Arguments<'_> = Arguments { flags: 1, ..Arguments::at("") };
 
-/// A tree below /t. Each is large enough that handling all of it in one turn, or copying it, exceeds a bound.
+/// A tree under /t, large enough that processing it in one turn or copying it would exceed a limit.
 struct Shape {
     /// Builds the tree, and returns the path of a leaf.
     build: fn(&mut Bench) -> String,
@@ -146,7 +146,7 @@ fn requests_with_many_parts_are_bounded() {
 }
 
 #[test]
-fn feeds_that_share_a_turn_together_do_the_work_of_one() {
+fn shared_feeds_split_the_work_of_one_turn() {
     let mut bench = Bench::new(config());
     bench.fill_children("/t", 2000, Arguments::at(""));
     let count = request(1, ops::GET_ALL_CHILDREN_NUMBER, &text("/t"));
@@ -164,7 +164,7 @@ fn feeds_that_share_a_turn_together_do_the_work_of_one() {
 
 /// The thread that finishes a write also runs consensus, so it must leave large responses to the I/O threads.
 #[test]
-fn large_reads_that_waited_for_a_write_are_not_all_answered_at_once() {
+fn large_reads_postponed_by_a_write_are_deferred_to_their_next_feed() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
     bench.fill_children("/t", 1000, Arguments::at(""));
     bench.fill(["/large".into()], Arguments { data: &vec![7; 900_000], ..Arguments::at("") });
@@ -187,15 +187,16 @@ fn large_reads_that_waited_for_a_write_are_not_all_answered_at_once() {
     assert!(written.values().map(Vec::len).sum::<usize>() < 10 << 20);
     let actions = node.front.take_actions();
     for reader in readers.iter().filter(|reader| !written.contains_key(&reader.conn)) {
-        let asks =
-            actions.iter().filter(|one| (one.0, one.1) == (reader.conn, Action::StopReading));
-        assert_eq!(asks.count(), 2, "once when it was postponed, and once for the next feed");
+        let stops = actions
+            .iter()
+            .filter(|action| (action.0, action.1) == (reader.conn, Action::StopReading));
+        assert_eq!(stops.count(), 2, "once when it was postponed, and once for the next feed");
         assert_eq!(node.feed(reader.conn, &[])[0].error, OK);
     }
 }
 
 #[test]
-fn a_write_with_too_many_events_closes_only_the_connections_that_get_many() {
+fn excessive_fan_out_closes_only_connections_with_many_events() {
     for (sent_before, is_closed) in [(WRITE_EVENTS_MAX - 501, false), (WRITE_EVENTS_MAX, true)] {
         let mut bench = Bench::new(config());
         bench.fill_children("/t", 400, Arguments::at(""));
@@ -217,19 +218,20 @@ fn a_write_with_too_many_events_closes_only_the_connections_that_get_many() {
         } else {
             received(recursive) == 401
         });
-        let aborted = node.front.take_actions().into_iter().filter(|one| one.1 == Action::Abort);
-        let aborted: Vec<_> = aborted.map(|one| one.0).collect();
+        let aborted =
+            node.front.take_actions().into_iter().filter(|action| action.1 == Action::Abort);
+        let aborted: Vec<_> = aborted.map(|action| action.0).collect();
         assert_eq!(aborted, Vec::from_iter(is_closed.then_some(recursive.conn)));
     }
 }
 
 #[test]
-fn a_snapshot_encodes_large_acls_piece_by_piece() {
+fn snapshot_encodes_large_acls_incrementally() {
     let mut bench = Bench::new(config());
     for number in 0..50 {
         let id = format!("user{number}:{}", "h".repeat(50_000));
         let request = create_with(1, &format!("/{number}"), b"", 0, (31, "digest", &id));
-        assert_eq!(bench.node.ask(bench.client, &request).error, OK);
+        assert_eq!(bench.node.call(bench.client, &request).error, OK);
     }
     let (digest, mut snapshot) = (bench.node.front.digest(), Vec::new());
     let memory = allocation_counter::measure(|| {
@@ -238,7 +240,7 @@ fn a_snapshot_encodes_large_acls_piece_by_piece() {
     });
     assert!(memory.bytes_max as usize <= FIXED_BYTES, "{memory:?}");
     for number in 0..50 {
-        assert_eq!(bench.node.ask(bench.client, &delete(1, &format!("/{number}"))).error, OK);
+        assert_eq!(bench.node.call(bench.client, &delete(1, &format!("/{number}"))).error, OK);
     }
     let mut length = 0;
     while snapshot.len() > core::mem::replace(&mut length, snapshot.len()) {
@@ -281,7 +283,7 @@ fn searching_watches_is_counted_as_work() {
     assert!(steps_to_set(&mut bench, &leaf) >= unwatched + hashed_bytes / 8, "nested watches");
 }
 
-/// A ping is answered during a long write, and a read waits for one write at most.
+/// A ping gets its response during a long write, and a read waits for at most one write.
 #[test]
 fn other_clients_are_served_during_an_entry_of_failing_multis() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });

@@ -1,4 +1,4 @@
-//! The limits on watches and queued requests, and what else is charged. See also `fairness.rs`.
+//! Tests for the memory limits on watches, queued requests, identities and sockets. See also `fairness.rs`.
 
 use super::super::SocketReport;
 use super::super::limits::{REQUEST_SHARE, WATCH_SHARE};
@@ -12,7 +12,7 @@ fn small() -> Node {
 }
 
 impl Node {
-    /// Watches, responses, input, requests.
+    /// Returns the bytes charged for [watches, responses, input, requests].
     pub(super) fn usage(&mut self) -> [usize; 4] {
         self.front.enforce_budget();
         let (front, usage) = (&self.front, self.front.budget.usage());
@@ -26,17 +26,17 @@ impl Node {
 
     pub(super) fn client_at(&mut self, address: &str) -> Client {
         let conn = self.front.connect(address, self.now_us);
-        self.greet(conn)
+        self.open_session(conn)
     }
 
     /// Sets up to `count` watches, and returns how many were accepted.
     fn watch(&mut self, client: Client, count: usize) -> usize {
         let frames = (0..count).map(|number| read(1, ops::EXISTS, &watched(client, number), true));
-        frames.take_while(|frame| self.ask(client, frame).error != THROTTLED).count()
+        frames.take_while(|frame| self.call(client, frame).error != THROTTLED).count()
     }
 
-    /// Takes the actions, and closes the connections that they name.
-    fn obey(&mut self) -> Vec<(u64, Action)> {
+    /// Takes the pending actions and disconnects their connections.
+    fn perform_actions(&mut self) -> Vec<(u64, Action)> {
         let actions = self.actions();
         for (conn, _) in &actions {
             self.front.disconnect(*conn);
@@ -67,13 +67,13 @@ fn watch_hog_is_rejected_and_others_are_served() {
     assert!((100..200).contains(&count), "{count}");
     let mut recursive = text(&watched(hog, count));
     recursive.put_i32(1);
-    assert_eq!(node.ask(hog, &request(1, ops::ADD_WATCH, &recursive)).error, THROTTLED);
+    assert_eq!(node.call(hog, &request(1, ops::ADD_WATCH, &recursive)).error, THROTTLED);
     let mut removed = text(&watched(hog, 0));
     removed.put_i32(2);
-    assert_eq!(node.ask(hog, &request(2, ops::REMOVE_WATCHES, &removed)).error, OK);
+    assert_eq!(node.call(hog, &request(2, ops::REMOVE_WATCHES, &removed)).error, OK);
     assert_eq!(node.watch(hog, count), count, "it can replace and renew its watches");
     assert_eq!(node.watch(other, 5), 5);
-    assert_eq!(node.ask(returning, &set_watches(returning, 0..5)).error, OK);
+    assert_eq!(node.call(returning, &set_watches(returning, 0..5)).error, OK);
     assert_eq!((node.actions(), node.front.metrics.throttled), (vec![], 2));
     for client in [hog, other, returning] {
         node.front.disconnect(client.conn);
@@ -88,11 +88,11 @@ fn evicted_watch_hog_cannot_displace_others_by_reconnecting() {
     let [hog, other, again] = [(); 3].map(|()| node.client());
     let count = node.watch(hog, 1000);
     assert_eq!(node.watch(other, 40), 40);
-    assert_eq!(node.obey(), [(hog.conn, Action::Abort)]);
+    assert_eq!(node.perform_actions(), [(hog.conn, Action::Abort)]);
     for from in (0..count).step_by(20) {
         node.feed(again.conn, &set_watches(again, from..from + 20));
     }
-    assert_eq!(node.obey(), [(again.conn, Action::Abort)]);
+    assert_eq!(node.perform_actions(), [(again.conn, Action::Abort)]);
     assert_eq!(node.front.watches.watch_count(), 40);
 }
 
@@ -105,7 +105,7 @@ fn watch_hog_gains_nothing_from_many_connections() {
         node.watch(hog, 3);
     }
     assert_eq!(node.watch(other, 40), 40);
-    let closed = node.obey();
+    let closed = node.perform_actions();
     assert!(!closed.is_empty() && closed.iter().all(|(conn, _)| *conn != other.conn));
     assert!(node.usage()[0] <= MEMORY_BYTES_MAX / WATCH_SHARE);
 }
@@ -118,25 +118,25 @@ fn identities_are_charged() {
         let hog = node.client();
         node.feed(hog.conn, &auth("digest", format!("{number:03000}:x").as_bytes()));
     }
-    assert!(node.obey().len() >= 7);
-    assert_eq!(node.ask(other, &ping()).error, OK);
+    assert!(node.perform_actions().len() >= 7);
+    assert_eq!(node.call(other, &ping()).error, OK);
 }
 
 #[test]
 fn closing_connection_is_evicted_for_its_socket_buffers() {
     let mut node = small();
     let client = node.client();
-    node.ask(client, &request(1, ops::CLOSE_SESSION, &[]));
+    node.call(client, &request(1, ops::CLOSE_SESSION, &[]));
     assert_eq!(node.actions(), [(client.conn, Action::Close)]);
     let (unsent_bytes, tls_bytes) = (MEMORY_BYTES_MAX / 2, MEMORY_BYTES_MAX / 2);
     let report = SocketReport { unsent_bytes, tls_bytes, ..SocketReport::default() };
     node.front.report_socket(client.conn, report, node.now_us);
-    assert_eq!(node.obey(), [(client.conn, Action::Abort)]);
+    assert_eq!(node.perform_actions(), [(client.conn, Action::Abort)]);
     assert_eq!(node.front.admission().used_bytes(), 0);
 }
 
 #[test]
-fn input_may_be_split_anywhere_and_leaves_no_buffer() {
+fn input_split_at_any_offset_gives_same_responses_and_frees_its_buffer() {
     let mut node = small();
     let client = node.client();
     let stream = [ping(), get(1, &"/a".repeat(100)), get(2, "/")].concat();
@@ -144,17 +144,16 @@ fn input_may_be_split_anywhere_and_leaves_no_buffer() {
     let capacity =
         |node: &Node| node.front.connections.get(client.conn).map(|c| c.input.capacity());
     for size in 1..stream.len() {
-        let answers: Vec<_> =
+        let responses: Vec<_> =
             stream.chunks(size).flat_map(|part| node.feed(client.conn, part)).collect();
-        assert_eq!((&answers, capacity(&node)), (&expected, Some(0)), "{size}");
+        assert_eq!((&responses, capacity(&node)), (&expected, Some(0)), "{size}");
     }
     node.feed(client.conn, &create(1, "/a", &[0; 4000])[..20]);
     assert_eq!(capacity(&node), Some(20), "a declared length allocates nothing");
 }
 
-/// While the log takes nothing, requests wait where they came from. The log's return lets all go on.
 #[test]
-fn requests_wait_for_the_log_within_their_share() {
+fn requests_beyond_their_memory_share_wait_until_the_log_advances() {
     let mut node = small();
     let light = node.client();
     let clients = [(); 6].map(|()| node.client());

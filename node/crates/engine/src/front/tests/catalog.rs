@@ -74,7 +74,7 @@ impl Bench {
 
     pub fn connect(node: &mut Node) -> Client {
         let client = node.client();
-        node.ask(client, &get(0, "/keeper/feature_flags"));
+        node.call(client, &get(0, "/keeper/feature_flags"));
         client
     }
 
@@ -187,9 +187,9 @@ impl Bench {
         if op != ops::IMPORT {
             return self.run_as_client(op, body, between_turns);
         }
-        // The usual client stays subject to ACLs. It receives the events.
+        // Import as a separate superuser, so that the main client stays subject to ACLs and receives the events.
         let importer = self.node.client();
-        self.node.ask(importer, &auth("token", &[1; 16]));
+        self.node.call(importer, &auth("token", &[1; 16]));
         let client = core::mem::replace(&mut self.client, importer);
         let output = self.run_as_client(op, body, between_turns);
         self.client = client;
@@ -224,7 +224,7 @@ impl Bench {
         if output.is_empty() { rest } else { [output, rest].concat() }
     }
 
-    /// Feeds the client's connection for as long as the engine asks for it, and returns the output.
+    /// Feeds the client's connection until it is no longer paused, and returns the output.
     pub fn finish(&mut self) -> Vec<u8> {
         let (conn, mut output) = (self.client.conn, Vec::new());
         while self.node.actions().contains(&(conn, Action::StopReading)) {

@@ -1,4 +1,4 @@
-//! Claims about connections with a certificate.
+//! Tests for `x509` identities from client certificates.
 
 use super::*;
 
@@ -7,50 +7,46 @@ const SUBJECT: &str = "CN=reader,O=Example";
 fn certified(node: &mut Node, is_super: bool) -> Client {
     let conn = node.front.connect("10.0.0.1", node.now_us);
     node.front.set_certificate(conn, SUBJECT, is_super);
-    node.greet(conn)
+    node.open_session(conn)
 }
 
-/// What is given to a subject is open to it alone, on any connection.
 #[test]
-fn subject_opens_its_own_acl() {
+fn x509_acl_admits_only_its_subject() {
     let mut node = Node::new();
     let owner = certified(&mut node, false);
-    let made = node.ask(owner, &create_with(1, "/own", b"", 0, (31, "x509", SUBJECT)));
-    assert_eq!(made.error, OK);
-    let stranger = node.client();
-    assert_eq!(node.ask(stranger, &get(1, "/own")).error, ErrorCode::NO_AUTH.0);
+    let created = node.call(owner, &create_with(1, "/own", b"", 0, (31, "x509", SUBJECT)));
+    assert_eq!(created.error, OK);
+    let anonymous = node.client();
+    assert_eq!(node.call(anonymous, &get(1, "/own")).error, ErrorCode::NO_AUTH.0);
     let again = certified(&mut node, false);
-    assert_eq!(node.ask(again, &get(1, "/own")).error, OK);
+    assert_eq!(node.call(again, &get(1, "/own")).error, OK);
 }
 
-/// `auth` in a list means the subject too, and an auth packet keeps it.
 #[test]
-fn subject_stays_beside_other_identities() {
+fn subject_survives_auth_packet_and_is_included_in_auth_acl() {
     let mut node = Node::new();
     let client = certified(&mut node, false);
-    assert_eq!(node.ask(client, &auth("digest", b"a:b")).error, OK);
-    let identity = node.ask(client, &request(2, ops::WHO_AM_I, &[])).body;
+    assert_eq!(node.call(client, &auth("digest", b"a:b")).error, OK);
+    let identity = node.call(client, &request(2, ops::WHO_AM_I, &[])).body;
     assert_eq!(Reader::new(&identity).i32(), Ok(3));
-    assert_eq!(node.ask(client, &create_with(3, "/own", b"", 0, (31, "auth", ""))).error, OK);
+    assert_eq!(node.call(client, &create_with(3, "/own", b"", 0, (31, "auth", ""))).error, OK);
     let other = certified(&mut node, false);
-    assert_eq!(node.ask(other, &get(1, "/own")).error, OK);
+    assert_eq!(node.call(other, &get(1, "/own")).error, OK);
 }
 
-/// The subject that is the super user passes every ACL; others do not.
 #[test]
-fn super_subject_passes_every_acl() {
+fn superuser_subject_bypasses_acls() {
     let mut node = Node::new();
     let client = node.client();
-    node.ask(client, &create_with(1, "/closed", b"", 0, (31, "digest", "a:b")));
+    node.call(client, &create_with(1, "/closed", b"", 0, (31, "digest", "a:b")));
     let plain = certified(&mut node, false);
-    assert_eq!(node.ask(plain, &get(1, "/closed")).error, ErrorCode::NO_AUTH.0);
+    assert_eq!(node.call(plain, &get(1, "/closed")).error, ErrorCode::NO_AUTH.0);
     let root = certified(&mut node, true);
-    assert_eq!(node.ask(root, &get(1, "/closed")).error, OK);
+    assert_eq!(node.call(root, &get(1, "/closed")).error, OK);
 }
 
-/// A subject is bounded as other ids are: a connection with a longer one is refused.
 #[test]
-fn subject_without_end_is_refused() {
+fn oversized_subject_closes_the_connection() {
     let mut node = Node::new();
     let conn = node.front.connect("10.0.0.1", node.now_us);
     node.front.set_certificate(conn, &"CN=x,".repeat(1_000), false);
@@ -59,14 +55,13 @@ fn subject_without_end_is_refused() {
     assert_eq!(node.commit_raw(), BTreeMap::new());
 }
 
-/// With `skip_acl` everybody passes, and a later auth packet takes nothing away.
 #[test]
-fn skipping_acls_holds_for_certificates() {
+fn skip_acl_applies_to_certificate_clients() {
     let mut node = Node::with(Config { skip_acl: true, ..config() });
     let client = certified(&mut node, false);
-    node.ask(client, &create_with(1, "/closed", b"", 0, (31, "digest", "a:b")));
-    node.ask(client, &auth("digest", b"x:y"));
-    assert_eq!(node.ask(client, &get(2, "/closed")).error, OK);
-    let identity = node.ask(client, &request(3, ops::WHO_AM_I, &[])).body;
+    node.call(client, &create_with(1, "/closed", b"", 0, (31, "digest", "a:b")));
+    node.call(client, &auth("digest", b"x:y"));
+    assert_eq!(node.call(client, &get(2, "/closed")).error, OK);
+    let identity = node.call(client, &request(3, ops::WHO_AM_I, &[])).body;
     assert_eq!(Reader::new(&identity).i32(), Ok(3));
 }

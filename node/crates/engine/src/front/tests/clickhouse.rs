@@ -1,21 +1,21 @@
-//! How clients of ClickHouse learn what they may ask, and what they are answered then.
+//! Tests for ClickHouse Keeper's protocol extensions.
 
 use super::catalog::{Arguments, Bench, multi};
 use super::*;
 
-/// Type and error of a result in a multiRead.
+/// The opcode and error code of one result in a multiRead.
 type Result = (i32, i32);
 
 fn node() -> Node {
     Node::with(Config { zone: "a".into(), ..config() })
 }
 
-fn ask_data(node: &mut Node, client: Client, path: &str) -> std::result::Result<Vec<u8>, i32> {
-    let reply = node.ask(client, &get(1, path));
+fn get_data(node: &mut Node, client: Client, path: &str) -> std::result::Result<Vec<u8>, i32> {
+    let reply = node.call(client, &get(1, path));
     if reply.error == OK { Ok(data_of(&reply)) } else { Err(reply.error) }
 }
 
-/// A multiRead of (type, path, watch).
+/// Builds a multiRead from (opcode, path, watch).
 fn multi_read(reads: &[(i32, &str, bool)]) -> Vec<u8> {
     let mut body = Vec::new();
     for &(op, path, watch) in reads {
@@ -31,49 +31,48 @@ fn multi_read(reads: &[(i32, &str, bool)]) -> Vec<u8> {
 }
 
 #[test]
-fn the_flags_say_what_every_member_serves() {
+fn feature_flags_reflect_the_configuration() {
     let mut node = node();
     let client = node.client();
-    assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
-    assert_eq!(ask_data(&mut node, client, "/keeper/max_request_size"), Ok(b"134217728".to_vec()));
-    assert_eq!(ask_data(&mut node, client, "/keeper/availability_zone"), Ok(b"a".to_vec()));
+    assert_eq!(get_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
+    assert_eq!(get_data(&mut node, client, "/keeper/max_request_size"), Ok(b"134217728".to_vec()));
+    assert_eq!(get_data(&mut node, client, "/keeper/availability_zone"), Ok(b"a".to_vec()));
 
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
     let client = node.client();
-    assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xf6]));
-    let zone = ask_data(&mut node, client, "/keeper/availability_zone");
+    assert_eq!(get_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xf6]));
+    let zone = get_data(&mut node, client, "/keeper/availability_zone");
     assert_eq!(zone, Err(ErrorCode::NO_NODE.0));
 }
 
-/// They are in no list of the root and in no snapshot, and nobody can change what they say.
 #[test]
-fn the_znodes_of_keeper_exist_only_for_reading() {
+fn keeper_znodes_are_virtual_and_read_only() {
     let mut node = node();
     let client = node.client();
     let digest = node.front.digest().2;
-    let names = node.ask(client, &read(1, ops::GET_CHILDREN, "/", false));
+    let names = node.call(client, &read(1, ops::GET_CHILDREN, "/", false));
     assert!(!String::from_utf8_lossy(&names.body).contains("keeper\0"));
-    let own = node.ask(client, &read(1, ops::GET_CHILDREN, "/keeper", false));
+    let own = node.call(client, &read(1, ops::GET_CHILDREN, "/keeper", false));
     assert_eq!(Reader::new(&own.body).i32(), Ok(4));
-    assert_eq!(node.ask(client, &read(1, ops::EXISTS, "/keeper", false)).error, OK);
+    assert_eq!(node.call(client, &read(1, ops::EXISTS, "/keeper", false)).error, OK);
     assert_eq!(node.front.digest().2, digest);
-    assert_eq!(node.ask(client, &set(2, "/keeper", b"x")).error, ErrorCode::NO_NODE.0);
+    assert_eq!(node.call(client, &set(2, "/keeper", b"x")).error, ErrorCode::NO_NODE.0);
 
-    // A client may have znodes of these names. The flags are still ours.
+    // Clients can create real znodes at these paths, but the virtual flags take precedence.
     for path in ["/keeper", "/keeper/feature_flags", "/keeper/mine"] {
-        assert_eq!(node.ask(client, &create(3, path, b"own")).error, OK);
+        assert_eq!(node.call(client, &create(3, path, b"own")).error, OK);
     }
-    assert_eq!(ask_data(&mut node, client, "/keeper"), Ok(b"own".to_vec()));
-    assert_eq!(ask_data(&mut node, client, "/keeper/mine"), Ok(b"own".to_vec()));
-    assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
+    assert_eq!(get_data(&mut node, client, "/keeper"), Ok(b"own".to_vec()));
+    assert_eq!(get_data(&mut node, client, "/keeper/mine"), Ok(b"own".to_vec()));
+    assert_eq!(get_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
 }
 
 #[test]
-fn a_multi_read_has_the_form_of_who_asks() {
+fn multi_read_format_depends_on_the_client_type() {
     let mut node = node();
     let (plain, clickhouse) = (node.client(), node.client());
-    assert!(ask_data(&mut node, clickhouse, "/keeper/feature_flags").is_ok());
-    assert_eq!(node.ask(plain, &create(1, "/a", b"A")).error, OK);
+    assert!(get_data(&mut node, clickhouse, "/keeper/feature_flags").is_ok());
+    assert_eq!(node.call(plain, &create(1, "/a", b"A")).error, OK);
     let frame = multi_read(&[(ops::GET_DATA, "/no", false)]);
     let results = |reply: &Reply| -> (Result, usize) {
         let mut body = Reader::new(&reply.body);
@@ -82,13 +81,13 @@ fn a_multi_read_has_the_form_of_who_asks() {
         ((op, body.i32().unwrap_or_default()), body.rest().len() - 9)
     };
     let no_node = ErrorCode::NO_NODE.0;
-    assert_eq!(results(&node.ask(plain, &frame)), ((ops::ERROR, no_node), 4));
-    assert_eq!(results(&node.ask(clickhouse, &frame)), ((ops::GET_DATA, no_node), 0));
+    assert_eq!(results(&node.call(plain, &frame)), ((ops::ERROR, no_node), 4));
+    assert_eq!(results(&node.call(clickhouse, &frame)), ((ops::GET_DATA, no_node), 0));
 
     let frame = multi_read(&[(ops::FILTERED_LIST, "/a", false)]);
-    assert_eq!(results(&node.ask(clickhouse, &frame)), ((ops::GET_CHILDREN2, OK), 4 + 68));
+    assert_eq!(results(&node.call(clickhouse, &frame)), ((ops::GET_CHILDREN2, OK), 4 + 68));
     let frame = multi_read(&[(ops::SET_DATA, "/a", false)]);
-    assert_eq!(node.ask(clickhouse, &frame).error, ErrorCode::MARSHALLING_ERROR.0);
+    assert_eq!(node.call(clickhouse, &frame).error, ErrorCode::MARSHALLING_ERROR.0);
 }
 
 /// Clients of RaftKeeper 2.x do not read the flags.
@@ -139,7 +138,7 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
         (ops::SET_DATA, value(WRITE_BYTES_MAX - 20), too_large),
         (ops::SET_WATCHES, vec![0; 6000], too_large),
     ] {
-        let output = outline(&replies(&bench.run(op, &body)));
+        let output = statuses(&replies(&bench.run(op, &body)));
         assert_eq!(output.last(), Some(&(1, expected)), "opcode {op}");
         let plain = bench.node.client();
         assert_eq!(bench.node.feed(plain.conn, &request(1, op, &body)), []);
@@ -149,14 +148,13 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
     assert_eq!(bench.node.actions(), [(bench.client.conn, Action::Close)]);
 }
 
-/// Each read leaves its own watch, if it asks for one and succeeds; `exists` also where there is nothing.
 #[test]
-fn a_multi_read_sets_watches() {
+fn clickhouse_multi_read_sets_requested_watches() {
     let mut node = node();
     let (writer, client) = (node.client(), node.client());
-    assert!(ask_data(&mut node, client, "/keeper/feature_flags").is_ok());
+    assert!(get_data(&mut node, client, "/keeper/feature_flags").is_ok());
     for path in ["/a", "/b"] {
-        assert_eq!(node.ask(writer, &create(1, path, b"")).error, OK);
+        assert_eq!(node.call(writer, &create(1, path, b"")).error, OK);
     }
     let frame = multi_read(&[
         (ops::GET_DATA, "/a", true),
@@ -164,18 +162,18 @@ fn a_multi_read_sets_watches() {
         (ops::GET_DATA, "/c", true),
         (ops::EXISTS, "/d", true),
     ]);
-    assert_eq!(node.ask(client, &frame).error, OK);
+    assert_eq!(node.call(client, &frame).error, OK);
     for path in ["/a", "/b", "/c", "/d"] {
         let frame = if path < "/c" { set(2, path, b"x") } else { create(2, path, b"") };
         node.feed(writer.conn, &frame);
-        let told = node.commit().remove(&client.conn).unwrap_or_default().len();
-        assert_eq!(told, usize::from(matches!(path, "/a" | "/d")), "{path}");
+        let events = node.commit().remove(&client.conn).unwrap_or_default().len();
+        assert_eq!(events, usize::from(matches!(path, "/a" | "/d")), "{path}");
     }
 }
 
-/// The answer names protocol 0, so a client that only wanted compression comes again without.
+/// The response carries protocol version 0, so a client that asked for compression reconnects without it.
 #[test]
-fn clickhouse_protocols_are_refused_in_words_that_clients_know() {
+fn unsupported_clickhouse_protocols_are_rejected_with_version_zero() {
     for (version, added) in [(10, 0), (11, 1), (12, 2)] {
         let mut node = node();
         let conn = node.front.connect("127.0.0.1", node.now_us);
@@ -187,7 +185,7 @@ fn clickhouse_protocols_are_refused_in_words_that_clients_know() {
     }
 }
 
-/// The beginning of a handshake whose length leaves out the fields that were added.
+/// Returns the start of a handshake whose length excludes the `added` bytes of extra fields.
 fn version_of(version: i32, added: usize) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_i32(45);

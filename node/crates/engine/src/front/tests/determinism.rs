@@ -1,4 +1,4 @@
-//! Properties over random histories of all opcodes: results depend neither on snapshots nor on how work is sliced.
+//! Property tests over random histories of all opcodes: results depend neither on snapshots nor on how work is sliced.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -107,12 +107,12 @@ fn restored(source: &mut Machine) -> Machine {
     let mut machine = Machine::new(source.applied_index());
     machine.restore_begin();
     loop {
-        let mut piece = Vec::new();
-        source.snapshot_next(500, &mut piece);
-        if piece.is_empty() {
+        let mut chunk = Vec::new();
+        source.snapshot_next(500, &mut chunk);
+        if chunk.is_empty() {
             break;
         }
-        assert_eq!(machine.restore_chunk(&piece), Ok(()));
+        assert_eq!(machine.restore_chunk(&chunk), Ok(()));
     }
     assert_eq!(machine.restore_end(), Ok(()));
     machine
@@ -139,7 +139,7 @@ fn read_all(
 }
 
 fn check_restores(history: &[Step]) {
-    let (mut live, mut twin) = (populated(APPLY_STEPS_MAX), populated(1));
+    let (mut live, mut replica) = (populated(APPLY_STEPS_MAX), populated(1));
     for step in history {
         if step.is_marked {
             live.node.front.machine.snapshot_begin();
@@ -147,10 +147,10 @@ fn check_restores(history: &[Step]) {
         let expected = run(&mut live, step, |_| {});
         if step.is_marked {
             // The snapshot is written after the step, so it relies on copy-on-write.
-            twin.node.front.machine = restored(&mut live.node.front.machine);
+            replica.node.front.machine = restored(&mut live.node.front.machine);
         }
-        assert_eq!(run(&mut twin, step, |_| {}), expected, "{step:?}");
-        let [left, right] = [&live, &twin].map(|Bench { node, client, .. }| {
+        assert_eq!(run(&mut replica, step, |_| {}), expected, "{step:?}");
+        let [left, right] = [&live, &replica].map(|Bench { node, client, .. }| {
             let machine = &node.front.machine;
             (
                 machine.digest(),

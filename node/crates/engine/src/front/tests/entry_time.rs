@@ -1,4 +1,4 @@
-//! A clock that is put back, as clients see it.
+//! Tests that TTLs still expire after the wall clock is set back.
 
 use super::ordering::create_body;
 use super::*;
@@ -6,17 +6,15 @@ use super::*;
 const START_MS: i64 = 1_800_000_000_000;
 const MINUTE_MS: i64 = 60_000;
 
-/// Commits what was gathered, by this wall clock.
+/// Commits all pending writes at the given wall clock time.
 fn commit_at(node: &mut Node, wall_ms: i64) {
     while let Some(payload) = node.front.take_entry(wall_ms) {
         node.apply(&payload);
     }
 }
 
-/// A TTL znode made after the clock was put back by 59 minutes lives for twice its time at most, and time goes
-/// on with every write.
 #[test]
-fn ttl_is_over_soon_after_a_clock_was_put_back() {
+fn ttl_expires_within_twice_its_duration_after_clock_is_set_back() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/ahead", b""));

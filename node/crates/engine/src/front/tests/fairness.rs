@@ -20,7 +20,7 @@ struct Socket {
     is_closed: bool,
 }
 
-/// A node with the znode `/big`, driven as the I/O threads drive it.
+/// A node with the znode `/big`, driven the same way as by the I/O threads.
 struct World {
     node: Node,
     sockets: BTreeMap<u64, Socket>,
@@ -33,7 +33,7 @@ impl World {
         let mut node =
             Node::with(Config { frame_bytes_max: 2 * BIG, memory_bytes_max: BUDGET, ..config() });
         let client = node.client();
-        node.ask(client, &create(0, "/big", &vec![7; BIG]));
+        node.call(client, &create(0, "/big", &vec![7; BIG]));
         Self { node, sockets: BTreeMap::new(), rounds_per_commit: 1, rounds_per_tick: 10 }
     }
 
@@ -148,7 +148,7 @@ fn slow_uploads_do_not_count_as_stalled() {
 }
 
 #[test]
-fn stalled_clients_pay_and_small_requests_never_wait() {
+fn stalled_clients_are_evicted_and_small_requests_never_wait() {
     let partial = set(1, "/big", &vec![8; BIG / 2])[..7000].to_vec();
     for input in [reads_between_writes(60), get(1, "/big"), partial] {
         let mut world = World::new();
@@ -237,8 +237,8 @@ fn writes_in_flight_are_limited_only_under_contention() {
     for (is_contended, expected) in [(false, 30), (true, 10)] {
         let mut node = Node::with(Config { batch_bytes_max: 10_000, ..config() });
         let (hog, other) = (node.client(), node.client());
-        node.ask(hog, &set(1, "/", b""));
-        node.ask(if is_contended { other } else { hog }, &set(1, "/", b""));
+        node.call(hog, &set(1, "/", b""));
+        node.call(if is_contended { other } else { hog }, &set(1, "/", b""));
         node.feed(hog.conn, &set(2, "/", &[0; 1000]).repeat(30));
         assert_eq!(node.front.connections.outstanding(), expected);
         assert_eq!(node.commit()[&hog.conn].len(), 30);
@@ -273,7 +273,7 @@ fn pipelined_scans_do_not_all_precede_another_write() {
 }
 
 #[test]
-fn a_client_that_abandons_sessions_cannot_use_up_the_limit() {
+fn client_that_abandons_sessions_cannot_exhaust_the_limit() {
     let mut bench = Bench::new(config());
     let small = Arguments { limit: 1, ..Arguments::at("") };
     bench.run(ops::SET_CAPACITIES, &bench.body(ops::SET_CAPACITIES, small));

@@ -1,4 +1,4 @@
-//! Who is read and who goes on when: bounds on answers and work, and the clients who must not pay for them.
+//! Tests for flow control: when connections are paused and resumed, and that other clients are unaffected.
 
 use super::super::connection::State;
 use super::super::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX};
@@ -10,11 +10,11 @@ fn big(byte: u8) -> Vec<u8> {
     vec![byte; BIG]
 }
 
-/// A node with a znode of this size, and a client.
+/// Returns a node with a znode `/big` of `BIG` bytes, and a client.
 fn with_big(config: Config) -> (Node, Client) {
     let mut node = Node::with(config);
     let client = node.client();
-    node.ask(client, &create(0, "/big", &big(7)));
+    node.call(client, &create(0, "/big", &big(7)));
     (node, client)
 }
 
@@ -22,95 +22,91 @@ fn gets(xids: core::ops::RangeInclusive<i32>) -> Vec<u8> {
     xids.flat_map(|xid| get(xid, "/big")).collect()
 }
 
-fn xids(answers: &[Reply]) -> Vec<i32> {
-    answers.iter().map(|response| response.xid).collect()
+fn xids(responses: &[Reply]) -> Vec<i32> {
+    responses.iter().map(|response| response.xid).collect()
 }
 
-/// Feeds nothing for as long as the engine asks for it; the answers, and how often that was.
+/// Feeds a paused connection until it resumes. Returns the responses and the number of feeds.
 fn resume(node: &mut Node, conn: u64) -> (Vec<Reply>, usize) {
-    let (mut answers, mut feeds) = (Vec::new(), 0);
+    let (mut responses, mut feeds) = (Vec::new(), 0);
     while node.actions() == [(conn, Action::StopReading)] {
         let bytes = node.feed_raw(conn, &[]);
         assert!(bytes.len() < OUTPUT_BYTES_MAX + BIG + 1000);
-        answers.extend(replies(&bytes));
+        responses.extend(replies(&bytes));
         feeds += 1;
     }
-    (answers, feeds)
+    (responses, feeds)
 }
 
-/// Commits and reads until the connection gets nothing more.
+/// Commits and feeds until the connection has no more responses.
 fn drain(node: &mut Node, conn: u64) -> Vec<Reply> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     loop {
-        let before = answers.len();
-        answers.extend(node.commit().remove(&conn).unwrap_or_default());
-        answers.extend(node.feed(conn, &[]));
-        if answers.len() == before && !node.front.wants_batch() {
-            return answers;
+        let before = responses.len();
+        responses.extend(node.commit().remove(&conn).unwrap_or_default());
+        responses.extend(node.feed(conn, &[]));
+        if responses.len() == before && !node.front.wants_batch() {
+            return responses;
         }
     }
 }
 
-/// What waited behind a write is answered in portions too, as the client takes them, and in order.
 #[test]
-fn reads_behind_a_write_come_in_portions() {
+fn large_reads_behind_a_write_are_served_incrementally_in_order() {
     let (mut node, client) = with_big(config());
     let frames = [set(1, "/big", &big(8)), gets(2..=20), ping()].concat();
     assert_eq!(node.feed(client.conn, &frames), []);
-    let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert_eq!(xids(&answers), [1, 2, 3, 4, 5]);
+    let mut responses = node.commit().remove(&client.conn).unwrap_or_default();
+    assert_eq!(xids(&responses), [1, 2, 3, 4, 5]);
     assert_eq!(
         node.front.connections.outstanding(),
         0,
-        "what waits for its client does not wait for the log"
+        "paused requests do not count as outstanding"
     );
     let (more, feeds) = resume(&mut node, client.conn);
-    answers.extend(more);
+    responses.extend(more);
     assert_eq!(feeds, 4);
-    assert_eq!(xids(&answers), (1..=20).chain([PING_XID]).collect::<Vec<_>>());
-    assert!(answers[1..20].iter().all(|response| data_of(response) == big(8)));
-    assert_eq!(outline(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
+    assert_eq!(xids(&responses), (1..=20).chain([PING_XID]).collect::<Vec<_>>());
+    assert!(responses[1..20].iter().all(|response| data_of(response) == big(8)));
+    assert_eq!(statuses(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
 }
 
-/// So are those that wait for a barrier, whatever other barrier is passed meanwhile.
 #[test]
-fn reads_behind_a_barrier_come_in_portions() {
+fn large_reads_behind_a_barrier_are_served_incrementally() {
     let (mut node, client) = with_big(Config { linearizable_reads: true, ..config() });
     assert_eq!(node.feed(client.conn, &gets(1..=6)), []);
     let first = node.front.take_barrier().unwrap_or_default();
     assert_eq!(node.feed(client.conn, &gets(7..=10)), []);
     node.front.complete_barrier(first, node.index);
-    let mut answers = replies(&node.written()[&client.conn]);
-    assert_eq!(xids(&answers), [1, 2, 3, 4]);
+    let mut responses = replies(&node.written()[&client.conn]);
+    assert_eq!(xids(&responses), [1, 2, 3, 4]);
     assert_eq!(node.commit(), BTreeMap::new());
-    answers.extend(resume(&mut node, client.conn).0);
-    assert_eq!(xids(&answers), (1..=10).collect::<Vec<_>>());
+    responses.extend(resume(&mut node, client.conn).0);
+    assert_eq!(xids(&responses), (1..=10).collect::<Vec<_>>());
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// Only its own feed goes on: whatever else happens says nothing of room for its answers.
 #[test]
-fn others_do_not_hurry_a_paused_client() {
+fn paused_connection_resumes_only_on_its_own_feed() {
     for behind_a_write in [false, true] {
         let (mut node, client) = with_big(config());
         let other = node.client();
         let first = if behind_a_write { set(1, "/big", &big(8)) } else { get(1, "/big") };
-        let mut answers = node.feed(client.conn, &[first, gets(2..=20)].concat());
-        answers.extend(node.commit().remove(&client.conn).unwrap_or_default());
+        let mut responses = node.feed(client.conn, &[first, gets(2..=20)].concat());
+        responses.extend(node.commit().remove(&client.conn).unwrap_or_default());
         assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
         for xid in 1..10 {
             node.feed(other.conn, &create(xid, "/a", b""));
             let written = node.commit();
             assert_eq!(written.keys().copied().collect::<Vec<_>>(), [other.conn]);
         }
-        assert_eq!(node.actions(), [], "it is asked for once");
-        answers.extend(node.feed(client.conn, &[]));
-        answers.extend(resume(&mut node, client.conn).0);
-        assert_eq!(xids(&answers), (1..=20).collect::<Vec<_>>());
+        assert_eq!(node.actions(), [], "the feed is requested only once");
+        responses.extend(node.feed(client.conn, &[]));
+        responses.extend(resume(&mut node, client.conn).0);
+        assert_eq!(xids(&responses), (1..=20).collect::<Vec<_>>());
     }
 }
 
-/// Reads before a later write are answered before it, however many they are.
 #[test]
 fn reads_between_writes_keep_their_order() {
     let (mut node, client) = with_big(config());
@@ -118,38 +114,35 @@ fn reads_between_writes_keep_their_order() {
     let [first, second, third] = &writes;
     let frames = [first, &gets(2..=11), second, &gets(13..=22), third, &gets(24..=40)];
     node.feed(client.conn, &frames.map(Vec::as_slice).concat());
-    let answers = drain(&mut node, client.conn);
-    assert_eq!(xids(&answers), (1..=40).collect::<Vec<_>>());
+    let responses = drain(&mut node, client.conn);
+    assert_eq!(xids(&responses), (1..=40).collect::<Vec<_>>());
     for (written, read) in [(1, 2..12), (12, 13..23), (23, 24..41)] {
-        assert!(read.into_iter().all(|xid: usize| data_of(&answers[xid - 1]) == big(written)));
+        assert!(read.into_iter().all(|xid: usize| data_of(&responses[xid - 1]) == big(written)));
     }
 }
 
-/// The later write waits, so the reads need not fit into the bound together.
 #[test]
-fn large_reads_hold_back_a_later_write() {
+fn large_reads_delay_a_later_write() {
     let (mut node, client) = with_big(Config { unsent_bytes_max: 2_000_000, ..config() });
     let witness = node.client();
     let frames = [set(1, "/big", &big(8)), gets(2..=200), set(201, "/big", b"last")];
     node.feed(client.conn, &frames.concat());
     assert_eq!(node.commit()[&client.conn].len(), 5);
-    assert!(data_of(&node.ask(witness, &get(1, "/big"))) == big(8));
+    assert!(data_of(&node.call(witness, &get(1, "/big"))) == big(8));
     assert_eq!(xids(&drain(&mut node, client.conn)), (6..=201).collect::<Vec<_>>());
     assert_eq!(node.front.connections.outstanding(), 0);
-    assert_eq!(data_of(&node.ask(witness, &get(1, "/big"))), b"last");
+    assert_eq!(data_of(&node.call(witness, &get(1, "/big"))), b"last");
 }
 
-/// A single answer above the bound ends its connection as well, and is not handed out.
 #[test]
-fn one_answer_above_the_bound_is_not_handed_out() {
+fn response_above_the_unsent_limit_aborts_the_connection() {
     let (mut node, client) = with_big(Config { unsent_bytes_max: BIG, ..config() });
     assert_eq!(node.feed(client.conn, &gets(1..=2)), []);
     assert_eq!(node.actions(), [(client.conn, Action::Abort)]);
 }
 
-/// Answers of writes add up as well.
 #[test]
-fn answers_of_writes_above_the_bound_are_not_handed_out() {
+fn write_responses_count_toward_the_unsent_limit() {
     let mut node = Node::with(Config { unsent_bytes_max: 200, ..config() });
     let client = node.client();
     node.feed(client.conn, &delete(1, "/none").repeat(20));
@@ -157,36 +150,34 @@ fn answers_of_writes_above_the_bound_are_not_handed_out() {
     assert_eq!(node.actions(), [(client.conn, Action::Abort)]);
 }
 
-/// A paused connection may end in every way.
 #[test]
-fn paused_connection_may_end() {
-    for way in 0..3 {
+fn paused_connection_can_be_disconnected_aborted_or_drained() {
+    for case in 0..3 {
         let (mut node, client) = with_big(config());
         node.feed(client.conn, &[set(1, "/big", &big(8)), gets(2..=20)].concat());
         node.commit();
         node.actions();
-        match way {
+        match case {
             0 => node.front.disconnect(client.conn),
             1 => node.front.restore_begin(),
             _ => {
-                assert_eq!(node.front.drain(10), 1, "it has something to get yet");
-                let mut answers = 0;
+                assert_eq!(node.front.drain(10), 1, "responses are still pending");
+                let mut responses = 0;
                 while node.front.connections.get(client.conn).map(|c| c.state)
                     == Some(State::Closing)
                 {
-                    answers += node.feed(client.conn, &[]).len();
+                    responses += node.feed(client.conn, &[]).len();
                 }
-                assert_eq!(answers, 15);
+                assert_eq!(responses, 15);
                 assert_eq!(node.actions().last(), Some(&(client.conn, Action::Close)));
             }
         }
-        assert_eq!(node.front.connections.outstanding(), 0, "{way}");
+        assert_eq!(node.front.connections.outstanding(), 0, "{case}");
     }
 }
 
-/// While the log is slow, who has nothing in it is read on: a ping must not wait for a disk.
 #[test]
-fn connection_without_a_part_in_it_is_read_while_the_log_is_slow() {
+fn idle_connection_is_still_read_while_the_log_is_slow() {
     let slow = Config { outstanding_max: 3, batch_bytes_max: 50, ..config() };
     let mut node = Node::with(slow);
     let [early, many, pinging] = [(); 3].map(|()| node.client());
@@ -203,30 +194,29 @@ fn connection_without_a_part_in_it_is_read_while_the_log_is_slow() {
     let first = node.front.take_entry(1).unwrap_or_default();
     assert_eq!(node.apply(&first).keys().copied().collect::<Vec<_>>(), [early.conn]);
     assert!(node.front.connections.outstanding() >= 3);
-    assert_eq!(node.actions(), [(early.conn, Action::ResumeReading)], "its own is answered");
+    assert_eq!(node.actions(), [(early.conn, Action::ResumeReading)], "its own write is complete");
 }
 
-/// A session does not end because its connection was not read while the log was slow.
 #[test]
-fn slow_log_ends_no_session_of_those_who_wait_for_it() {
+fn session_does_not_expire_while_blocked_by_a_slow_log() {
     let mut node = Node::with(Config { connection_outstanding_max: 2, ..config() });
     let client = node.client();
     node.feed(client.conn, &[create(1, "/a", b""), create(2, "/b", b"")].concat());
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let batch = node.front.take_entry(1).unwrap_or_default();
     node.tick(300);
-    assert!(!node.front.wants_batch(), "30 s, three times its timeout");
+    assert!(!node.front.wants_batch(), "not expired after 30 s, three times the timeout");
     node.apply(&batch);
     assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
     node.tick(90);
-    assert!(!node.front.wants_batch(), "it has its whole time from there");
+    assert!(!node.front.wants_batch(), "the timeout restarts when reading resumes");
     node.tick(20);
     assert!(node.front.wants_batch());
 }
 
-/// A client that takes its answers is there, though its pings may wait behind them.
+/// The client's pings may be stuck behind its large responses.
 #[test]
-fn taking_answers_keeps_the_session() {
+fn reading_responses_keeps_the_session_alive() {
     for touches in [true, false] {
         let (mut node, client) = with_big(config());
         node.feed(client.conn, &gets(1..=20));
@@ -237,46 +227,44 @@ fn taking_answers_keeps_the_session() {
             } else {
                 node.feed(client.conn, &[]);
             }
-            assert!(!node.front.wants_batch(), "8 s of its 10 s");
+            assert!(!node.front.wants_batch(), "idle for 8 s of a 10 s timeout");
         }
         node.tick(110);
-        assert!(node.front.wants_batch(), "and then it took nothing");
+        assert!(node.front.wants_batch(), "expires once the client stops reading");
     }
 }
 
-/// Small requests with small answers that cost much come in turns, so that others have theirs.
 #[test]
-fn much_work_is_done_in_turns() {
+fn expensive_small_requests_are_spread_over_turns() {
     let mut node = Node::new();
     let client = node.client();
-    node.ask(client, &create(1, "/a", b""));
+    node.call(client, &create(1, "/a", b""));
     let creates: Vec<u8> = (0..34_000).flat_map(|at| create(2, &format!("/a/{at}"), b"")).collect();
     node.feed(client.conn, &creates);
     while !node.commit().is_empty() {}
     node.actions();
     let count = |xid| request(xid, ops::GET_ALL_CHILDREN_NUMBER, &text("/a"));
     let counts: Vec<u8> = (1..=10).flat_map(count).collect();
-    let mut answers = node.feed(client.conn, &counts);
-    assert_eq!(answers, [], "one count takes more than a turn");
+    let mut responses = node.feed(client.conn, &counts);
+    assert_eq!(responses, [], "one count takes more than a turn");
     let (more, feeds) = resume(&mut node, client.conn);
-    answers.extend(more);
-    assert_eq!(xids(&answers), (1..=10).collect::<Vec<_>>());
+    responses.extend(more);
+    assert_eq!(xids(&responses), (1..=10).collect::<Vec<_>>());
     assert!((20..100).contains(&feeds), "{feeds}");
 
-    // A write behind them waits, so they still come in turns.
+    // A later write waits for the reads, so they are still spread over turns.
     let frames = [set(1, "/a", b""), counts.repeat(10), set(2, "/a", b"")].concat();
     assert_eq!(node.feed(client.conn, &frames), []);
     assert_eq!(node.front.connections.outstanding(), 1 + 100);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
-    let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
-    answers.extend(resume(&mut node, client.conn).0);
-    answers.extend(node.commit().remove(&client.conn).unwrap_or_default());
-    assert_eq!(answers.len(), 102);
+    let mut responses = node.commit().remove(&client.conn).unwrap_or_default();
+    responses.extend(resume(&mut node, client.conn).0);
+    responses.extend(node.commit().remove(&client.conn).unwrap_or_default());
+    assert_eq!(responses.len(), 102);
 }
 
-/// Other kinds of requests count as well.
 #[test]
-fn watches_and_passwords_are_work() {
+fn set_watches_and_auth_count_toward_the_work_limit() {
     let mut node = Node::new();
     let client = node.client();
     let mut body = 0_i64.to_be_bytes().to_vec();
@@ -289,13 +277,12 @@ fn watches_and_passwords_are_work() {
     assert_eq!(xids(&resume(&mut node, client.conn).0)[5999..], [-1, 1, PING_XID]);
     node.actions();
     let passwords = auth("digest", format!("u:{}", "x".repeat(4000)).as_bytes());
-    let answers = node.feed(client.conn, &passwords.repeat(1000)).len();
-    assert!((10..1000).contains(&answers), "{answers}");
+    let responses = node.feed(client.conn, &passwords.repeat(1000)).len();
+    assert!((10..1000).contains(&responses), "{responses}");
 }
 
-/// Reads that wait are bounded by their bytes too.
 #[test]
-fn bytes_of_waiting_reads_are_bounded() {
+fn queued_reads_are_limited_by_size() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b""));
@@ -311,17 +298,16 @@ fn bytes_of_waiting_reads_are_bounded() {
     assert_eq!(node.front.connections.get(client.conn).map(|c| c.queued_bytes), Some(0));
 }
 
-/// A multiRead delays a later write only if its response is large.
 #[test]
-fn only_large_multi_reads_hold_back_a_later_write() {
+fn only_large_multi_reads_delay_a_later_write() {
     let mut node = Node::new();
     let client = node.client();
     let body = [[0, 0, 0, 4, 0].to_vec(), vec![0xFF; 4], text("/a"), vec![0]].concat();
     let end = [[0xFF; 4].to_vec(), vec![1], vec![0xFF; 4]].concat();
     let multi_read = request(2, ops::MULTI_READ, &[body, end].concat());
-    node.ask(client, &create(0, "/a", b""));
+    node.call(client, &create(0, "/a", b""));
     for (bytes, expected) in [(0, 12), (BIG, 11)] {
-        node.ask(client, &set(0, "/a", &vec![7; bytes]));
+        node.call(client, &set(0, "/a", &vec![7; bytes]));
         let frames = [create(1, "/a", b""), multi_read.repeat(10), set(3, "/", b"")].concat();
         assert_eq!(node.feed(client.conn, &frames), []);
         assert_eq!(node.front.connections.outstanding(), expected);
@@ -329,9 +315,8 @@ fn only_large_multi_reads_hold_back_a_later_write() {
     }
 }
 
-/// An entry of the core, which is empty, makes room like any other.
 #[test]
-fn empty_entry_lets_a_stopped_connection_be_read() {
+fn empty_entry_resumes_a_stopped_connection() {
     let mut node = Node::with(Config { connection_outstanding_max: 2, ..config() });
     let client = node.client();
     let syncs: Vec<u8> = (1..=3).flat_map(|xid| request(xid, ops::SYNC, &text("/a"))).collect();

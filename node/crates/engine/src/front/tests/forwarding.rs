@@ -1,10 +1,10 @@
-//! Batches between nodes: applied once, in order, answered at home; and what happens when one is lost.
+//! Tests for forwarding batches to the leader: exactly-once application, ordering, and lost batches.
 
 use super::super::limits::{DECISIONS_BYTES_MAX, EXPIRIES_PER_TICK_MAX};
 use super::*;
 use crate::entry::FORMAT_MAX;
 
-/// The leader's entry of these batches.
+/// Builds the leader's next entry from `batches`.
 fn entry_of(leader: &mut Node, batches: &[&[u8]]) -> Vec<u8> {
     leader.front.build_entry(5000, batches).unwrap_or_default()
 }
@@ -13,7 +13,7 @@ pub fn batch_of(node: &mut Node) -> Vec<u8> {
     node.front.next_batch(usize::MAX).map(|(_, batch)| batch.to_vec()).unwrap_or_default()
 }
 
-/// A client of `node` whose session comes through `leader`.
+/// Connects a client to `node`, and commits its session through `leader`.
 pub fn client_of(node: &mut Node, leader: &mut Node) -> Client {
     let conn = node.front.connect("127.0.0.1", node.now_us);
     node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
@@ -24,27 +24,26 @@ pub fn client_of(node: &mut Node, leader: &mut Node) -> Client {
     Client { conn, session, password }
 }
 
-/// One entry holds the batches of several nodes; each node answers its own clients.
 #[test]
-fn each_node_answers_its_own_clients() {
+fn each_node_responds_only_to_its_own_clients() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
-    let far = client_of(&mut follower, &mut leader);
-    let near = client_of(&mut leader, &mut follower);
-    follower.feed(far.conn, &create(1, "/far", b""));
-    leader.feed(near.conn, &create(1, "/near", b""));
+    let remote = client_of(&mut follower, &mut leader);
+    let local = client_of(&mut leader, &mut follower);
+    follower.feed(remote.conn, &create(1, "/far", b""));
+    leader.feed(local.conn, &create(1, "/near", b""));
     let (own, sent) = (batch_of(&mut leader), batch_of(&mut follower));
     let entry = entry_of(&mut leader, &[&own, &sent]);
-    for (node, conn) in [(&mut leader, near.conn), (&mut follower, far.conn)] {
+    for (node, conn) in [(&mut leader, local.conn), (&mut follower, remote.conn)] {
         let written = node.apply(&entry);
         assert_eq!(written.len(), 1);
-        assert_eq!(outline(&replies(&written[&conn])), [(1, OK)]);
+        assert_eq!(statuses(&replies(&written[&conn])), [(1, OK)]);
         assert_eq!(node.front.last_completed_batch(), 2);
     }
     assert_eq!(leader.front.machine().digest(), follower.front.machine().digest());
-    assert_eq!(outline(&follower.feed(far.conn, &get(2, "/near"))), [(2, OK)]);
+    assert_eq!(statuses(&follower.feed(remote.conn, &get(2, "/near"))), [(2, OK)]);
 }
 
-/// Hard limits hold or not as the leader says, so that members that are configured differently agree.
+/// The setting travels in the entry, so that differently configured members stay consistent.
 #[test]
 fn leader_decides_whether_quotas_are_enforced() {
     let mut strict = Node::with(config());
@@ -61,21 +60,20 @@ fn leader_decides_whether_quotas_are_enforced() {
     let batch = batch_of(&mut lenient);
     let entry = entry_of(&mut strict, &[&batch]);
     strict.apply(&entry);
-    let answers = replies(&lenient.apply(&entry)[&client.conn]);
-    assert_eq!(answers.last().map(|last| last.error), Some(ErrorCode::QUOTA_EXCEEDED.0));
+    let responses = replies(&lenient.apply(&entry)[&client.conn]);
+    assert_eq!(responses.last().map(|last| last.error), Some(ErrorCode::QUOTA_EXCEEDED.0));
     assert_eq!(lenient.front.metrics.quota_exceeded, 1);
-    assert_eq!(strict.front.metrics.quota_exceeded, 0, "it was nobody of its own");
+    assert_eq!(strict.front.metrics.quota_exceeded, 0, "only the client's own node counts it");
     lenient.feed(client.conn, &create(6, "/a/b", b""));
     let batch = batch_of(&mut lenient);
     let entry = entry_of(&mut lenient, &[&batch]);
     strict.apply(&entry);
-    assert_eq!(outline(&replies(&lenient.apply(&entry)[&client.conn])), [(6, OK)]);
+    assert_eq!(statuses(&replies(&lenient.apply(&entry)[&client.conn])), [(6, OK)]);
     assert_eq!(strict.front.machine().digest(), lenient.front.machine().digest());
 }
 
-/// A batch that was sent again is applied and answered once, in the same entry or in a later one.
 #[test]
-fn batch_that_comes_twice_is_applied_once() {
+fn duplicate_batch_is_applied_once() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     follower.feed(client.conn, &create(1, "/a", b""));
@@ -83,21 +81,20 @@ fn batch_that_comes_twice_is_applied_once() {
     let zxid = leader.front.machine().last_zxid();
     for entry in [entry_of(&mut leader, &[&batch, &batch]), entry_of(&mut leader, &[&batch])] {
         leader.apply(&entry);
-        follower.front.apply(follower.index + 1, &entry, 1).unwrap_or_else(|why| {
-            unreachable!("{}", why.0);
+        follower.front.apply(follower.index + 1, &entry, 1).unwrap_or_else(|error| {
+            unreachable!("{}", error.0);
         });
         follower.index += 1;
     }
-    let answers = replies(&follower.written()[&client.conn]);
-    assert_eq!(outline(&answers), [(1, OK)]);
+    let responses = replies(&follower.written()[&client.conn]);
+    assert_eq!(statuses(&responses), [(1, OK)]);
     assert_eq!(leader.front.machine().last_zxid(), zxid + 1);
     assert_eq!(follower.front.metrics.batches_skipped, 2);
     assert_eq!(follower.actions(), []);
 }
 
-/// A leader may be gone with it at any time before. While too much is unsettled, nothing more is sent.
 #[test]
-fn batch_is_kept_until_it_is_settled() {
+fn batch_stays_pending_until_applied_and_pending_bytes_are_limited() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     follower.feed(client.conn, &create(1, "/a", b""));
@@ -114,10 +111,8 @@ fn batch_is_kept_until_it_is_settled() {
     assert!(follower.front.next_batch(second.len() + 1).is_some());
 }
 
-/// When a batch is lost, everybody who waits for a write is cut off, also for what is only gathered;
-/// who waits for nothing goes on in a new run.
 #[test]
-fn lost_batch_cuts_off_who_waits() {
+fn lost_batch_aborts_only_connections_with_pending_writes() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let clients: Vec<Client> = (0..4).map(|_| client_of(&mut follower, &mut leader)).collect();
     follower.feed(clients[0].conn, &create(1, "/lost", b""));
@@ -126,34 +121,32 @@ fn lost_batch_cuts_off_who_waits() {
     follower.feed(clients[1].conn, &create(1, "/other", b""));
     let behind = batch_of(&mut follower);
     follower.feed(clients[2].conn, &create(1, "/gathered", b""));
-    let settled = follower.front.last_completed_batch();
+    let completed = follower.front.last_completed_batch();
     let entry = entry_of(&mut leader, &[&behind]);
     leader.apply(&entry);
     assert_eq!(follower.apply(&entry), BTreeMap::new());
-    let cut = [0, 1, 2].map(|at| (clients[at].conn, Action::Abort));
-    assert_eq!(follower.actions(), cut);
+    let aborted = [0, 1, 2].map(|at| (clients[at].conn, Action::Abort));
+    assert_eq!(follower.actions(), aborted);
     assert!(!follower.front.wants_batch() && follower.front.connections.outstanding() == 0);
     assert_eq!(
         follower.front.last_completed_batch(),
-        settled + 2,
-        "there is no use in sending them"
+        completed + 2,
+        "abandoned batches are not resent"
     );
     follower.feed(clients[3].conn, &create(1, "/later", b""));
     let later = batch_of(&mut follower);
     let entry = entry_of(&mut leader, &[&later]);
     leader.apply(&entry);
-    assert_eq!(outline(&replies(&follower.apply(&entry)[&clients[3].conn])), [(1, OK)]);
-    assert_eq!(follower.front.last_completed_batch(), settled + 3);
+    assert_eq!(statuses(&replies(&follower.apply(&entry)[&clients[3].conn])), [(1, OK)]);
+    assert_eq!(follower.front.last_completed_batch(), completed + 3);
     for path in ["/lost", "/behind", "/other", "/gathered"] {
         assert_eq!(leader.front.machine().zxids(path), None, "{path}");
     }
     assert_eq!(leader.front.machine().digest(), follower.front.machine().digest());
 }
 
-/// A process that comes after another one of the same member begins a later run; the former one
-/// notices, and cuts off who waits.
 #[test]
-fn later_process_of_a_member_supersedes_the_former() {
+fn new_process_with_the_same_member_id_supersedes_the_old_one() {
     let mut leader = Node::member(1);
     let mut old = Node::member(2);
     let client = client_of(&mut old, &mut leader);
@@ -177,20 +170,19 @@ pub fn copy_state(from: &mut Node, to: &mut Node) {
     from.front.snapshot_begin().unwrap_or_default();
     to.front.restore_begin();
     loop {
-        let mut piece = Vec::new();
-        from.front.snapshot_next(1000, &mut piece);
-        if piece.is_empty() {
+        let mut chunk = Vec::new();
+        from.front.snapshot_next(1000, &mut chunk);
+        if chunk.is_empty() {
             break;
         }
-        assert_eq!(to.front.restore_chunk(&piece), Ok(()));
+        assert_eq!(to.front.restore_chunk(&chunk), Ok(()));
     }
     assert_eq!(to.front.restore_end(), Ok(()));
     to.index = from.index;
 }
 
-/// A snapshot tells a node which of its batches were applied while it was away.
 #[test]
-fn installed_snapshot_settles_batches() {
+fn installed_snapshot_completes_the_batches_it_contains() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     for xid in 1..=3 {
@@ -201,21 +193,19 @@ fn installed_snapshot_settles_batches() {
     let second = batch_of(&mut follower);
     let entry = entry_of(&mut leader, &[&first]);
     leader.apply(&entry);
-    let settled = follower.front.last_completed_batch();
+    let completed = follower.front.last_completed_batch();
     copy_state(&mut leader, &mut follower);
-    assert_eq!(follower.front.last_completed_batch(), settled + 1);
+    assert_eq!(follower.front.last_completed_batch(), completed + 1);
     assert_eq!(follower.actions(), [(client.conn, Action::Abort)]);
     let entry = entry_of(&mut leader, &[&first, &second]);
     assert_eq!((leader.apply(&entry), follower.apply(&entry)), (BTreeMap::new(), BTreeMap::new()));
-    assert_eq!(follower.front.last_completed_batch(), settled + 2);
+    assert_eq!(follower.front.last_completed_batch(), completed + 2);
     assert!(leader.front.machine().zxids("/4").is_some());
     assert_eq!(leader.front.machine().digest(), follower.front.machine().digest());
 }
 
-/// What a leader decides goes into its entries and into no batch, so that nobody sends it again; when
-/// it ceases to lead, it is forgotten.
 #[test]
-fn decisions_are_in_no_batch() {
+fn decisions_are_never_forwarded_and_are_dropped_on_step_down() {
     let mut leader = Node::member(1);
     leader.tick(1);
     let client = leader.client();
@@ -226,10 +216,10 @@ fn decisions_are_in_no_batch() {
     leader.front.set_leader(false, leader.now_us);
     assert!(!leader.front.wants_batch());
     leader.tick(300);
-    assert!(!leader.front.wants_batch(), "a follower decides nothing");
+    assert!(!leader.front.wants_batch(), "a follower does not expire sessions");
     leader.front.set_leader(true, leader.now_us);
     leader.tick(99);
-    assert!(!leader.front.wants_batch(), "the session has its full time");
+    assert!(!leader.front.wants_batch(), "a new leader restarts the timeout");
     leader.tick(5);
     let entry = entry_of(&mut leader, &[]);
     leader.apply(&entry);
@@ -237,9 +227,8 @@ fn decisions_are_in_no_batch() {
     assert_eq!(leader.front.build_entry(1, &[]), None);
 }
 
-/// Decisions go along with batches while there is room, and else alone.
 #[test]
-fn decisions_do_not_make_an_entry_too_long() {
+fn decisions_that_do_not_fit_wait_for_the_next_entry() {
     let mut leader = Node::with(Config { batch_bytes_max: 2000, ..config() });
     leader.tick(1);
     let clients: Vec<Client> = (0..30).map(|_| leader.client()).collect();
@@ -264,9 +253,8 @@ fn decisions_do_not_make_an_entry_too_long() {
     assert!(leader.front.machine().zxids("/b").is_some());
 }
 
-/// While nothing is built, decisions do not pile up; what was put off is decided afterwards.
 #[test]
-fn decisions_are_bounded_until_they_are_built() {
+fn pending_decisions_are_limited_and_the_rest_follow_later() {
     let mut leader = Node::with(Config { outstanding_max: 100_000, ..config() });
     leader.tick(1);
     let count = 4 * EXPIRIES_PER_TICK_MAX;
@@ -289,9 +277,8 @@ fn decisions_are_bounded_until_they_are_built() {
     assert_eq!(leader.front.sessions(), []);
 }
 
-/// What another node should not send is refused before anything is built.
 #[test]
-fn malformed_batch_is_refused() {
+fn malformed_batch_is_rejected() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     follower.feed(client.conn, &create(1, "/a", b""));
@@ -301,25 +288,26 @@ fn malformed_batch_is_refused() {
     }
     let mut uncounted = batch.clone();
     uncounted[16..24].fill(0);
-    assert!(leader.front.queue_batch(2, 2, &uncounted, false).is_err(), "that is for leaders only");
+    assert!(
+        leader.front.queue_batch(2, 2, &uncounted, false).is_err(),
+        "sequence 0 is reserved for the leader"
+    );
     let entry = entry_of(&mut leader, &[&batch]);
     assert_eq!(follower.apply(&entry).len(), 1);
 }
 
-/// An entry of another version stops the node, and says what to do.
 #[test]
-fn entry_of_another_format_says_so() {
+fn unsupported_entry_format_error_names_the_format_and_the_fix() {
     let mut node = Node::new();
     let mut entry = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
     entry[0] = FORMAT_MAX + 1;
-    let refusal = node.front.apply(2, &entry, 1);
-    let text = refusal.err().map(|refusal| refusal.0.into_owned()).unwrap_or_default();
-    assert!(text.contains("format 4") && text.contains("start the version"), "{text}");
+    let error = node.front.apply(2, &entry, 1);
+    let text = error.err().map(|error| error.0.into_owned()).unwrap_or_default();
+    assert!(text.contains("format 4") && text.contains("run the RaftKeeper version"), "{text}");
 }
 
-/// The id of a member may come late, but not after the first batch.
 #[test]
-fn member_is_told_before_the_first_batch() {
+fn member_id_cannot_change_after_the_first_batch() {
     let mut node = Node::new();
     node.front.set_member(9);
     node.client();

@@ -6,7 +6,7 @@ use crate::front::SuperuserToken;
 const SECRET: [u8; 16] = [5; 16];
 
 fn import(node: &mut Node, client: Client) -> i32 {
-    node.ask(client, &request(1, ops::IMPORT, &1_u32.to_be_bytes())).error
+    node.call(client, &request(1, ops::IMPORT, &1_u32.to_be_bytes())).error
 }
 
 #[test]
@@ -22,8 +22,8 @@ fn ordinary_clients_cannot_import_even_if_acls_are_skipped() {
         ] {
             let client = node.client();
             assert_eq!(import(&mut node, client), ErrorCode::NO_AUTH.0);
-            assert_eq!(node.ask(client, &auth(scheme, credentials)).error, OK);
-            let status = node.ask(client, &request(1, ops::IMPORT_STATUS, &[])).body;
+            assert_eq!(node.call(client, &auth(scheme, credentials)).error, OK);
+            let status = node.call(client, &request(1, ops::IMPORT_STATUS, &[])).body;
             assert_eq!(status[0] == 1, expected == OK);
             assert_eq!(import(&mut node, client), expected);
         }
@@ -37,7 +37,7 @@ fn wrong_tokens_fail_authentication() {
         let mut node = Node::with(Config { superuser_token, ..config() });
         for guess in [&[][..], &[0; 16], &SECRET[1..], &[5; 17]] {
             let client = node.client();
-            assert_eq!(node.ask(client, &auth("token", guess)).error, ErrorCode::AUTH_FAILED.0);
+            assert_eq!(node.call(client, &auth("token", guess)).error, ErrorCode::AUTH_FAILED.0);
         }
     }
 }

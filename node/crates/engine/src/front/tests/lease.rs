@@ -4,7 +4,7 @@ use super::forwarding::copy_state;
 use super::touches::Pair;
 use super::*;
 
-/// Leaves only the safety deadline.
+/// A grace period so long that only the safety deadline applies.
 const ENDLESS_GRACE_US: i64 = 1 << 50;
 
 /// Returns a leader, a follower, and a client of the follower.
@@ -121,7 +121,7 @@ fn client_under_backpressure_keeps_its_lease() {
     pair.0[1].front.config.connection_outstanding_max = 1;
     pair.0[1].feed(client.conn, &create(1, "/a", b""));
     pair.tick(300, true);
-    assert_eq!(outline(&replies(&pair.commit()[1][&client.conn])), [(1, OK)]);
+    assert_eq!(statuses(&replies(&pair.commit()[1][&client.conn])), [(1, OK)]);
 }
 
 #[test]

@@ -1,11 +1,10 @@
-//! Bounds: reaching one slows or refuses the connection that reaches it, and is undone.
+//! Tests that reaching a limit throttles or rejects only the responsible connection, and that it recovers.
 
 use super::super::limits::{BATCHES_WAITING_MAX, SMALL_BYTES};
 use super::*;
 
-/// A connection with too much outstanding is not read until half of it is answered.
 #[test]
-fn own_outstanding_bound_stops_reading() {
+fn per_connection_outstanding_limit_stops_reading() {
     let mut node = Node::with(Config { connection_outstanding_max: 4, ..config() });
     let client = node.client();
     let other = node.client();
@@ -15,38 +14,35 @@ fn own_outstanding_bound_stops_reading() {
     }
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     node.feed(other.conn, &create(1, "/b", b""));
-    assert_eq!(node.actions(), [], "the other one is read on");
+    assert_eq!(node.actions(), [], "other connections are still read");
     node.commit();
     assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
 }
 
-/// However much comes in one read, no more than the bound is outstanding; the rest waits as bytes,
-/// is taken up as the log answers, and none is lost or answered out of order.
 #[test]
-fn input_over_the_bound_is_kept_back() {
+fn input_beyond_the_outstanding_limit_is_buffered_and_served_in_order() {
     let mut node = Node::with(Config { connection_outstanding_max: 4, ..config() });
     let client = node.client();
-    node.ask(client, &create(0, "/a", b""));
+    node.call(client, &create(0, "/a", b""));
     let pairs = (0..50).flat_map(|xid| [set(2 * xid + 1, "/a", b"x"), get(2 * xid + 2, "/a")]);
     assert_eq!(node.feed(client.conn, &pairs.collect::<Vec<_>>().concat()), []);
     node.feed(client.conn, &ping());
     assert_eq!(node.feed(client.conn, &[]), [], "an empty feed makes no difference");
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     while let Some(payload) = node.front.take_entry(1) {
         assert!(node.front.connections.outstanding() <= 4);
-        answers.extend(replies(&node.apply(&payload)[&client.conn]));
+        responses.extend(replies(&node.apply(&payload)[&client.conn]));
     }
     assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
-    let xids: Vec<i32> = answers.iter().map(|response| response.xid).collect();
+    let xids: Vec<i32> = responses.iter().map(|response| response.xid).collect();
     assert_eq!(xids, (1..=100).chain([PING_XID]).collect::<Vec<_>>());
-    assert!(answers[..100].chunks(2).all(|pair| pair[0].zxid == pair[1].zxid));
+    assert!(responses[..100].chunks(2).all(|pair| pair[0].zxid == pair[1].zxid));
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// With too much outstanding in all, whoever adds to it is stopped, and released together.
 #[test]
-fn common_outstanding_bound_stops_whoever_adds() {
+fn node_wide_outstanding_limit_stops_connections_that_add_requests() {
     let mut node = Node::with(Config { outstanding_max: 3, ..config() });
     let clients = [node.client(), node.client()];
     node.feed(clients[0].conn, &create(1, "/a", b""));
@@ -61,9 +57,8 @@ fn common_outstanding_bound_stops_whoever_adds() {
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// Batches wait in bounded number; taking one makes room.
 #[test]
-fn gathered_bytes_are_bounded() {
+fn batch_backlog_limit_stops_reading_until_a_batch_is_taken() {
     let mut node = Node::with(Config { batch_bytes_max: 10_000, ..config() });
     let client = node.client();
     let mut sent = 0;
@@ -77,12 +72,11 @@ fn gathered_bytes_are_bounded() {
     assert!(payload.len() < 12_000);
     assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
     node.apply(&payload);
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert!(answers.len() as i32 <= sent);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    assert!(responses.len() as i32 <= sent);
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// A frame over the limit closes its connection with a reason; one at the limit passes.
 #[test]
 fn oversized_frame_closes_with_a_reason() {
     let mut node = Node::with(Config { frame_bytes_max: 100, ..config() });
@@ -91,16 +85,15 @@ fn oversized_frame_closes_with_a_reason() {
     assert_eq!(node.feed(client.conn, &fitting).len(), 1);
     let mut bytes = ping();
     bytes.extend(request(2, 4711, &[0; 93]));
-    assert_eq!(outline(&node.feed(client.conn, &bytes)), [(PING_XID, OK)]);
+    assert_eq!(statuses(&node.feed(client.conn, &bytes)), [(PING_XID, OK)]);
     let actions = node.front.take_actions();
     assert_eq!((actions[0].0, actions[0].1), (client.conn, Action::Close));
     assert!(actions[0].2.contains("101"), "{}", actions[0].2);
     assert_eq!(node.feed(client.conn, &ping()), []);
 }
 
-/// What is sent ahead of a session stops the reading, until the session is there.
 #[test]
-fn bytes_ahead_of_the_session_are_bounded() {
+fn input_before_the_session_opens_is_limited() {
     let mut node = Node::new();
     let conn = node.front.connect("::1", 1);
     node.feed_raw(conn, &connect_request(0, [0; 16], 5000));
@@ -112,32 +105,30 @@ fn bytes_ahead_of_the_session_are_bounded() {
     assert_eq!(node.actions(), [(conn, Action::ResumeReading)]);
 }
 
-/// Requests whose answers are many go on in portions, as the answers are taken, and none is lost.
 #[test]
-fn many_answers_come_in_portions() {
+fn large_responses_are_produced_incrementally() {
     let mut node = Node::new();
     let client = node.client();
-    node.ask(client, &create(0, "/big", &vec![7; 300_000]));
+    node.call(client, &create(0, "/big", &vec![7; 300_000]));
     let gets: Vec<u8> = (1..=20).flat_map(|xid| get(xid, "/big")).collect();
-    let mut answers = node.feed(client.conn, &gets);
-    assert_eq!(answers.len(), 4);
+    let mut responses = node.feed(client.conn, &gets);
+    assert_eq!(responses.len(), 4);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
-    answers.extend(node.feed(client.conn, &ping()));
+    responses.extend(node.feed(client.conn, &ping()));
     let mut rounds = 2;
     while node.actions() == [(client.conn, Action::StopReading)] {
-        answers.extend(node.feed(client.conn, &[]));
+        responses.extend(node.feed(client.conn, &[]));
         rounds += 1;
     }
     assert_eq!(rounds, 6);
     assert_eq!(node.front.connections.stopped().len(), 0);
-    let xids: Vec<i32> = answers.iter().map(|response| response.xid).collect();
+    let xids: Vec<i32> = responses.iter().map(|response| response.xid).collect();
     assert_eq!(xids, (1..=20).chain([PING_XID]).collect::<Vec<_>>());
     assert_eq!(node.feed(client.conn, &ping()).len(), 1);
 }
 
-/// Refusal answers what was gathered, in order and behind what the log already has.
 #[test]
-fn refusal_answers_in_order() {
+fn rejected_writes_get_errors_in_request_order() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b""));
@@ -148,7 +139,7 @@ fn refusal_answers_in_order() {
     node.feed(client.conn, &request(5, ops::CLOSE_SESSION, &[]));
     assert_eq!(node.written(), BTreeMap::new());
     let rejected = ErrorCode::SYSTEM_ERROR.0;
-    let answers = replies(&node.apply(&taken)[&client.conn]);
+    let responses = replies(&node.apply(&taken)[&client.conn]);
     let expected = [
         (1, OK),
         (2, rejected),
@@ -157,16 +148,15 @@ fn refusal_answers_in_order() {
         (4, ErrorCode::NO_NODE.0),
         (5, rejected),
     ];
-    assert_eq!(outline(&answers), expected);
-    assert_eq!(outline(&node.feed(client.conn, &create(6, "/d", b""))), [(6, rejected)]);
+    assert_eq!(statuses(&responses), expected);
+    assert_eq!(statuses(&node.feed(client.conn, &create(6, "/d", b""))), [(6, rejected)]);
     assert_eq!(node.actions(), []);
     node.front.reject_writes("");
-    assert_eq!(node.ask(client, &create(7, "/d", b"")).error, OK);
+    assert_eq!(node.call(client, &create(7, "/d", b"")).error, OK);
 }
 
-/// While writes are refused nobody gets a session, and nobody loses one.
 #[test]
-fn refusal_opens_and_expires_no_session() {
+fn no_session_opens_or_expires_while_writes_are_rejected() {
     let mut node = Node::new();
     let client = node.client();
     let opening = node.front.connect("::1", 1);
@@ -183,9 +173,8 @@ fn refusal_opens_and_expires_no_session() {
     assert_eq!(node.front.sessions().len(), 1);
 }
 
-/// A container that is asked to be collected is not asked for again while it is in the log.
 #[test]
-fn collection_waits_for_its_outcome() {
+fn container_removal_is_not_proposed_twice() {
     let mut node = Node::new();
     let client = node.client();
     let mut body = text("/box");
@@ -195,15 +184,15 @@ fn collection_waits_for_its_outcome() {
     body.put_string("world");
     body.put_string("anyone");
     body.put_i32(4);
-    node.ask(client, &request(1, ops::CREATE_CONTAINER, &body));
-    node.ask(client, &create(2, "/box/c", b""));
-    node.ask(client, &delete(3, "/box/c"));
-    assert!(!node.front.collect(10_000), "one portion is the whole round");
-    let asked = node.front.take_entry(5_000).unwrap_or_default();
-    assert!(node.front.collect(10_000), "it is to be called again, when that has come back");
+    node.call(client, &request(1, ops::CREATE_CONTAINER, &body));
+    node.call(client, &create(2, "/box/c", b""));
+    node.call(client, &delete(3, "/box/c"));
+    assert!(!node.front.collect(10_000), "one call scans everything");
+    let proposed = node.front.take_entry(5_000).unwrap_or_default();
+    assert!(node.front.collect(10_000), "the scan waits until the removal is applied");
     assert!(!node.front.wants_batch());
-    node.apply(&asked);
-    assert_eq!(node.ask(client, &get(4, "/box")).error, ErrorCode::NO_NODE.0);
+    node.apply(&proposed);
+    assert_eq!(node.call(client, &get(4, "/box")).error, ErrorCode::NO_NODE.0);
     assert!(!node.front.collect(10_000));
     assert!(!node.front.wants_batch());
 }

@@ -41,7 +41,7 @@ fn long_read_returns_the_state_at_its_start_and_then_its_event() {
     bench.run(ops::REMOVE_WATCHES, &bench.part(ops::REMOVE_WATCHES, "/t").1);
     start(&mut bench, &read);
     for write in [set(1, "/t/39", b""), delete(2, "/t/38"), create(3, "/t/new", b"")] {
-        assert_eq!(bench.node.ask(other, &write).error, OK);
+        assert_eq!(bench.node.call(other, &write).error, OK);
     }
     let output = replies(&bench.finish());
     assert!(output[..1] == expected);
@@ -58,16 +58,16 @@ fn multi_read_watches_fire_for_changes_during_the_read() {
     let body = multi([list(&bench)].into_iter().chain(watched));
     start(&mut bench, &(ops::MULTI_READ, body));
     for write in [set(1, "/t/1", b""), delete(2, "/t/2"), create(3, "/new", b"")] {
-        bench.node.ask(other, &write);
+        bench.node.call(other, &write);
     }
     let output = replies(&bench.finish());
-    assert_eq!(outline(&output[..1]), [(1, OK)]);
+    assert_eq!(statuses(&output[..1]), [(1, OK)]);
     assert_eq!(events(&output[1..]), [(4, "/t"), (3, "/t/1"), (2, "/t/2"), (1, "/new")]);
     bench.node.feed(other.conn, &[set(4, "/t/1", b""), set(5, "/t/3", b"")].concat());
     assert_eq!(events(&bench.node.commit()[&bench.client.conn]), [(3, "/t/3")]);
 }
 
-/// The value grows after the reads were queued, so nothing could know that they would be long.
+/// The value is created after the reads were queued, so admission control cannot predict their size.
 #[test]
 fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
     let mut bench = Bench::new(config());
@@ -84,7 +84,7 @@ fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
     assert!(output.len() < 15 && bench.node.front.machine.zxids("/a").is_none());
     output.extend(replies(&bench.finish()));
     assert_eq!(
-        outline(&output),
+        statuses(&output),
         [vec![(1, OK)], vec![(2, OK); 40], vec![(3, OK), (4, OK)]].concat()
     );
     assert!(output[1..41].iter().all(|reply| data_of(reply).len() == VALUE_BYTES));
@@ -92,7 +92,7 @@ fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
 }
 
 #[test]
-fn full_history_finishes_the_read_before_more_is_deleted() {
+fn history_limit_finishes_the_read_before_more_is_deleted() {
     let (mut bench, other) =
         with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     let (read, reader) = (list(&bench), bench.client);
@@ -113,13 +113,13 @@ fn read_that_delays_writes_for_too_long_is_aborted() {
         bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/wide") });
     start(&mut bench, &(ops::MULTI_READ, multi(vec![(ops::FILTERED_LIST, empty_list); 5000])));
     let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
-    assert_eq!(bench.node.ask(other, &request(1, op, &body)).error, OK);
+    assert_eq!(bench.node.call(other, &request(1, op, &body)).error, OK);
     assert!(bench.node.actions().contains(&(bench.client.conn, Action::Abort)));
     assert_eq!(bench.node.front.metrics.reads_aborted, 1);
 }
 
 #[test]
-fn readers_share_the_time_for_which_writes_wait() {
+fn suspended_reads_share_one_allowance_for_delaying_writes() {
     let (mut bench, other) =
         with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     bench.fill_children("/wide", 2000, Arguments::at(""));
@@ -132,10 +132,10 @@ fn readers_share_the_time_for_which_writes_wait() {
     }
     let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
     let before = bench.node.front.machine.steps();
-    assert_eq!(bench.node.ask(other, &request(1, op, &body)).error, OK);
+    assert_eq!(bench.node.call(other, &request(1, op, &body)).error, OK);
     assert!(bench.node.front.machine.steps() - before < 2 * OVERDUE_STEPS_MAX);
     assert_eq!(bench.node.front.metrics.reads_aborted, 3);
-    assert_eq!(outline(&replies(&bench.finish())), [(1, OK)], "the short read survives");
+    assert_eq!(statuses(&replies(&bench.finish())), [(1, OK)], "the short read survives");
 }
 
 #[test]
@@ -148,25 +148,25 @@ fn disconnect_releases_the_version() {
 }
 
 #[test]
-fn zookeeper_multi_read_returns_results_and_errors_side_by_side() {
+fn zookeeper_multi_read_returns_results_and_errors_together() {
     let mut bench = Bench::new(config());
     let client = bench.node.client();
-    bench.node.ask(client, &create(1, "/a", b"data"));
+    bench.node.call(client, &create(1, "/a", b"data"));
     let mut expected = Vec::new();
     put_header(ops::GET_DATA, false, 0, &mut expected);
-    expected.extend(bench.node.ask(client, &get(1, "/a")).body);
+    expected.extend(bench.node.call(client, &get(1, "/a")).body);
     put_error(ErrorCode::NO_NODE, &mut expected);
     put_header(ops::GET_CHILDREN, false, 0, &mut expected);
     expected.put_i32(0);
     put_end(&mut expected);
-    let mut ask = |last| {
+    let mut call = |last| {
         let parts = [(ops::GET_DATA, "/a"), (ops::GET_DATA, "/x"), (last, "/a")]
             .map(|(op, path)| bench.part(op, path));
-        let reply = bench.node.ask(client, &request(1, ops::MULTI_READ, &multi(parts)));
+        let reply = bench.node.call(client, &request(1, ops::MULTI_READ, &multi(parts)));
         (reply.error, reply.body)
     };
-    assert_eq!(ask(ops::GET_CHILDREN), (OK, expected));
+    assert_eq!(call(ops::GET_CHILDREN), (OK, expected));
     for bad in [ops::GET_ACL, ops::DELETE] {
-        assert_eq!(ask(bad), (ErrorCode::MARSHALLING_ERROR.0, vec![]));
+        assert_eq!(call(bad), (ErrorCode::MARSHALLING_ERROR.0, vec![]));
     }
 }

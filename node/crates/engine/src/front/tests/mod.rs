@@ -1,4 +1,4 @@
-//! Scenarios against a whole front with a log that commits when told to.
+//! Tests of a complete `Front`, with a fake log that commits on demand.
 
 mod audit;
 mod authentication;
@@ -86,14 +86,14 @@ impl Front {
         self.proposals.last_completed_batch(&self.config, &self.machine)
     }
 
-    /// (session, timeout in ms, ms until it expires), of all.
+    /// Returns (session, timeout in ms, ms until expiry) for all sessions.
     fn sessions(&self) -> Vec<(i64, i32, i64)> {
-        let mut place = Cursor::START;
-        core::iter::from_fn(|| self.next_session(&mut place)).collect()
+        let mut cursor = Cursor::START;
+        core::iter::from_fn(|| self.next_session(&mut cursor)).collect()
     }
 }
 
-/// One reply or event.
+/// A decoded response or watch event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Reply {
     xid: i32,
@@ -127,7 +127,7 @@ impl Node {
         node
     }
 
-    /// One of several nodes: they begin alike.
+    /// Returns a member of a test ensemble. All members start from the same state.
     fn member(member: u32) -> Self {
         Self::with(Config { member, origin: u64::from(member), ..config() })
     }
@@ -154,7 +154,7 @@ impl Node {
         self.written()
     }
 
-    /// One turn; whether the entry is finished.
+    /// Applies an entry for one turn. Returns whether it is finished.
     fn apply_some(&mut self, payload: &[u8]) -> bool {
         let finished = self.front.apply(self.index, payload, self.now_us);
         assert!(finished.is_ok(), "{finished:?}");
@@ -169,7 +169,7 @@ impl Node {
         out
     }
 
-    /// Commits everything that was gathered, and passes every barrier; the bytes of each connection.
+    /// Commits all pending writes and completes all barriers. Returns the output by connection.
     fn commit_raw(&mut self) -> BTreeMap<u64, Vec<u8>> {
         let mut out: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         while let Some(payload) = self.front.take_entry(5000) {
@@ -177,7 +177,7 @@ impl Node {
                 out.entry(conn).or_default().extend(bytes);
             }
         }
-        // A node that is alone knows at once what is committed.
+        // On a single node, the read index is simply the last index.
         while let Some(token) = self.front.take_barrier() {
             self.front.complete_barrier(token, self.index);
             for (conn, bytes) in self.written() {
@@ -187,7 +187,7 @@ impl Node {
         out
     }
 
-    /// The same as replies.
+    /// Like `commit_raw`, but decodes the output.
     fn commit(&mut self) -> BTreeMap<u64, Vec<Reply>> {
         self.commit_raw().into_iter().map(|(conn, bytes)| (conn, replies(&bytes))).collect()
     }
@@ -203,23 +203,23 @@ impl Node {
 
     fn client(&mut self) -> Client {
         let conn = self.front.connect("127.0.0.1", self.now_us);
-        self.greet(conn)
+        self.open_session(conn)
     }
 
-    /// A session of its own for this connection.
-    fn greet(&mut self, conn: u64) -> Client {
+    /// Opens a new session on a connection.
+    fn open_session(&mut self, conn: u64) -> Client {
         assert_eq!(self.feed_raw(conn, &connect_request(0, [0; 16], 10_000)), []);
         let granted = self.commit_raw().remove(&conn).unwrap_or_default();
         let (_, session, password) = connect_response(&granted);
         Client { conn, session, password }
     }
 
-    /// What one request is answered, through the log if need be.
-    fn ask(&mut self, client: Client, frame: &[u8]) -> Reply {
-        let mut answers = self.feed(client.conn, frame);
-        answers.extend(self.commit().remove(&client.conn).unwrap_or_default());
-        assert_eq!(answers.len(), 1, "{answers:?}");
-        answers.remove(0)
+    /// Sends one request, commits it if needed, and returns its response.
+    fn call(&mut self, client: Client, frame: &[u8]) -> Reply {
+        let mut responses = self.feed(client.conn, frame);
+        responses.extend(self.commit().remove(&client.conn).unwrap_or_default());
+        assert_eq!(responses.len(), 1, "{responses:?}");
+        responses.remove(0)
     }
 
     fn actions(&mut self) -> Vec<(u64, Action)> {
@@ -243,8 +243,8 @@ fn replies(bytes: &[u8]) -> Vec<Reply> {
     out
 }
 
-/// (xid, error) of each.
-fn outline(replies: &[Reply]) -> Vec<(i32, i32)> {
+/// Returns the (xid, error code) of each response.
+fn statuses(replies: &[Reply]) -> Vec<(i32, i32)> {
     replies.iter().map(|reply| (reply.xid, reply.error)).collect()
 }
 
@@ -265,7 +265,7 @@ fn connect_request(session: i64, password: [u8; 16], timeout_ms: i32) -> Vec<u8>
     framed(&out)
 }
 
-/// (timeout, session, password) of a whole reply to a handshake.
+/// Decodes a `ConnectResponse` frame into (timeout, session, password).
 fn connect_response(bytes: &[u8]) -> (i32, i64, [u8; 16]) {
     let mut reader = Reader::new(bytes);
     assert_eq!(reader.i32(), Ok(bytes.len() as i32 - 4));
@@ -318,7 +318,7 @@ fn delete(xid: i32, path: &str) -> Vec<u8> {
     request(xid, ops::DELETE, &body)
 }
 
-/// exists, getData, getChildren.
+/// Builds an exists, getData or getChildren request.
 fn read(xid: i32, op: i32, path: &str, watch: bool) -> Vec<u8> {
     let mut body = text(path);
     body.put_bool(watch);
@@ -341,7 +341,7 @@ fn auth(scheme: &str, credentials: &[u8]) -> Vec<u8> {
     request(-4, ops::AUTH, &body)
 }
 
-/// The data that a getData reply holds.
+/// Returns the data in a getData response.
 fn data_of(reply: &Reply) -> Vec<u8> {
     Reader::new(&reply.body).buf().ok().flatten().unwrap_or_default().to_vec()
 }

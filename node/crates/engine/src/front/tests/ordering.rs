@@ -1,41 +1,38 @@
-//! Order within a session: what waits for what, and what does not.
+//! Tests for the order of requests and responses within a session.
 
 use super::*;
 
-/// W1 R1 W2 R2 in one read: each read shows the write before it and not the one after.
 #[test]
-fn read_sees_own_write_and_not_the_next() {
+fn pipelined_read_sees_the_previous_write_but_not_the_next() {
     let mut node = Node::new();
     let client = node.client();
-    let mut piped = create(1, "/a", b"w1");
-    piped.extend(get(2, "/a"));
-    piped.extend(set(3, "/a", b"w2"));
-    piped.extend(get(4, "/a"));
-    piped.extend(get(5, "/a"));
-    assert_eq!(node.feed(client.conn, &piped), []);
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert_eq!(outline(&answers), [(1, OK), (2, OK), (3, OK), (4, OK), (5, OK)]);
-    let data: Vec<_> = [1, 3, 4].map(|at| data_of(&answers[at])).into();
+    let mut pipelined = create(1, "/a", b"w1");
+    pipelined.extend(get(2, "/a"));
+    pipelined.extend(set(3, "/a", b"w2"));
+    pipelined.extend(get(4, "/a"));
+    pipelined.extend(get(5, "/a"));
+    assert_eq!(node.feed(client.conn, &pipelined), []);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    assert_eq!(statuses(&responses), [(1, OK), (2, OK), (3, OK), (4, OK), (5, OK)]);
+    let data: Vec<_> = [1, 3, 4].map(|at| data_of(&responses[at])).into();
     assert_eq!(data, [b"w1", b"w2", b"w2"]);
-    assert!(answers.windows(2).all(|pair| pair[0].zxid <= pair[1].zxid));
+    assert!(responses.windows(2).all(|pair| pair[0].zxid <= pair[1].zxid));
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// The reads of one connection do not wait for the writes of another.
 #[test]
-fn others_reads_do_not_wait() {
+fn reads_do_not_wait_for_other_connections_writes() {
     let mut node = Node::new();
     let (writer, reader) = (node.client(), node.client());
     node.feed(writer.conn, &create(1, "/a", b""));
-    let answers = node.feed(reader.conn, &get(1, "/a"));
-    assert_eq!(outline(&answers), [(1, ErrorCode::NO_NODE.0)]);
+    let responses = node.feed(reader.conn, &get(1, "/a"));
+    assert_eq!(statuses(&responses), [(1, ErrorCode::NO_NODE.0)]);
     node.commit();
-    assert_eq!(outline(&node.feed(reader.conn, &get(2, "/a"))), [(2, OK)]);
+    assert_eq!(statuses(&node.feed(reader.conn, &get(2, "/a"))), [(2, OK)]);
 }
 
-/// Answers keep their order when the writes go through different entries.
 #[test]
-fn order_holds_across_entries() {
+fn response_order_is_kept_across_entries() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b"1"));
@@ -45,29 +42,27 @@ fn order_holds_across_entries() {
     node.feed(client.conn, &get(4, "/a"));
     let second = node.front.take_entry(1).unwrap_or_default();
     node.feed(client.conn, &ping());
-    let answers = replies(&node.apply(&first)[&client.conn]);
-    assert_eq!(outline(&answers), [(1, OK), (2, OK)]);
-    assert_eq!(data_of(&answers[1]), b"1");
-    let answers = replies(&node.apply(&second)[&client.conn]);
-    assert_eq!(outline(&answers), [(3, OK), (4, OK), (PING_XID, OK)]);
+    let responses = replies(&node.apply(&first)[&client.conn]);
+    assert_eq!(statuses(&responses), [(1, OK), (2, OK)]);
+    assert_eq!(data_of(&responses[1]), b"1");
+    let responses = replies(&node.apply(&second)[&client.conn]);
+    assert_eq!(statuses(&responses), [(3, OK), (4, OK), (PING_XID, OK)]);
 }
 
-/// Everything that is not a write keeps its place behind one: pings, auth, watches, unknown
-/// operations, requests that do not decode.
 #[test]
-fn every_kind_of_request_waits_in_line() {
+fn all_request_types_wait_behind_a_write() {
     let mut node = Node::new();
     let client = node.client();
-    let mut piped = create(1, "/a", b"");
-    piped.extend(ping());
-    piped.extend(auth("digest", b"bob:secret"));
-    piped.extend(request(4, ops::WHO_AM_I, &[]));
-    piped.extend(request(5, 4711, b"whatever"));
-    piped.extend(request(6, ops::GET_DATA, &[0, 0]));
-    piped.extend(request(7, ops::SYNC, &text("/a")));
-    piped.extend(request(8, ops::CHECK_WATCHES, &[text("/a"), vec![0, 0, 0, 3]].concat()));
-    assert_eq!(node.feed(client.conn, &piped), []);
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
+    let mut pipelined = create(1, "/a", b"");
+    pipelined.extend(ping());
+    pipelined.extend(auth("digest", b"bob:secret"));
+    pipelined.extend(request(4, ops::WHO_AM_I, &[]));
+    pipelined.extend(request(5, 4711, b"whatever"));
+    pipelined.extend(request(6, ops::GET_DATA, &[0, 0]));
+    pipelined.extend(request(7, ops::SYNC, &text("/a")));
+    pipelined.extend(request(8, ops::CHECK_WATCHES, &[text("/a"), vec![0, 0, 0, 3]].concat()));
+    assert_eq!(node.feed(client.conn, &pipelined), []);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
     let expected = [
         (1, OK),
         (PING_XID, OK),
@@ -78,46 +73,44 @@ fn every_kind_of_request_waits_in_line() {
         (7, OK),
         (8, ErrorCode::NO_WATCHER.0),
     ];
-    assert_eq!(outline(&answers), expected);
-    assert_eq!(answers[2].zxid, 0, "an auth packet is answered with zxid 0");
-    assert_eq!(answers[6].body, text("/a"));
-    let identity = String::from_utf8_lossy(&answers[3].body).into_owned();
+    assert_eq!(statuses(&responses), expected);
+    assert_eq!(responses[2].zxid, 0, "auth responses have zxid 0");
+    assert_eq!(responses[6].body, text("/a"));
+    let identity = String::from_utf8_lossy(&responses[3].body).into_owned();
     assert!(
         identity.contains("bob") && identity.contains("127.0.0.1") && !identity.contains("bob:"),
         "{identity}"
     );
 }
 
-/// A write that fails takes a zxid and its place like any other.
 #[test]
-fn failed_write_is_answered_in_order() {
+fn failed_write_consumes_a_zxid_and_keeps_its_order() {
     let mut node = Node::new();
     let client = node.client();
     let before = node.front.machine().last_zxid();
-    let mut piped = create(1, "/a/b", b"");
-    piped.extend(get(2, "/a"));
-    piped.extend(create(3, "/a", b""));
-    node.feed(client.conn, &piped);
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
+    let mut pipelined = create(1, "/a/b", b"");
+    pipelined.extend(get(2, "/a"));
+    pipelined.extend(create(3, "/a", b""));
+    node.feed(client.conn, &pipelined);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
     let no_node = ErrorCode::NO_NODE.0;
-    assert_eq!(outline(&answers), [(1, no_node), (2, no_node), (3, OK)]);
-    let zxids: Vec<i64> = answers.iter().map(|response| response.zxid - before).collect();
+    assert_eq!(statuses(&responses), [(1, no_node), (2, no_node), (3, OK)]);
+    let zxids: Vec<i64> = responses.iter().map(|response| response.zxid - before).collect();
     assert_eq!(zxids, [1, 1, 2]);
-    assert!(answers[0].body.is_empty());
+    assert!(responses[0].body.is_empty());
 }
 
-/// Whatever operation a client names, with whatever body, it is answered once and in order.
 #[test]
-fn every_operation_is_answered_once() {
+fn every_opcode_gets_exactly_one_response() {
     for body in [&b""[..], b"\0\0\0\x02/a\0\0\0\0\0\0\0\0\0\0", b"\xFF\xFF\xFF\xFF\xFF"] {
         let mut node = Node::new();
         let client = node.client();
         for op in (-20..200).chain([-1001, -1002, -1003, -1004, i32::MIN, i32::MAX]) {
-            // The first three may end the connection; a ping has an xid of its own.
+            // The first three may close the connection, and a ping has a reserved xid.
             if matches!(op, ops::CLOSE_SESSION | ops::AUTH | ops::SASL | ops::PING) {
                 continue;
             }
-            let response = node.ask(client, &request(op, op, body));
+            let response = node.call(client, &request(op, op, body));
             assert_eq!(response.xid, op);
             assert!(response.error == OK || response.body.is_empty());
         }
@@ -125,9 +118,8 @@ fn every_operation_is_answered_once() {
     }
 }
 
-/// Operations that only nodes may put into the log do not get there from a client.
 #[test]
-fn internal_operations_stay_out_of_the_log() {
+fn clients_cannot_propose_internal_operations() {
     let mut node = Node::new();
     let client = node.client();
     for op in [
@@ -140,22 +132,21 @@ fn internal_operations_stay_out_of_the_log() {
         ops::CHECK,
         ops::DELETE_CONTAINER,
     ] {
-        let answers = node.feed(client.conn, &request(1, op, &[0; 40]));
-        assert_eq!(outline(&answers), [(1, ErrorCode::UNIMPLEMENTED.0)], "{op}");
+        let responses = node.feed(client.conn, &request(1, op, &[0; 40]));
+        assert_eq!(statuses(&responses), [(1, ErrorCode::UNIMPLEMENTED.0)], "{op}");
         assert!(!node.front.wants_batch());
     }
 }
 
-/// What this node's configuration refuses goes through the log as its outcome.
 #[test]
-fn disabled_operation_takes_its_place_in_the_log() {
+fn disabled_operation_is_replicated_as_an_error() {
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
     let client = node.client();
     let before = node.front.machine().last_zxid();
-    let reconfig = node.ask(client, &request(1, ops::RECONFIG, &[0; 20]));
-    assert_eq!(outline(&[reconfig]), [(1, ErrorCode::RECONFIG_DISABLED.0)]);
-    let ttl = node.ask(client, &request(2, ops::CREATE_TTL, &create_body("/t", 5, Some(1))));
-    assert_eq!(outline(&[ttl]), [(2, ErrorCode::UNIMPLEMENTED.0)]);
+    let reconfig = node.call(client, &request(1, ops::RECONFIG, &[0; 20]));
+    assert_eq!(statuses(&[reconfig]), [(1, ErrorCode::RECONFIG_DISABLED.0)]);
+    let ttl = node.call(client, &request(2, ops::CREATE_TTL, &create_body("/t", 5, Some(1))));
+    assert_eq!(statuses(&[ttl]), [(2, ErrorCode::UNIMPLEMENTED.0)]);
     assert_eq!(node.front.machine().last_zxid(), before + 2);
 }
 
@@ -173,10 +164,9 @@ pub fn create_body(path: &str, flags: i32, ttl_ms: Option<i64>) -> Vec<u8> {
     body
 }
 
-/// Without TTL znodes it is the mode that is refused, whatever the request is called. The codes are those of
-/// a ZooKeeper without extended types.
+/// The expected codes are those of ZooKeeper with extended types disabled.
 #[test]
-fn without_ttl_znodes_their_modes_are_refused() {
+fn ttl_modes_are_rejected_for_any_create_opcode_when_disabled() {
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
     let client = node.client();
     let (unimplemented, bad) = (ErrorCode::UNIMPLEMENTED.0, ErrorCode::BAD_ARGUMENTS.0);
@@ -191,38 +181,37 @@ fn without_ttl_znodes_their_modes_are_refused() {
         (ops::CREATE, 9, None, bad),
         (ops::CREATE, 0, None, OK),
     ] {
-        let response = node.ask(client, &request(1, op, &create_body("/t", flags, ttl_ms)));
+        let response = node.call(client, &request(1, op, &create_body("/t", flags, ttl_ms)));
         assert_eq!(response.error, expected, "{op} {flags}");
     }
-    let cut = node.ask(client, &request(1, ops::CREATE_TTL, &[]));
-    assert_eq!(cut.error, ErrorCode::MARSHALLING_ERROR.0);
+    let truncated = node.call(client, &request(1, ops::CREATE_TTL, &[]));
+    assert_eq!(truncated.error, ErrorCode::MARSHALLING_ERROR.0);
 }
 
-/// In a multi each operation is answered for itself, and what fails before a TTL znode goes first.
 #[test]
-fn without_ttl_znodes_a_multi_tells_which_operation_failed() {
+fn multi_reports_the_first_failed_operation_when_ttl_is_disabled() {
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
     let client = node.client();
     let (no_node, not_tried) = (ErrorCode::NO_NODE.0, ErrorCode::RUNTIME_INCONSISTENCY.0);
     let create = |path| (ops::CREATE, create_body(path, 0, None));
     let ttl = |flags| (ops::CREATE_TTL, create_body("/t", flags, Some(5)));
-    let gone = (ops::DELETE, delete_body("/gone"));
+    let missing = (ops::DELETE, delete_body("/gone"));
     let unimplemented = ErrorCode::UNIMPLEMENTED.0;
     for (operations, expected) in [
         (vec![create("/a"), ttl(5), create("/c")], vec![OK, unimplemented, not_tried]),
-        (vec![gone.clone(), ttl(5)], vec![no_node, not_tried]),
+        (vec![missing.clone(), ttl(5)], vec![no_node, not_tried]),
         (vec![ttl(9)], vec![ErrorCode::BAD_ARGUMENTS.0]),
     ] {
-        let response = node.ask(client, &request(1, ops::MULTI, &multi_body(&operations)));
+        let response = node.call(client, &request(1, ops::MULTI, &multi_body(&operations)));
         assert_eq!((response.error, errors(&response)), (OK, expected));
     }
-    assert_eq!(node.ask(client, &get(2, "/a")).error, no_node);
-    // Its mode is a plain one: in a multi that is a plain create.
-    let response = node.ask(client, &request(1, ops::MULTI, &multi_body(&[ttl(0)])));
+    assert_eq!(node.call(client, &get(2, "/a")).error, no_node);
+    // Inside a multi, createTTL with a non-TTL mode is an ordinary create.
+    let response = node.call(client, &request(1, ops::MULTI, &multi_body(&[ttl(0)])));
     assert_eq!(response.error, OK);
-    assert_eq!(node.ask(client, &get(2, "/t")).error, OK);
-    let response = node.ask(client, &request(1, ops::MULTI_WITHOUT_TTL, &multi_body(&[gone])));
-    assert_eq!(response.error, unimplemented, "it is not for clients");
+    assert_eq!(node.call(client, &get(2, "/t")).error, OK);
+    let response = node.call(client, &request(1, ops::MULTI_WITHOUT_TTL, &multi_body(&[missing])));
+    assert_eq!(response.error, unimplemented, "clients cannot send this opcode");
 }
 
 fn delete_body(path: &str) -> Vec<u8> {
@@ -245,7 +234,7 @@ fn multi_body(operations: &[(i32, Vec<u8>)]) -> Vec<u8> {
     body
 }
 
-/// The codes in the answer of a multi that failed.
+/// Returns the per-operation error codes of a failed multi.
 fn errors(response: &Reply) -> Vec<i32> {
     let mut body = Reader::new(&response.body);
     let mut found = Vec::new();
@@ -256,39 +245,37 @@ fn errors(response: &Reply) -> Vec<i32> {
     found
 }
 
-/// An entry of another run, or of another node, changes the state and answers nobody here.
 #[test]
-fn foreign_entry_answers_nobody() {
+fn entry_from_another_process_produces_no_response() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b""));
     let payload = node.front.take_entry(1).unwrap_or_default();
     let mut other = Node::with(Config { origin: 1, ..config() });
-    let stranger = other.front.connect("127.0.0.1", 1);
-    assert_eq!(stranger, client.conn, "the ids collide, the origins do not");
-    other.feed(stranger, &connect_request(0, [0; 16], 9000));
+    let colliding = other.front.connect("127.0.0.1", 1);
+    assert_eq!(colliding, client.conn, "the ids collide, the origins do not");
+    other.feed(colliding, &connect_request(0, [0; 16], 9000));
     let own = other.front.take_entry(1).unwrap_or_default();
     assert_eq!(other.apply(&payload), BTreeMap::new());
     assert_eq!(other.apply(&own).len(), 1);
 }
 
-/// While a multi is applied in several turns, nobody sees a part of it, and whoever asked is answered after it.
-/// Between two requests of the same entry others are served.
+/// Other clients are still served between two requests of the same entry.
 #[test]
-fn part_of_a_request_is_never_seen() {
+fn partially_applied_multi_is_never_visible() {
     let mut node = Node::with(Config { apply_steps_max: 1, ..config() });
     let (writer, reader) = (node.client(), node.client());
-    let mut piped = create(1, "/first", b"");
+    let mut pipelined = create(1, "/first", b"");
     let created = ["/a", "/b", "/c"].map(|path| (ops::CREATE, create_body(path, 0, None)));
-    piped.extend(request(2, ops::MULTI, &multi_body(&created)));
-    node.feed(writer.conn, &piped);
+    pipelined.extend(request(2, ops::MULTI, &multi_body(&created)));
+    node.feed(writer.conn, &pipelined);
     node.index += 1;
     let entry = node.front.take_entry(1).unwrap_or_default();
-    let (mut served, mut answers, mut xid) = (0, Vec::new(), 0);
+    let (mut served, mut responses, mut xid) = (0, Vec::new(), 0);
     loop {
         let is_finished = node.apply_some(&entry);
         assert_eq!(node.front.applied_index(), node.index - u64::from(!is_finished));
-        answers.extend(node.written().remove(&reader.conn).unwrap_or_default());
+        responses.extend(node.written().remove(&reader.conn).unwrap_or_default());
         if is_finished {
             break;
         }
@@ -296,14 +283,14 @@ fn part_of_a_request_is_never_seen() {
             xid += 1;
             let now = node.feed_raw(reader.conn, &get(xid, path));
             served += usize::from(!now.is_empty());
-            answers.extend(now);
+            responses.extend(now);
         }
     }
-    let outcomes: Vec<(i32, i32)> = outline(&replies(&answers));
+    let outcomes: Vec<(i32, i32)> = statuses(&replies(&responses));
     assert!(served > 0 && xid > 6 && outcomes.len() == xid as usize, "{outcomes:?}");
     assert!(outcomes.iter().map(|(xid, _)| *xid).eq(1..=xid), "{outcomes:?}");
     let seen: Vec<bool> = outcomes.iter().map(|(_, error)| *error == OK).collect();
     assert!(seen.chunks(3).all(|three| three[1] == three[2]), "{outcomes:?}");
     assert!(seen.ends_with(&[true; 3]));
-    assert_eq!(outline(&node.feed(reader.conn, &ping())), [(PING_XID, OK)]);
+    assert_eq!(statuses(&node.feed(reader.conn, &ping())), [(PING_XID, OK)]);
 }

@@ -1,4 +1,4 @@
-//! reconfig: handed out, and answered in its turn.
+//! Tests for `reconfig` requests and the `/zookeeper/config` znode.
 
 use super::*;
 
@@ -10,9 +10,8 @@ fn reconfig(xid: i32) -> Vec<u8> {
     request(xid, ops::RECONFIG, b"who joins")
 }
 
-/// It is no entry: the driver gets it, and what follows it waits for its end.
 #[test]
-fn reconfig_holds_its_connection_until_it_is_answered() {
+fn reconfig_blocks_later_requests_until_it_completes() {
     let mut node = open();
     let client = node.client();
     let frames = [create(1, "/a", b"x"), reconfig(2), get(3, "/a"), set(4, "/a", b"y")];
@@ -20,44 +19,44 @@ fn reconfig_holds_its_connection_until_it_is_answered() {
     assert!(node.front.wants_reconfigs());
     assert_eq!(node.front.take_reconfigs(), [(client.conn, b"who joins"[..].into())]);
     assert!(!node.front.wants_reconfigs());
-    assert_eq!(outline(&node.commit()[&client.conn]), [(1, OK)]);
+    assert_eq!(statuses(&node.commit()[&client.conn]), [(1, OK)]);
     assert_eq!(node.feed(client.conn, &ping()), []);
     assert_eq!(node.commit(), BTreeMap::new());
 
     node.front.set_config(b"server.1=a");
     node.front.complete_reconfig(client.conn, OK, node.now_us);
-    let answers = replies(&node.written()[&client.conn]);
-    assert_eq!(outline(&answers), [(2, OK), (3, OK)].as_slice());
-    assert_eq!((data_of(&answers[0]), data_of(&answers[1])), (b"server.1=a".into(), b"x".into()));
-    assert_eq!(outline(&node.commit()[&client.conn]), [(4, OK), (PING_XID, OK)]);
+    let responses = replies(&node.written()[&client.conn]);
+    assert_eq!(statuses(&responses), [(2, OK), (3, OK)].as_slice());
+    assert_eq!(
+        (data_of(&responses[0]), data_of(&responses[1])),
+        (b"server.1=a".into(), b"x".into())
+    );
+    assert_eq!(statuses(&node.commit()[&client.conn]), [(4, OK), (PING_XID, OK)]);
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// Its end may come before that of a write that was asked for earlier: the order of answers stays.
 #[test]
-fn reconfig_waits_for_the_writes_before_it() {
+fn reconfig_response_waits_for_earlier_writes() {
     let mut node = open();
     let client = node.client();
     node.feed(client.conn, &[create(1, "/a", b""), reconfig(2)].concat());
     node.front.complete_reconfig(client.conn, ErrorCode::BAD_VERSION.0, node.now_us);
     assert_eq!(node.written(), BTreeMap::new());
-    let answers = &node.commit()[&client.conn];
-    assert_eq!(outline(answers), [(1, OK), (2, ErrorCode::BAD_VERSION.0)]);
+    let responses = &node.commit()[&client.conn];
+    assert_eq!(statuses(responses), [(1, OK), (2, ErrorCode::BAD_VERSION.0)]);
 }
 
-/// Who may not write /zookeeper/config is refused here.
 #[test]
-fn reconfig_needs_the_right_to_write_the_config() {
+fn reconfig_requires_write_permission_on_the_config_znode() {
     let mut node = Node::with(Config { reconfig_enabled: true, ..config() });
     let client = node.client();
-    let answers = node.feed(client.conn, &[reconfig(1), ping()].concat());
-    assert_eq!(outline(&answers), [(1, ErrorCode::NO_AUTH.0), (PING_XID, OK)]);
+    let responses = node.feed(client.conn, &[reconfig(1), ping()].concat());
+    assert_eq!(statuses(&responses), [(1, ErrorCode::NO_AUTH.0), (PING_XID, OK)]);
     assert!(!node.front.wants_reconfigs());
 }
 
-/// A client that went away is answered by nobody; the connection after it is another.
 #[test]
-fn answer_to_a_lost_client_reaches_nobody() {
+fn reconfig_result_for_a_closed_connection_is_discarded() {
     let mut node = open();
     let client = node.client();
     node.feed(client.conn, &reconfig(1));
@@ -70,9 +69,8 @@ fn answer_to_a_lost_client_reaches_nobody() {
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
-/// A barrier, or a write that is applied, does not let it go ahead of its end.
 #[test]
-fn nothing_else_answers_a_reconfig() {
+fn only_the_driver_completes_a_reconfig() {
     let mut node = open();
     let client = node.client();
     let sync = request(1, ops::SYNC, &text("/"));
@@ -83,9 +81,8 @@ fn nothing_else_answers_a_reconfig() {
     assert_eq!(node.front.connections.outstanding(), 1);
 }
 
-/// As when a znode changes; a config that is told again is no change.
 #[test]
-fn watches_of_the_config_fire_when_it_changes() {
+fn config_watch_fires_only_when_the_data_changes() {
     let mut node = open();
     let client = node.client();
     let watch = read(1, ops::GET_DATA, "/zookeeper/config", true);
@@ -95,7 +92,7 @@ fn watches_of_the_config_fire_when_it_changes() {
     assert_eq!(node.written(), BTreeMap::new());
     node.front.set_config(b"two");
     let events = replies(&node.written()[&client.conn]);
-    assert_eq!(outline(&events), [(-1, OK)]);
+    assert_eq!(statuses(&events), [(-1, OK)]);
     assert_eq!(
         events[0].body,
         [&[0, 0, 0, 3, 0, 0, 0, 3][..], &text("/zookeeper/config")].concat()
@@ -104,16 +101,15 @@ fn watches_of_the_config_fire_when_it_changes() {
     assert_eq!(node.written(), BTreeMap::new());
 }
 
-/// Who may not read the config any more does not hear of it, as with any znode.
 #[test]
-fn change_of_the_config_is_told_to_those_who_may_read_it() {
+fn config_watch_event_requires_read_permission() {
     let mut node =
         Node::with(Config { super_digest: DigestAlgorithm::Sha1.id_of("super:test"), ..config() });
-    let (stranger, root) = (node.client(), node.client());
+    let (anonymous, root) = (node.client(), node.client());
     node.front.set_config(b"one");
-    assert_eq!(node.ask(root, &auth("digest", b"super:test")).error, OK);
-    for client in [stranger, root] {
-        let response = node.ask(client, &read(1, ops::GET_DATA, "/zookeeper/config", true));
+    assert_eq!(node.call(root, &auth("digest", b"super:test")).error, OK);
+    for client in [anonymous, root] {
+        let response = node.call(client, &read(1, ops::GET_DATA, "/zookeeper/config", true));
         assert_eq!((response.error, data_of(&response)), (OK, b"one".to_vec()));
     }
     let mut body = text("/zookeeper/config");
@@ -122,15 +118,15 @@ fn change_of_the_config_is_told_to_those_who_may_read_it() {
     body.put_string("digest");
     body.put_string("x:y");
     body.put_i32(-1);
-    assert_eq!(node.ask(root, &request(2, ops::SET_ACL, &body)).error, OK);
+    assert_eq!(node.call(root, &request(2, ops::SET_ACL, &body)).error, OK);
     node.front.set_config(b"two");
     let events = node.written();
     assert_eq!(events.keys().collect::<Vec<_>>(), [&root.conn]);
 }
 
-/// A change has no zxid, so a client that comes back with a watch is told that there may have been one.
+/// A config change has no zxid, so a reconnecting client is notified in case it missed one.
 #[test]
-fn watch_of_the_config_misses_nothing_while_its_client_is_away() {
+fn config_watch_fires_after_a_reconnect() {
     let mut node = Node::new();
     let client = node.client();
     let watch = |since: i64| {
@@ -143,15 +139,15 @@ fn watch_of_the_config_misses_nothing_while_its_client_is_away() {
         request(-8, ops::SET_WATCHES, &body)
     };
     let since = node.front.machine().last_zxid();
-    let answers = node.feed(client.conn, &watch(since));
-    assert_eq!(outline(&answers), [(-8, OK)], "the znode of the tree is as it was");
+    let responses = node.feed(client.conn, &watch(since));
+    assert_eq!(statuses(&responses), [(-8, OK)], "no event before a config has been set");
     node.front.set_config(b"server.1=a");
     node.written();
-    node.ask(client, &create(1, "/a", b""));
+    node.call(client, &create(1, "/a", b""));
     node.front.disconnect(client.conn);
     node.front.set_config(b"server.2=b");
     let again = node.client();
     let since = node.front.machine().last_zxid();
-    let answers = node.feed(again.conn, &watch(since));
-    assert_eq!(outline(&answers), [(-1, OK), (-8, OK)]);
+    let responses = node.feed(again.conn, &watch(since));
+    assert_eq!(statuses(&responses), [(-1, OK), (-8, OK)]);
 }

@@ -1,4 +1,4 @@
-//! Whatever a client sends, the node does not panic, and everybody else is served.
+//! Tests that malformed client input neither panics the node nor affects other clients.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -7,16 +7,15 @@ use super::*;
 use crate::store::Store;
 use crate::store::tests::names_of_one_chain;
 
-/// Who knows which names one process keeps in one chain of its index does no harm to another one, which
-/// has another origin; nor does a snapshot bring the chain there.
+/// Each process keys its hash with its own origin, and a snapshot does not carry hash chains.
 #[test]
-fn colliding_names_are_worth_nothing_elsewhere() {
+fn hash_collisions_do_not_transfer_to_another_process() {
     let names = names_of_one_chain(&Store::new(ORIGIN), 50);
     let mut nodes = [ORIGIN, ORIGIN + 1].map(|origin| Node::with(Config { origin, ..config() }));
     let chains = nodes.each_mut().map(|node| {
         let client = node.client();
         for (xid, name) in names.iter().enumerate() {
-            let response = node.ask(client, &create(xid as i32, &format!("/{name}"), b""));
+            let response = node.call(client, &create(xid as i32, &format!("/{name}"), b""));
             assert_eq!(response.error, OK);
         }
         node.front.machine().longest_chain()
@@ -26,18 +25,18 @@ fn colliding_names_are_worth_nothing_elsewhere() {
     from.front.snapshot_begin().unwrap_or_default();
     to.front.restore_begin();
     loop {
-        let mut piece = Vec::new();
-        from.front.snapshot_next(10_000, &mut piece);
-        if piece.is_empty() {
+        let mut chunk = Vec::new();
+        from.front.snapshot_next(10_000, &mut chunk);
+        if chunk.is_empty() {
             break;
         }
-        assert_eq!(to.front.restore_chunk(&piece), Ok(()));
+        assert_eq!(to.front.restore_chunk(&chunk), Ok(()));
     }
     assert_eq!(to.front.restore_end(), Ok(()));
     assert!(to.front.machine().longest_chain() < 10);
 }
 
-/// Valid frames of all kinds, to be damaged.
+/// Returns valid frames of all kinds, for the tests to corrupt.
 fn samples() -> Vec<Vec<u8>> {
     let mut frames = vec![
         connect_request(0, [0; 16], 5000),
@@ -62,34 +61,33 @@ fn samples() -> Vec<Vec<u8>> {
     frames
 }
 
-/// Feeds a client in pieces, commits, and checks that another client still gets its answers.
-fn survive(stream: &[u8], piece: usize) {
+/// Feeds `stream` in chunks, commits, and checks that another client is still served.
+fn assert_isolated(stream: &[u8], chunk: usize) {
     let mut node = Node::new();
     let witness = node.client();
     let client = node.client();
-    for bytes in stream.chunks(piece.max(1)) {
+    for bytes in stream.chunks(chunk.max(1)) {
         node.feed_raw(client.conn, bytes);
     }
     node.commit_raw();
     node.now_us += 100_000;
     node.front.tick(node.now_us);
     node.front.take_actions();
-    assert_eq!(outline(&node.feed(witness.conn, &ping())), [(PING_XID, OK)]);
+    assert_eq!(statuses(&node.feed(witness.conn, &ping())), [(PING_XID, OK)]);
     node.front.disconnect(client.conn);
     assert_eq!(node.front.connections.outstanding(), 0);
-    assert_eq!(node.ask(witness, &create(9, "/witness", b"")).error, OK);
+    assert_eq!(node.call(witness, &create(9, "/witness", b"")).error, OK);
 }
 
-/// A right frame around a body of small numbers, which look like lengths.
+/// Generates a well-framed request whose body consists of small numbers that look like lengths.
 fn small_request() -> impl Strategy<Value = Vec<u8>> {
     (-15_i32..110, prop::collection::vec(0_u8..8, 0..60))
         .prop_map(|(op, body)| request(1, op, &body))
 }
 
-/// What clients sent, or could send, to do harm: `name: hex`, each behind a handshake and instead
-/// of it.
+/// Each corpus line is `name: hex`, and is sent both after a handshake and instead of one.
 #[test]
-fn corpus_harms_nobody_else() {
+fn malicious_corpus_does_not_affect_other_clients() {
     let lines = include_str!("corpus.txt").lines().filter(|line| !line.starts_with('#'));
     let mut count = 0;
     for line in lines {
@@ -97,16 +95,16 @@ fn corpus_harms_nobody_else() {
         let digits: Vec<u32> = hex.chars().filter_map(|digit| digit.to_digit(16)).collect();
         let bytes: Vec<u8> = digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect();
         assert!(!bytes.is_empty(), "{name}");
-        for piece in [1, 3, bytes.len()] {
-            survive(&bytes, piece);
+        for chunk in [1, 3, bytes.len()] {
+            assert_isolated(&bytes, chunk);
             let mut node = Node::new();
             let conn = node.front.connect("::1", 1);
-            bytes.chunks(piece).for_each(|piece| drop(node.feed_raw(conn, piece)));
+            bytes.chunks(chunk).for_each(|chunk| drop(node.feed_raw(conn, chunk)));
             node.commit_raw();
         }
         count += 1;
     }
-    assert!(count >= 25, "the corpus is there");
+    assert!(count >= 25, "the corpus was not loaded");
 }
 
 proptest! {
@@ -116,63 +114,59 @@ proptest! {
         ..Default::default()
     })]
 
-    /// Random bytes, before and after the handshake.
     #[test]
-    fn random_bytes_harm_nobody_else(
+    fn random_bytes_do_not_affect_other_clients(
         stream in prop::collection::vec(any::<u8>(), 0..400),
-        piece in 1_usize..50,
+        chunk in 1_usize..50,
     ) {
-        survive(&stream, piece);
+        assert_isolated(&stream, chunk);
         let mut node = Node::new();
         let conn = node.front.connect("::1", 1);
         node.feed_raw(conn, &stream);
         node.commit_raw();
     }
 
-    /// Small payloads in right frames reach every decoder.
     #[test]
-    fn random_bodies_harm_nobody_else(
+    fn random_request_bodies_do_not_affect_other_clients(
         requests in prop::collection::vec(small_request(), 1..12),
-        piece in 1_usize..200,
+        chunk in 1_usize..200,
     ) {
-        survive(&requests.concat(), piece);
+        assert_isolated(&requests.concat(), chunk);
     }
 
-    /// Valid frames with a few bytes changed, cut and joined at will.
     #[test]
-    fn damaged_frames_harm_nobody_else(
+    fn corrupted_frames_do_not_affect_other_clients(
         picks in prop::collection::vec((any::<Index>(), any::<Index>(), any::<u8>()), 1..10),
-        piece in 1_usize..300,
+        chunk in 1_usize..300,
     ) {
         let samples = samples();
         let mut stream = Vec::new();
-        for (which, place, value) in picks {
+        for (which, offset, value) in picks {
             let mut frame = which.get(&samples).clone();
-            let at = place.index(frame.len());
+            let at = offset.index(frame.len());
             frame[at] = value;
             stream.extend(frame);
         }
-        survive(&stream, piece);
+        assert_isolated(&stream, chunk);
     }
 
-    /// However a session is cut into reads, the answers are the same bytes.
     #[test]
-    fn cuts_change_no_answer(
+    fn output_does_not_depend_on_how_input_is_split(
         picks in prop::collection::vec(any::<Index>(), 1..20),
-        piece in 1_usize..100,
+        chunk in 1_usize..100,
     ) {
         let samples = samples();
         let stream: Vec<u8> = picks.iter().flat_map(|pick| pick.get(&samples).clone()).collect();
-        let talk = |piece: usize| {
+        let exchange = |chunk: usize| {
             let mut node = Node::new();
             let client = node.client();
-            let mut answers = Vec::new();
-            for bytes in stream.chunks(piece) {
-                answers.extend(node.feed_raw(client.conn, bytes));
+            let mut responses = Vec::new();
+            for bytes in stream.chunks(chunk) {
+                responses.extend(node.feed_raw(client.conn, bytes));
             }
-            answers.extend(node.commit_raw().remove(&client.conn).unwrap_or_default());
-            answers
+            responses.extend(node.commit_raw().remove(&client.conn).unwrap_or_default());
+            responses
         };
-        prop_assert_eq!(talk(piece), talk(stream.len().max(1)));
+        prop_assert_eq!(exchange(chunk), exchange(stream.len().max(1)));
     }
 }

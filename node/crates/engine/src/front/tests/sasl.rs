@@ -1,4 +1,4 @@
-//! Logins by SASL: tokens are handed out, and the id counts from the answer on.
+//! Tests for SASL authentication, with the test acting as the driver.
 
 use super::super::SaslStep;
 use super::super::limits::SASL_TOKEN_BYTES_MAX;
@@ -22,9 +22,8 @@ fn done(name: &str, is_super: bool) -> SaslStep {
     SaslStep::Done { name: name.into(), is_super, token: Some(b"end".as_slice().into()) }
 }
 
-/// What the client asks behind its token is asked as the one who has logged in.
 #[test]
-fn requests_wait_for_the_login_before_them() {
+fn requests_after_a_sasl_token_run_with_the_new_identity() {
     let mut node = open();
     let client = node.client();
     let mine = create_with(2, "/mine", b"x", 0, (31, "auth", ""));
@@ -32,17 +31,16 @@ fn requests_wait_for_the_login_before_them() {
     assert!(node.front.wants_sasl_events() && !node.front.wants_batch());
     assert_eq!(node.front.take_sasl_token(client.conn), Some(b"hello"[..].into()));
     node.front.send_sasl_response(client.conn, done("bob", false), node.now_us);
-    let answers = replies(&node.written()[&client.conn]);
-    assert_eq!(outline(&answers), [(1, OK)]);
-    assert_eq!((answers[0].zxid, token(&answers[0])), (0, Some(b"end".to_vec())));
-    assert_eq!(outline(&node.commit()[&client.conn]), [(2, OK), (3, OK)]);
-    let stranger = node.client();
-    assert_eq!(node.ask(stranger, &get(1, "/mine")).error, ErrorCode::NO_AUTH.0);
+    let responses = replies(&node.written()[&client.conn]);
+    assert_eq!(statuses(&responses), [(1, OK)]);
+    assert_eq!((responses[0].zxid, token(&responses[0])), (0, Some(b"end".to_vec())));
+    assert_eq!(statuses(&node.commit()[&client.conn]), [(2, OK), (3, OK)]);
+    let anonymous = node.client();
+    assert_eq!(node.call(anonymous, &get(1, "/mine")).error, ErrorCode::NO_AUTH.0);
 }
 
-/// A login may take several tokens. The client is nobody before the last one.
 #[test]
-fn login_of_several_steps_ends_with_the_last() {
+fn multi_step_exchange_authenticates_on_the_last_step() {
     let mut node = Node::with(Config {
         sasl_enabled: true,
         required_schemes: vec!["sasl".into()],
@@ -53,19 +51,18 @@ fn login_of_several_steps_ends_with_the_last() {
         assert_eq!(node.feed(client.conn, &sasl(xid, b"")), []);
         let step = SaslStep::Challenge(b"more".as_slice().into());
         node.front.send_sasl_response(client.conn, step, node.now_us);
-        let answers = replies(&node.written()[&client.conn]);
-        assert_eq!(token(&answers[0]), Some(b"more".to_vec()));
+        let responses = replies(&node.written()[&client.conn]);
+        assert_eq!(token(&responses[0]), Some(b"more".to_vec()));
     }
     node.feed(client.conn, &sasl(3, b""));
     node.front.send_sasl_response(client.conn, done("root", true), node.now_us);
     node.written();
-    node.ask(client, &create_with(4, "/a", b"", 0, (31, "digest", "a:b")));
-    assert_eq!(node.ask(client, &get(5, "/a")).error, OK, "it passes every ACL");
+    node.call(client, &create_with(4, "/a", b"", 0, (31, "digest", "a:b")));
+    assert_eq!(node.call(client, &get(5, "/a")).error, OK, "a superuser bypasses ACLs");
 }
 
-/// The client is told in the form that it reads, and its connection is closed.
 #[test]
-fn failed_login_ends_the_connection() {
+fn failed_authentication_sends_an_error_and_closes_the_connection() {
     for (required, error) in [
         (vec![], ErrorCode::AUTH_FAILED),
         (vec!["sasl".to_owned()], ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH),
@@ -75,41 +72,39 @@ fn failed_login_ends_the_connection() {
         let client = node.client();
         node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());
         node.front.send_sasl_response(client.conn, SaslStep::Failed, node.now_us);
-        let answers = replies(&node.written()[&client.conn]);
+        let responses = replies(&node.written()[&client.conn]);
         let body = (-1_i32).to_be_bytes().to_vec();
-        assert_eq!(answers, [Reply { xid: 1, zxid: 0, error: error.0, body }]);
+        assert_eq!(responses, [Reply { xid: 1, zxid: 0, error: error.0, body }]);
         assert_eq!(node.actions(), [(client.conn, Action::Close)]);
         assert_eq!(node.front.connections.outstanding(), 0);
     }
 }
 
-/// An id that does not fit in is as good as none.
 #[test]
-fn name_that_is_too_long_fails() {
+fn oversized_user_name_fails_authentication() {
     let mut node = open();
     let client = node.client();
     node.feed(client.conn, &sasl(1, b"x"));
     node.front.send_sasl_response(client.conn, done(&"x".repeat(5_000), false), node.now_us);
-    let answers = replies(&node.written()[&client.conn]);
-    assert_eq!(outline(&answers), [(1, ErrorCode::AUTH_FAILED.0)]);
+    let responses = replies(&node.written()[&client.conn]);
+    assert_eq!(statuses(&responses), [(1, ErrorCode::AUTH_FAILED.0)]);
 }
 
-/// As from a ZooKeeper without SASL: clients would wait for ever for another answer.
+/// This matches ZooKeeper without SASL. Clients would hang on any other response.
 #[test]
-fn token_is_answered_where_nobody_can_log_in() {
+fn token_gets_a_null_response_when_sasl_is_disabled() {
     let mut node = Node::new();
     let client = node.client();
-    let answers = node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());
-    assert_eq!(outline(&answers), [(1, OK), (2, OK)]);
-    assert_eq!((answers[0].zxid, token(&answers[0])), (0, None));
+    let responses = node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());
+    assert_eq!(statuses(&responses), [(1, OK), (2, OK)]);
+    assert_eq!((responses[0].zxid, token(&responses[0])), (0, None));
     assert!(!node.front.wants_sasl_events());
     node.feed(client.conn, &request(3, ops::SASL, &(-1_i32).to_be_bytes()));
     assert_eq!(node.actions(), [(client.conn, Action::Close)]);
 }
 
-/// The driver may answer late. A change of the membership is not mistaken for a login.
 #[test]
-fn answer_without_a_question_reaches_nobody() {
+fn late_sasl_response_does_not_complete_a_reconfig() {
     let mut node = Node::with(Config {
         sasl_enabled: true,
         reconfig_enabled: true,
@@ -124,16 +119,15 @@ fn answer_without_a_question_reaches_nobody() {
     assert_eq!(node.written().len(), 1);
 }
 
-/// As at a ZooKeeper with that provider; and nobody owns what somebody without an id makes.
 #[test]
-fn anybody_may_name_an_id_of_sasl_where_it_is_known() {
+fn sasl_acl_is_valid_only_when_sasl_is_enabled() {
     for (sasl_enabled, expected) in [(true, OK), (false, ErrorCode::INVALID_ACL.0)] {
         let mut node = Node::with(Config { sasl_enabled, ..config() });
         let client = node.client();
         let theirs = create_with(1, "/theirs", b"", 0, (31, "sasl", "bob"));
-        assert_eq!(node.ask(client, &theirs).error, expected);
+        assert_eq!(node.call(client, &theirs).error, expected);
         let mine = create_with(2, "/mine", b"", 0, (31, "auth", ""));
-        assert_eq!(node.ask(client, &mine).error, ErrorCode::INVALID_ACL.0);
+        assert_eq!(node.call(client, &mine).error, ErrorCode::INVALID_ACL.0);
     }
 }
 
@@ -141,12 +135,10 @@ fn anybody_may_name_an_id_of_sasl_where_it_is_known() {
 #[test]
 fn oversized_token_is_never_queued() {
     let mut node = Node::with(Config { sasl_enabled: true, frame_bytes_max: 1 << 20, ..config() });
-    let (is_within_size_limit, oversized) = (node.client().conn, node.client().conn);
-    node.feed(is_within_size_limit, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
+    let (largest, oversized) = (node.client().conn, node.client().conn);
+    node.feed(largest, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
     node.feed(oversized, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX + 1]));
-    assert!(
-        matches!(node.front.take_sasl_events()[..], [(id, Some(_))] if id == is_within_size_limit)
-    );
+    assert!(matches!(node.front.take_sasl_events()[..], [(id, Some(_))] if id == largest));
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 

@@ -1,4 +1,4 @@
-//! Responses that are too large to buffer.
+//! Tests for streaming responses that are too large to buffer.
 
 use super::catalog::{Arguments, Bench, multi};
 use super::long_reads::{events, start, with_tree};
@@ -64,7 +64,7 @@ fn writes_during_a_stream_are_invisible_and_fire_each_watch_once() {
     let read = (ops::MULTI_READ, multi(values.chain([bench.part(ops::EXISTS, "/missing")])));
     let expected = replies(&with_tree(config()).0.run(read.0, &read.1));
     start(&mut bench, &read);
-    bench.node.ask(other, &create(1, "/missing", b""));
+    bench.node.call(other, &create(1, "/missing", b""));
     let mut output = first_part(&mut bench);
     bench.node.feed(other.conn, &[set(2, "/t/39", b""), set(3, "/t/0", b"")].concat());
     output.extend(bench.node.commit_raw().remove(&bench.client.conn).unwrap_or_default());
@@ -73,7 +73,7 @@ fn writes_during_a_stream_are_invisible_and_fire_each_watch_once() {
     let output = replies(&output);
     assert!(output[..1] == expected);
     assert_eq!(events(&output[1..4]), [(1, "/missing"), (3, "/t/39"), (3, "/t/0")]);
-    assert_eq!(outline(&output[4..]), [(PING_XID, OK)]);
+    assert_eq!(statuses(&output[4..]), [(PING_XID, OK)]);
 }
 
 #[test]
@@ -116,17 +116,18 @@ fn response_that_cannot_be_streamed_fails_without_an_eviction() {
         (ops::MULTI_READ, multi(list_after_values.concat())),
         (ops::MULTI_READ, multi(longer_than_a_frame)),
     ] {
-        assert_eq!(outline(&replies(&bench.run(op, &body))), [(1, ErrorCode::BAD_ARGUMENTS.0)]);
+        assert_eq!(statuses(&replies(&bench.run(op, &body))), [(1, ErrorCode::BAD_ARGUMENTS.0)]);
     }
     assert_eq!(bench.node.front.metrics.connections_shed, 0);
 }
 
-/// Replicas restart together. Their requests add up to twice the budget, and every other one follows a write.
+/// Simulates ClickHouse replicas that restart together. Their requests total twice the budget, and every other one
+/// follows a write.
 #[test]
 fn concurrent_oversized_reads_take_turns_without_an_eviction() {
-    const HELD_BYTES: usize = 16 << 20;
-    for (clients, request_bytes) in [(8, HELD_BYTES / 4 - 100), (24, HELD_BYTES / 12)] {
-        let mut bench = Bench::new(Config { memory_bytes_max: HELD_BYTES, ..config() });
+    const MEMORY_BYTES: usize = 16 << 20;
+    for (clients, request_bytes) in [(8, MEMORY_BYTES / 4 - 100), (24, MEMORY_BYTES / 12)] {
+        let mut bench = Bench::new(Config { memory_bytes_max: MEMORY_BYTES, ..config() });
         let path = format!("/{}", "n".repeat(2000));
         bench.fill([path.clone()], Arguments { data: &[7; 3000], ..Arguments::at("") });
         let part = bench.part(ops::GET_DATA, &path);
@@ -153,6 +154,8 @@ fn concurrent_oversized_reads_take_turns_without_an_eviction() {
             (0, 0)
         );
         assert!(!node.front.machine.store().is_pinned());
-        assert!(clients.iter().all(|client| outline(&replies(&client.2)).last() == Some(&(2, OK))));
+        assert!(
+            clients.iter().all(|client| statuses(&replies(&client.2)).last() == Some(&(2, OK)))
+        );
     }
 }

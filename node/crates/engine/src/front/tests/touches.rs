@@ -1,8 +1,8 @@
-//! Sessions over several nodes: kept alive from afar, moved, expired by the leader alone.
+//! Tests for sessions across nodes: activity reports, session moves and expiry by the leader.
 
 use super::*;
 
-/// Two nodes at the same entries; the first one leads.
+/// Two nodes that apply the same entries. The first is initially the leader.
 pub struct Pair(pub [Node; 2]);
 
 impl Pair {
@@ -14,7 +14,7 @@ impl Pair {
         pair
     }
 
-    /// Time goes by on both; the follower's touches arrive if the network lets them.
+    /// Advances both nodes by `count` ticks. The follower's reports reach the leader only if `connected`.
     pub fn tick(&mut self, count: usize, connected: bool) {
         for _ in 0..count {
             self.0.iter_mut().for_each(|node| node.tick(1));
@@ -30,7 +30,7 @@ impl Pair {
         }
     }
 
-    /// Commits everything by the leader's entry; the bytes of each node's connections.
+    /// Commits all pending writes in one entry. Returns each node's output by connection.
     pub fn commit(&mut self) -> [BTreeMap<u64, Vec<u8>>; 2] {
         let nodes = self.0.iter_mut();
         let batches: Vec<_> = nodes.filter_map(|n| n.front.next_batch(usize::MAX)).collect();
@@ -65,9 +65,8 @@ impl Pair {
     }
 }
 
-/// Pings to a follower keep a session alive as long as the leader hears of them.
 #[test]
-fn session_at_a_follower_lives_by_its_touches() {
+fn follower_session_stays_alive_only_while_reports_reach_the_leader() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     for _ in 0..8 {
@@ -85,9 +84,8 @@ fn session_at_a_follower_lives_by_its_touches() {
     assert_eq!(pair.0[1].actions(), [(client.conn, Action::Abort)]);
 }
 
-/// The age counts: what was heard of long ago expires long before what was heard of just now.
 #[test]
-fn touches_carry_their_age() {
+fn reports_carry_the_age_of_the_activity() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     let [_, follower] = &mut pair.0;
@@ -97,7 +95,11 @@ fn touches_carry_their_age() {
     let touches = follower.front.take_touches(follower.now_us);
     assert_eq!(touches.len(), 8 + 16);
     assert_eq!(touches[16..20], 4000_u32.to_be_bytes());
-    assert_eq!(follower.front.take_touches(follower.now_us).len(), 8, "nothing was heard since");
+    assert_eq!(
+        follower.front.take_touches(follower.now_us).len(),
+        8,
+        "no activity since the last report"
+    );
     let [leader, _] = &mut pair.0;
     leader.tick(60);
     assert!(leader.front.merge_touches(&touches, leader.now_us).is_ok());
@@ -106,9 +108,8 @@ fn touches_carry_their_age() {
     assert!(leader.front.merge_touches(&touches[1..], 1).is_err());
 }
 
-/// A new leader knows nothing of what was heard, so everybody gets the full time; only it decides.
 #[test]
-fn new_leader_gives_everybody_the_full_time() {
+fn new_leader_restarts_every_session_timeout() {
     let mut pair = Pair::new();
     let clients = [pair.client(0, 0, [0; 16]), pair.client(1, 0, [0; 16])];
     pair.tick(90, true);
@@ -120,12 +121,11 @@ fn new_leader_gives_everybody_the_full_time() {
     pair.client(0, clients[0].session, clients[0].password);
     pair.tick(5, true);
     pair.commit();
-    assert_eq!(pair.sessions(), [clients[0].session], "the other one was silent");
+    assert_eq!(pair.sessions(), [clients[0].session], "the idle session expired");
     assert_eq!(pair.0[1].actions(), [(clients[1].conn, Action::Close)]);
     assert_eq!(pair.0[0].actions(), [(clients[0].conn, Action::Abort)], "it reconnected");
 }
 
-/// A session moves with its password: the former node cuts its connection off, the new one serves.
 #[test]
 fn session_moves_between_nodes() {
     let mut pair = Pair::new();
@@ -143,13 +143,11 @@ fn session_moves_between_nodes() {
     pair.commit();
     assert_eq!(pair.sessions(), [before.session]);
     pair.0[1].feed(after.conn, &delete(2, "/e"));
-    assert_eq!(outline(&replies(&pair.commit()[1][&after.conn])), [(2, OK)]);
+    assert_eq!(statuses(&replies(&pair.commit()[1][&after.conn])), [(2, OK)]);
 }
 
-/// A node that is behind does not send a session away that it has not heard of; one that has ended is
-/// told so by the log, wherever it asks.
 #[test]
-fn session_is_taken_up_at_a_node_that_is_behind() {
+fn lagging_node_lets_the_log_decide_whether_a_session_exists() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let first = leader.front.connect("::1", 1);
     leader.feed_raw(first, &connect_request(0, [0; 16], 10_000));
@@ -161,7 +159,7 @@ fn session_is_taken_up_at_a_node_that_is_behind() {
     follower.apply(&opening);
     let granted = follower.commit_raw().remove(&client.conn).unwrap_or_default();
     assert_eq!(connect_response(&granted), (10_000, session, password));
-    follower.ask(client, &request(1, ops::CLOSE_SESSION, &[]));
+    follower.call(client, &request(1, ops::CLOSE_SESSION, &[]));
     let late = follower.front.connect("::1", 1);
     assert_eq!(follower.feed_raw(late, &again), []);
     let rejected = follower.commit_raw().remove(&late).unwrap_or_default();
@@ -169,9 +167,8 @@ fn session_is_taken_up_at_a_node_that_is_behind() {
     assert_eq!(follower.actions(), [(client.conn, Action::Close), (late, Action::Close)]);
 }
 
-/// A client that arrives at a follower at the last moment is reported before its session is there.
 #[test]
-fn arriving_session_is_reported() {
+fn reconnecting_session_is_reported_before_it_is_attached() {
     let mut pair = Pair::new();
     let before = pair.client(0, 0, [0; 16]);
     pair.0[0].front.disconnect(before.conn);
@@ -183,9 +180,8 @@ fn arriving_session_is_reported() {
     assert_eq!(connect_response(&granted).1, before.session);
 }
 
-/// A storm of sessions that end leaves those that are alive alone.
 #[test]
-fn storm_of_expiries_spares_the_living() {
+fn mass_expiry_does_not_affect_active_sessions() {
     let mut pair = Pair::new();
     let conns: Vec<u64> = (0..300).map(|_| pair.0[1].front.connect("::1", 1)).collect();
     for conn in &conns {

@@ -1,4 +1,4 @@
-//! Watches end to end: what a client sees, and when.
+//! Tests for the watch events that clients receive, and their order relative to responses.
 
 use super::*;
 
@@ -7,7 +7,7 @@ const DELETED: i32 = 2;
 const CHANGED: i32 = 3;
 const CHILDREN: i32 = 4;
 
-/// (type, path) of an event.
+/// Decodes a watch event into (type, path).
 fn event(reply: &Reply) -> (i32, String) {
     assert_eq!((reply.xid, reply.error), (-1, OK));
     let mut body = Reader::new(&reply.body);
@@ -20,7 +20,7 @@ fn events(replies: &[Reply]) -> Vec<(i32, String)> {
     replies.iter().map(event).collect()
 }
 
-fn told(kind: i32, path: &str) -> (i32, String) {
+fn event_at(kind: i32, path: &str) -> (i32, String) {
     (kind, path.to_owned())
 }
 
@@ -48,54 +48,50 @@ fn set_watches(op: i32, since: i64, lists: &[&[&str]]) -> Vec<u8> {
     request(-8, op, &body)
 }
 
-/// The event of a write comes before its reply, with its zxid, also to the writer itself.
 #[test]
-fn event_comes_before_the_reply_that_shows_it() {
+fn event_precedes_the_write_response_and_has_its_zxid() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &read(1, ops::EXISTS, "/a", true));
     node.feed(client.conn, &create(2, "/a", b""));
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert_eq!(events(&answers[..1]), [told(CREATED, "/a")]);
-    assert_eq!((answers[1].xid, answers[1].zxid), (2, answers[0].zxid));
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    assert_eq!(events(&responses[..1]), [event_at(CREATED, "/a")]);
+    assert_eq!((responses[1].xid, responses[1].zxid), (2, responses[0].zxid));
 }
 
-/// A read that waits between two writes leaves its watch between them.
 #[test]
-fn queued_read_leaves_its_watch_in_its_place() {
+fn queued_read_sets_its_watch_between_the_surrounding_writes() {
     let mut node = Node::new();
     let client = node.client();
-    let mut piped = create(1, "/a", b"1");
-    piped.extend(read(2, ops::GET_DATA, "/a", true));
-    piped.extend(set(3, "/a", b"2"));
-    piped.extend(set(4, "/a", b"3"));
-    node.feed(client.conn, &piped);
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    let xids: Vec<i32> = answers.iter().map(|response| response.xid).collect();
+    let mut pipelined = create(1, "/a", b"1");
+    pipelined.extend(read(2, ops::GET_DATA, "/a", true));
+    pipelined.extend(set(3, "/a", b"2"));
+    pipelined.extend(set(4, "/a", b"3"));
+    node.feed(client.conn, &pipelined);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    let xids: Vec<i32> = responses.iter().map(|response| response.xid).collect();
     assert_eq!(xids, [1, 2, -1, 3, 4]);
-    assert_eq!(event(&answers[2]), told(CHANGED, "/a"));
+    assert_eq!(event(&responses[2]), event_at(CHANGED, "/a"));
 }
 
-/// An event that waits to be written leaves before the answer to a later read.
 #[test]
-fn waiting_event_leaves_before_a_later_read() {
+fn buffered_event_is_sent_before_a_later_read_response() {
     let mut node = Node::new();
     let (watcher, writer) = (node.client(), node.client());
-    node.ask(writer, &create(1, "/a", b"1"));
+    node.call(writer, &create(1, "/a", b"1"));
     node.feed(watcher.conn, &read(1, ops::GET_DATA, "/a", true));
     node.feed(writer.conn, &set(2, "/a", b"2"));
     let payload = node.front.take_entry(1).unwrap_or_default();
     node.index += 1;
     assert_eq!(node.front.apply(node.index, &payload, 1), Ok(true));
-    let answers = node.feed(watcher.conn, &get(2, "/a"));
-    assert_eq!(event(&answers[0]), told(CHANGED, "/a"));
-    assert_eq!(data_of(&answers[1]), b"2");
+    let responses = node.feed(watcher.conn, &get(2, "/a"));
+    assert_eq!(event(&responses[0]), event_at(CHANGED, "/a"));
+    assert_eq!(data_of(&responses[1]), b"2");
     assert_eq!(node.written().keys().copied().collect::<Vec<_>>(), [writer.conn]);
 }
 
-/// Watches are left by reads that succeed, and by exists where there is nothing.
 #[test]
-fn failed_read_leaves_no_watch() {
+fn failed_read_sets_no_watch_except_exists() {
     let mut node = Node::new();
     let client = node.client();
     let frames = [
@@ -109,17 +105,16 @@ fn failed_read_leaves_no_watch() {
     assert_eq!(node.front.watches.watch_count(), 1);
     node.feed(client.conn, &read(5, ops::GET_CHILDREN2, "/", true));
     node.feed(client.conn, &create(6, "/a", b""));
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert_eq!(events(&answers[..2]), [told(CREATED, "/a"), told(CHILDREN, "/")]);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    assert_eq!(events(&responses[..2]), [event_at(CREATED, "/a"), event_at(CHILDREN, "/")]);
 }
 
-/// A deletion is told once to a connection that watches data and children, then the parent's list.
 #[test]
-fn deletion_is_told_once() {
+fn deletion_sends_one_event_for_data_and_child_watches() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
-    node.ask(writer, &create(1, "/p", b""));
-    node.ask(writer, &create(2, "/p/c", b""));
+    node.call(writer, &create(1, "/p", b""));
+    node.call(writer, &create(2, "/p/c", b""));
     let frames = [
         read(1, ops::GET_DATA, "/p/c", true),
         read(2, ops::GET_CHILDREN, "/p/c", true),
@@ -127,143 +122,138 @@ fn deletion_is_told_once() {
     ];
     node.feed(client.conn, &frames.concat());
     node.feed(writer.conn, &delete(3, "/p/c"));
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert_eq!(events(&answers), [told(DELETED, "/p/c"), told(CHILDREN, "/p")]);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    assert_eq!(events(&responses), [event_at(DELETED, "/p/c"), event_at(CHILDREN, "/p")]);
 }
 
-/// Persistent and recursive watches stay; addWatch answers with an error code of 0.
 #[test]
-fn lasting_watches_stay() {
+fn persistent_and_recursive_watches_fire_repeatedly() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
-    assert_eq!(node.ask(client, &add_watch(1, "/p", 0)).body, [0, 0, 0, 0]);
-    assert_eq!(node.ask(client, &add_watch(2, "/p", 1)).error, OK);
-    let rejected = node.ask(client, &add_watch(3, "/p", 7));
+    assert_eq!(node.call(client, &add_watch(1, "/p", 0)).body, [0, 0, 0, 0]);
+    assert_eq!(node.call(client, &add_watch(2, "/p", 1)).error, OK);
+    let rejected = node.call(client, &add_watch(3, "/p", 7));
     assert_eq!(rejected.error, ErrorCode::MARSHALLING_ERROR.0);
     let frames = [create(1, "/p", b""), create(2, "/p/c", b""), set(3, "/p/c", b"")];
     node.feed(writer.conn, &frames.concat());
     node.feed(writer.conn, &delete(4, "/p/c"));
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
     let expected = [
-        told(CREATED, "/p"),
-        told(CREATED, "/p/c"),
-        told(CHILDREN, "/p"),
-        told(CHANGED, "/p/c"),
-        told(DELETED, "/p/c"),
-        told(CHILDREN, "/p"),
+        event_at(CREATED, "/p"),
+        event_at(CREATED, "/p/c"),
+        event_at(CHILDREN, "/p"),
+        event_at(CHANGED, "/p/c"),
+        event_at(DELETED, "/p/c"),
+        event_at(CHILDREN, "/p"),
     ];
-    assert_eq!(events(&answers), expected);
+    assert_eq!(events(&responses), expected);
 }
 
-/// An event goes to those who may read the znode. The others keep their watches, by which they could tell
-/// otherwise, and hear of the next event that is theirs to know.
+/// Watchers without permission keep their watches, because losing one would reveal the event.
 #[test]
-fn event_is_kept_from_those_who_may_not_read() {
+fn event_requires_read_permission() {
     let mut node = Node::new();
-    let (stranger, owner) = (node.client(), node.client());
-    for client in [stranger, owner] {
+    let (anonymous, owner) = (node.client(), node.client());
+    for client in [anonymous, owner] {
         node.feed(client.conn, &read(1, ops::EXISTS, "/s", true));
     }
-    node.ask(owner, &auth("digest", b"bob:pw"));
+    node.call(owner, &auth("digest", b"bob:pw"));
     let frame = create_with(2, "/s", b"", 0, (31, "auth", ""));
     node.feed(owner.conn, &frame);
-    let mut answers = node.commit();
-    assert_eq!(answers.remove(&stranger.conn), None);
-    let own = answers.remove(&owner.conn).unwrap_or_default();
-    assert_eq!(event(&own[0]), told(CREATED, "/s"));
-    assert_eq!(node.ask(stranger, &watch_op(2, ops::CHECK_WATCHES, "/s", 2)).error, OK);
+    let mut responses = node.commit();
+    assert_eq!(responses.remove(&anonymous.conn), None);
+    let own = responses.remove(&owner.conn).unwrap_or_default();
+    assert_eq!(event(&own[0]), event_at(CREATED, "/s"));
+    assert_eq!(node.call(anonymous, &watch_op(2, ops::CHECK_WATCHES, "/s", 2)).error, OK);
     node.feed(owner.conn, &[delete(3, "/s"), create(4, "/s", b"")].concat());
-    let record_remote_touch = node.commit().remove(&stranger.conn).unwrap_or_default();
-    assert_eq!(events(&record_remote_touch), [told(CREATED, "/s")]);
+    let received = node.commit().remove(&anonymous.conn).unwrap_or_default();
+    assert_eq!(events(&received), [event_at(CREATED, "/s")]);
     assert_eq!(node.front.watches.watch_count(), 0);
 }
 
-/// Nor can a stranger ask by setWatches whether a private znode was made or changed, in the list of any
-/// kind: a change and no change look alike, at once and later.
 #[test]
-fn set_watches_tells_a_stranger_nothing() {
+fn set_watches_does_not_leak_changes_without_read_permission() {
     for is_changed in [false, true] {
         let mut node = Node::new();
-        let (stranger, owner) = (node.client(), node.client());
-        node.ask(owner, &auth("digest", b"bob:pw"));
-        node.ask(owner, &create_with(1, "/s", b"", 0, (31, "auth", "")));
+        let (anonymous, owner) = (node.client(), node.client());
+        node.call(owner, &auth("digest", b"bob:pw"));
+        node.call(owner, &create_with(1, "/s", b"", 0, (31, "auth", "")));
         let since = node.front.machine().last_zxid();
         let change = |node: &mut Node| {
-            node.ask(owner, &set(2, "/s", b"x"));
-            node.ask(owner, &create(3, "/s/c", b""));
-            node.ask(owner, &delete(4, "/s/c"));
+            node.call(owner, &set(2, "/s", b"x"));
+            node.call(owner, &create(3, "/s/c", b""));
+            node.call(owner, &delete(4, "/s/c"));
         };
         if is_changed {
             change(&mut node);
         }
         let lists: [&[&str]; 3] = [&["/s"], &["/s"], &["/s"]];
-        let answers = node.feed(stranger.conn, &set_watches(ops::SET_WATCHES, since, &lists));
-        assert_eq!(outline(&answers), [(-8, OK)]);
+        let responses = node.feed(anonymous.conn, &set_watches(ops::SET_WATCHES, since, &lists));
+        assert_eq!(statuses(&responses), [(-8, OK)]);
         if is_changed {
             change(&mut node);
         }
         for kind in [1, 2] {
             let frame = watch_op(5, ops::CHECK_WATCHES, "/s", kind);
-            assert_eq!(node.ask(stranger, &frame).error, OK);
+            assert_eq!(node.call(anonymous, &frame).error, OK);
         }
-        let answers = node.feed(owner.conn, &set_watches(ops::SET_WATCHES, since, &lists));
-        assert_eq!(answers.len(), if is_changed { 4 } else { 2 }, "the owner is told");
+        let responses = node.feed(owner.conn, &set_watches(ops::SET_WATCHES, since, &lists));
+        assert_eq!(responses.len(), if is_changed { 4 } else { 2 }, "the owner gets the events");
     }
 }
 
-/// setWatches tells what was missed, before its reply and with zxid -1, and arms the rest.
 #[test]
-fn set_watches_catches_up() {
+fn set_watches_reports_missed_changes_and_sets_the_rest() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
     for path in ["/old", "/changed", "/parent"] {
-        node.ask(writer, &create(1, path, b""));
+        node.call(writer, &create(1, path, b""));
     }
     let since = node.front.machine().last_zxid();
-    node.ask(writer, &set(2, "/changed", b"x"));
-    node.ask(writer, &create(3, "/parent/c", b""));
+    node.call(writer, &set(2, "/changed", b"x"));
+    node.call(writer, &create(3, "/parent/c", b""));
     let lists: [&[&str]; 3] =
         [&["/old", "/changed", "/gone"], &["/old", "/absent"], &["/old", "/parent", "/gone/too"]];
-    let answers = node.feed(client.conn, &set_watches(ops::SET_WATCHES, since, &lists));
-    let (reply, missed) = answers.split_last().unwrap_or_else(|| unreachable!());
+    let responses = node.feed(client.conn, &set_watches(ops::SET_WATCHES, since, &lists));
+    let (reply, missed) = responses.split_last().unwrap_or_else(|| unreachable!());
     assert_eq!((reply.xid, reply.error, reply.body.len()), (-8, OK, 0));
     assert!(missed.iter().all(|event| event.zxid == -1));
     let expected = [
-        told(CHANGED, "/changed"),
-        told(DELETED, "/gone"),
-        told(CREATED, "/old"),
-        told(CHILDREN, "/parent"),
-        told(DELETED, "/gone/too"),
+        event_at(CHANGED, "/changed"),
+        event_at(DELETED, "/gone"),
+        event_at(CREATED, "/old"),
+        event_at(CHILDREN, "/parent"),
+        event_at(DELETED, "/gone/too"),
     ];
     assert_eq!(events(missed), expected);
     let frames = [set(4, "/old", b""), create(5, "/absent", b""), create(6, "/old/c", b"")];
     node.feed(writer.conn, &frames.concat());
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    let expected = [told(CHANGED, "/old"), told(CREATED, "/absent"), told(CHILDREN, "/old")];
-    assert_eq!(events(&answers), expected);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    let expected =
+        [event_at(CHANGED, "/old"), event_at(CREATED, "/absent"), event_at(CHILDREN, "/old")];
+    assert_eq!(events(&responses), expected);
 }
 
-/// setWatches2 brings lasting watches too; one that does not decode arms nothing.
 #[test]
-fn set_watches2_arms_lasting_watches() {
+fn set_watches2_sets_persistent_watches_unless_malformed() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
     let lists: [&[&str]; 5] = [&[], &[], &[], &["/p"], &["/r"]];
     let whole = set_watches(ops::SET_WATCHES2, 0, &lists);
-    let cut = framed(&whole[4..whole.len() - 1]);
-    let answers = node.feed(client.conn, &cut);
-    assert_eq!(outline(&answers), [(-8, ErrorCode::MARSHALLING_ERROR.0)]);
+    let truncated = framed(&whole[4..whole.len() - 1]);
+    let responses = node.feed(client.conn, &truncated);
+    assert_eq!(statuses(&responses), [(-8, ErrorCode::MARSHALLING_ERROR.0)]);
     assert_eq!(node.front.watches.watch_count(), 0);
-    assert_eq!(outline(&node.feed(client.conn, &whole)), [(-8, OK)]);
+    assert_eq!(statuses(&node.feed(client.conn, &whole)), [(-8, OK)]);
     for path in ["/p", "/r", "/r/below"] {
         node.feed(writer.conn, &create(1, path, b""));
     }
-    let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    let expected = [told(CREATED, "/p"), told(CREATED, "/r"), told(CREATED, "/r/below")];
-    assert_eq!(events(&answers), expected);
+    let responses = node.commit().remove(&client.conn).unwrap_or_default();
+    let expected =
+        [event_at(CREATED, "/p"), event_at(CREATED, "/r"), event_at(CREATED, "/r/below")];
+    assert_eq!(events(&responses), expected);
 }
 
-/// checkWatches and removeWatches know the kinds apart.
 #[test]
 fn watches_are_checked_and_removed_by_kind() {
     let mut node = Node::new();
@@ -272,19 +262,18 @@ fn watches_are_checked_and_removed_by_kind() {
     node.feed(client.conn, &add_watch(2, "/a", 1));
     let absent = ErrorCode::NO_WATCHER.0;
     for (kind, found) in [(1, absent), (2, OK), (3, OK), (4, absent), (5, OK), (6, -5)] {
-        let response = node.ask(client, &watch_op(3, ops::CHECK_WATCHES, "/a", kind));
+        let response = node.call(client, &watch_op(3, ops::CHECK_WATCHES, "/a", kind));
         assert_eq!((kind, response.error, response.body.len()), (kind, found, 0));
     }
-    assert_eq!(node.ask(client, &watch_op(4, ops::REMOVE_WATCHES, "/a", 1)).error, absent);
-    assert_eq!(node.ask(client, &watch_op(5, ops::REMOVE_WATCHES, "/a", 2)).error, OK);
-    assert_eq!(node.ask(client, &watch_op(6, ops::REMOVE_WATCHES, "/a", 2)).error, absent);
-    assert_eq!(node.ask(client, &watch_op(7, ops::REMOVE_WATCHES, "/a", 3)).error, OK);
+    assert_eq!(node.call(client, &watch_op(4, ops::REMOVE_WATCHES, "/a", 1)).error, absent);
+    assert_eq!(node.call(client, &watch_op(5, ops::REMOVE_WATCHES, "/a", 2)).error, OK);
+    assert_eq!(node.call(client, &watch_op(6, ops::REMOVE_WATCHES, "/a", 2)).error, absent);
+    assert_eq!(node.call(client, &watch_op(7, ops::REMOVE_WATCHES, "/a", 3)).error, OK);
     assert_eq!(node.front.watches.watch_count(), 0);
 }
 
-/// A connection that went is told nothing, and its watches are gone.
 #[test]
-fn watches_go_with_their_connection() {
+fn disconnect_removes_the_connections_watches() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
     node.feed(client.conn, &add_watch(1, "/", 1));

@@ -1,22 +1,22 @@
-//! The clients of the random histories, who keep books: one answer for each request, in order.
+//! Clients for the randomized tests. They check that each request gets exactly one response, in order.
 
 use std::collections::VecDeque;
 
 use super::super::*;
-use super::world::{NODES, Numbers, World};
+use super::world::{NODES, Rng, World};
 
-/// What a client may have outstanding, so that none is told to slow down.
+/// The limit on a client's outstanding requests, low enough to avoid backpressure.
 const OUTSTANDING_MAX: usize = 12;
 const LINKS_MAX: usize = 8;
 
-/// A request that was sent: what it was, and the zxid that anybody had been told of before.
-pub struct Asked {
+/// A request awaiting its response, with the highest zxid acknowledged to any client before it was sent.
+pub struct SentRequest {
     xid: i32,
     op: i32,
-    told_zxid: i64,
+    acknowledged_zxid: i64,
 }
 
-/// One connection of a client, and all that went over it.
+/// A client connection and its request history.
 pub struct Link {
     pub at: usize,
     pub conn: u64,
@@ -24,22 +24,22 @@ pub struct Link {
     password: [u8; 16],
     pub open: bool,
     pub closed: bool,
-    pub waiting: VecDeque<Asked>,
-    /// Paths in the order in which their creation was asked for, and whether it was confirmed.
+    pub waiting: VecDeque<SentRequest>,
+    /// The paths to create, in request order, and whether each was acknowledged.
     pub writes: Vec<(String, bool)>,
     last_zxid: i64,
 }
 
 impl Link {
-    /// A new process of a node uses the ids of the former one again.
+    /// Returns whether this is the open connection `conn` of node `at`. A restarted node reuses connection IDs.
     pub fn is(&self, at: usize, conn: u64) -> bool {
         !self.closed && (self.at, self.conn) == (at, conn)
     }
 }
 
 impl World {
-    pub fn connect(&mut self, numbers: &mut Numbers) {
-        self.connect_to(numbers.below(NODES as u64) as usize, 0, [0; 16]);
+    pub fn connect(&mut self, rng: &mut Rng) {
+        self.connect_to(rng.below(NODES as u64) as usize, 0, [0; 16]);
     }
 
     fn connect_to(&mut self, at: usize, session: i64, password: [u8; 16]) {
@@ -64,31 +64,31 @@ impl World {
         self.feed(self.links.len() - 1, &connect_request(session, password, 40_000));
     }
 
-    /// A client takes its session to another node, while the old connection still stands.
-    pub fn move_session(&mut self, numbers: &mut Numbers) {
-        let Some(link) = self.pick_open(numbers) else { return };
+    /// Moves a session to another node while its old connection is still open.
+    pub fn move_session(&mut self, rng: &mut Rng) {
+        let Some(link) = self.pick_open(rng) else { return };
         let Link { at, session, password, .. } = self.links[link];
-        // That one may not have heard of the session yet.
+        // The new node may not have applied the session's creation yet.
         self.connect_to((at + 1) % NODES, session, password);
     }
 
-    fn pick_open(&self, numbers: &mut Numbers) -> Option<usize> {
+    fn pick_open(&self, rng: &mut Rng) -> Option<usize> {
         let open = |link: &&usize| self.links[**link].open && !self.links[**link].closed;
         let all: Vec<usize> = (0..self.links.len()).collect();
         let open: Vec<usize> = all.iter().filter(open).copied().collect();
-        let nth = numbers.below(open.len().max(1) as u64) as usize;
+        let nth = rng.below(open.len().max(1) as u64) as usize;
         open.get(nth).copied()
     }
 
-    pub fn ask_something(&mut self, numbers: &mut Numbers) {
-        let Some(at) = self.pick_open(numbers) else { return };
+    pub fn send_random_requests(&mut self, rng: &mut Rng) {
+        let Some(at) = self.pick_open(rng) else { return };
         let (mut bytes, mut xid) = (Vec::new(), self.links[at].writes.len() as i32 * 100);
-        for _ in 0..=numbers.below(3) {
+        for _ in 0..=rng.below(3) {
             if self.links[at].waiting.len() >= OUTSTANDING_MAX {
                 break;
             }
             xid += 1;
-            let op = match numbers.below(10) {
+            let op = match rng.below(10) {
                 0..=5 => {
                     let path = format!("/n{}", self.next_path);
                     self.next_path += 1;
@@ -105,8 +105,8 @@ impl World {
                     ops::EXISTS
                 }
             };
-            let told_zxid = self.told_zxid;
-            self.links[at].waiting.push_back(Asked { xid, op, told_zxid });
+            let acknowledged_zxid = self.acknowledged_zxid;
+            self.links[at].waiting.push_back(SentRequest { xid, op, acknowledged_zxid });
         }
         self.feed(at, &bytes);
     }
@@ -114,53 +114,59 @@ impl World {
     fn feed(&mut self, link: usize, bytes: &[u8]) {
         let Link { at, conn, .. } = self.links[link];
         let output = self.nodes[at].feed_raw(conn, bytes);
-        self.take_answers(link, &output);
-        self.obey(at);
+        self.check_responses(link, &output);
+        self.perform_actions(at);
     }
 
-    /// Everything a node has to say, to whom it may concern.
+    /// Delivers a node's output to its clients, and performs its actions.
     pub fn deliver(&mut self, at: usize, written: BTreeMap<u64, Vec<u8>>) {
         for (conn, bytes) in written {
             if let Some(link) = self.links.iter().position(|link| link.is(at, conn)) {
-                self.take_answers(link, &bytes);
+                self.check_responses(link, &bytes);
             }
         }
-        self.obey(at);
+        self.perform_actions(at);
     }
 
-    fn take_answers(&mut self, at: usize, mut bytes: &[u8]) {
+    fn check_responses(&mut self, at: usize, mut bytes: &[u8]) {
         let link = &mut self.links[at];
         if !link.open && !bytes.is_empty() {
             let (granted, rest) = bytes.split_at(41);
             let (timeout, session, password) = connect_response(granted);
-            assert!(timeout > 0, "no session expires here");
+            assert!(timeout > 0, "session expired unexpectedly");
             (link.session, link.password, link.open, bytes) = (session, password, true, rest);
         }
         for reply in replies(bytes) {
-            let asked = link.waiting.pop_front();
-            let Some(asked) = asked else { unreachable!("{reply:?} was not asked for") };
-            assert_eq!((reply.xid, reply.error), (asked.xid, OK), "in order, and once");
-            assert!(reply.zxid >= link.last_zxid, "time does not go back");
+            let sent_request = link.waiting.pop_front();
+            let Some(sent_request) = sent_request else {
+                unreachable!("unexpected response {reply:?}")
+            };
+            assert_eq!(
+                (reply.xid, reply.error),
+                (sent_request.xid, OK),
+                "missing, duplicate or reordered response"
+            );
+            assert!(reply.zxid >= link.last_zxid, "zxid went backward");
             link.last_zxid = reply.zxid;
-            if asked.op == ops::SYNC || (asked.op == ops::EXISTS && link.at == 2) {
-                assert!(reply.zxid >= asked.told_zxid, "it must show what was told before");
+            if sent_request.op == ops::SYNC || (sent_request.op == ops::EXISTS && link.at == 2) {
+                assert!(reply.zxid >= sent_request.acknowledged_zxid, "stale read after a barrier");
             }
-            if asked.op == ops::CREATE {
+            if sent_request.op == ops::CREATE {
                 let path = Reader::new(&reply.body).string().unwrap_or_default().to_owned();
                 let write = link.writes.iter_mut().find(|write| !write.1);
-                let Some(write) = write else { unreachable!("{path} was not asked for") };
+                let Some(write) = write else { unreachable!("unexpected create of {path}") };
                 assert_eq!(write.0, path);
                 write.1 = true;
-                self.told_zxid = self.told_zxid.max(reply.zxid);
+                self.acknowledged_zxid = self.acknowledged_zxid.max(reply.zxid);
             }
             self.responded += 1;
         }
     }
 
-    pub fn obey(&mut self, at: usize) {
+    pub fn perform_actions(&mut self, at: usize) {
         for (conn, action, reason) in self.nodes[at].front.take_actions() {
             assert_eq!(action, Action::Abort, "{reason}");
-            self.cut_off += 1;
+            self.aborted += 1;
             self.moved += usize::from(reason.contains("moved"));
             self.nodes[at].front.disconnect(conn);
             for link in self.links.iter_mut().filter(|link| link.is(at, conn)) {

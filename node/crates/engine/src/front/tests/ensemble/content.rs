@@ -1,4 +1,4 @@
-//! What a snapshot holds, whatever the node's slots are.
+//! Helpers to compare snapshots independently of each node's slot assignment.
 
 use super::super::*;
 
@@ -14,8 +14,8 @@ pub fn snapshot(node: &mut Node) -> Vec<u8> {
     }
 }
 
-/// A snapshot without its frames: all but the znodes, and the rest of each znode by its path. Slots
-/// are a node's own affair.
+/// Returns a snapshot's non-znode sections, and its znode records by path. Slot numbers differ between nodes, so they
+/// are dropped.
 pub fn records(node: &mut Node) -> (Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>) {
     let (bytes, mut others, mut znodes) = (snapshot(node), Vec::new(), BTreeMap::new());
     let mut reader = Reader::new(&bytes);

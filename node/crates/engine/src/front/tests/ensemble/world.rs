@@ -1,4 +1,4 @@
-//! The world of the random histories: three nodes, one log, and what happens between them.
+//! The simulated ensemble for the randomized tests: three nodes, one log and the network between them.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,10 +8,10 @@ use super::content::snapshot;
 
 pub const NODES: usize = 3;
 
-/// A small generator of numbers, the same in every run.
-pub struct Numbers(u64);
+/// A deterministic xorshift random number generator.
+pub struct Rng(u64);
 
-impl Numbers {
+impl Rng {
     pub fn seeded(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
@@ -27,23 +27,23 @@ impl Numbers {
 pub struct World {
     pub nodes: [Node; NODES],
     pub responded: usize,
-    pub cut_off: usize,
+    pub aborted: usize,
     pub moved: usize,
-    pub given_up: u64,
+    pub abandoned: u64,
     pub links: Vec<Link>,
-    /// Committed entries; the first one is the nodes' own beginning.
+    /// The committed entries. The first stands in for each node's bootstrap entry.
     log: Vec<Vec<u8>>,
-    /// Entries of the leader that may still get lost.
+    /// Entries that are proposed but not committed.
     proposed: VecDeque<Vec<u8>>,
     leader: usize,
-    /// The number of each node's newest batch that the leader was sent.
+    /// For each node, the number of the latest batch sent to the leader.
     sent: [u64; NODES],
-    /// Batches up to this number are lost to everybody.
+    /// For each node, batches up to this number are permanently lost.
     lost: [u64; NODES],
     inbox: VecDeque<Vec<u8>>,
     tokens: [VecDeque<(u64, u64)>; NODES],
-    /// The latest zxid that any client was told of.
-    pub told_zxid: i64,
+    /// The highest zxid acknowledged to any client.
+    pub acknowledged_zxid: i64,
     pub next_path: u64,
     next_origin: u64,
 }
@@ -59,9 +59,9 @@ impl World {
         let mut world = Self {
             nodes: core::array::from_fn(|at| node(at, seed * 100 + at as u64)),
             responded: 0,
-            cut_off: 0,
+            aborted: 0,
             moved: 0,
-            given_up: 0,
+            abandoned: 0,
             links: Vec::new(),
             log: vec![Vec::new()],
             proposed: VecDeque::new(),
@@ -70,7 +70,7 @@ impl World {
             lost: [0; NODES],
             inbox: VecDeque::new(),
             tokens: Default::default(),
-            told_zxid: 0,
+            acknowledged_zxid: 0,
             next_path: 0,
             next_origin: seed * 100 + 10,
         };
@@ -78,9 +78,9 @@ impl World {
         world
     }
 
-    // ---- the way to the log
+    // Replication
 
-    /// Builds what a node gathered, and sends the leader what it was not sent yet.
+    /// Builds a node's next batch, and sends its unsent batches to the leader.
     pub fn forward(&mut self, at: usize) {
         let front = &mut self.nodes[at].front;
         front.next_batch(usize::MAX);
@@ -92,10 +92,10 @@ impl World {
         }
     }
 
-    /// The connection to the leader was lost: what is not settled goes there again, from the first.
-    pub fn send_again(&mut self, at: usize, numbers: &mut Numbers) {
-        if numbers.below(2) == 0 {
-            // What was under way is lost, for everybody: later ones must not arrive without it.
+    /// Simulates a reconnect to the leader, after which the node resends all pending batches.
+    pub fn resend_batches(&mut self, at: usize, rng: &mut Rng) {
+        if rng.below(2) == 0 {
+            // Drop every batch in flight, so that no later batch arrives without its predecessors.
             self.inbox.clear();
             self.sent = [0; NODES];
         }
@@ -103,29 +103,29 @@ impl World {
         self.forward(at);
     }
 
-    pub fn finish(&mut self, numbers: &mut Numbers) {
-        let count = numbers.below(self.inbox.len() as u64 + 1) as usize;
+    pub fn propose_entry(&mut self, rng: &mut Rng) {
+        let count = rng.below(self.inbox.len() as u64 + 1) as usize;
         let batches: Vec<Vec<u8>> = self.inbox.drain(..count).collect();
         let batches: Vec<&[u8]> = batches.iter().map(Vec::as_slice).collect();
         let entry = self.nodes[self.leader].front.build_entry(5000, &batches);
         self.proposed.extend(entry);
     }
 
-    pub fn commit_some(&mut self, numbers: &mut Numbers) {
-        let count = numbers.below(self.proposed.len() as u64 + 1) as usize;
+    pub fn commit_some(&mut self, rng: &mut Rng) {
+        let count = rng.below(self.proposed.len() as u64 + 1) as usize;
         self.log.extend(self.proposed.drain(..count));
     }
 
-    /// The next leader has some of what was proposed, and nothing that was under way.
-    pub fn change_leader(&mut self, numbers: &mut Numbers) {
-        self.commit_some(numbers);
+    /// Elects the next node. It keeps a prefix of the proposed entries, and batches in flight are lost.
+    pub fn change_leader(&mut self, rng: &mut Rng) {
+        self.commit_some(rng);
         self.proposed.clear();
         self.inbox.clear();
         self.sent = [0; NODES];
         self.nodes[self.leader].front.set_leader(false, 1);
         self.leader = (self.leader + 1) % NODES;
         self.nodes[self.leader].front.set_leader(true, 1);
-        // The entry with which a leader begins.
+        // The new leader's no-op entry.
         self.log.push(Vec::new());
     }
 
@@ -142,7 +142,7 @@ impl World {
         }
     }
 
-    /// The oldest token is granted, or lost and answered by the next one.
+    /// Grants the oldest barrier token. Sometimes drops it, so that the next grant has to cover it.
     pub fn grant(&mut self, at: usize) {
         if self.tokens[at].len() > 2 {
             self.tokens[at].pop_front();
@@ -164,14 +164,14 @@ impl World {
         }
     }
 
-    // ---- what must not happen too often
+    // Faults
 
-    /// A node that is behind gets the state of one that is not.
+    /// Installs the next node's snapshot on this node, if this node is behind.
     pub fn install_snapshot(&mut self, at: usize) {
         let from = (at + 1) % NODES;
         if self.nodes[from].index > self.nodes[at].index {
             self.copy_state(from, at);
-            self.obey(at);
+            self.perform_actions(at);
         }
     }
 
@@ -179,16 +179,16 @@ impl World {
         let bytes = snapshot(&mut self.nodes[from]);
         let front = &mut self.nodes[to].front;
         front.restore_begin();
-        for piece in bytes.chunks(777) {
-            assert_eq!(front.restore_chunk(piece), Ok(()));
+        for chunk in bytes.chunks(777) {
+            assert_eq!(front.restore_chunk(chunk), Ok(()));
         }
         assert_eq!(front.restore_end(), Ok(()));
         self.nodes[to].index = self.nodes[from].index;
     }
 
-    /// A process ends, and another one takes its place with what the log and a snapshot hold.
-    pub fn begin_anew(&mut self, at: usize) {
-        self.given_up += self.nodes[at].front.metrics.batches_discarded;
+    /// Replaces a node with a new process that starts from another node's snapshot.
+    pub fn restart(&mut self, at: usize) {
+        self.abandoned += self.nodes[at].front.metrics.batches_discarded;
         for link in self.links.iter_mut().filter(|link| link.at == at) {
             link.closed = true;
         }
@@ -198,27 +198,27 @@ impl World {
         (self.sent[at], self.lost[at]) = (0, 0);
         self.tokens[at].clear();
         self.copy_state((at + 1) % NODES, at);
-        self.obey(at);
-        // Its own log may be ahead of the snapshot, or behind what the others know.
+        self.perform_actions(at);
+        // Apply one more entry, as if the node's own log were ahead of the snapshot.
         self.apply_next(at);
     }
 
-    /// The bytes of some batches are gone.
-    pub fn lose_batches(&mut self, at: usize, numbers: &mut Numbers) {
+    /// Permanently loses some of a node's pending batches.
+    pub fn lose_batches(&mut self, at: usize, rng: &mut Rng) {
         self.forward(at);
         let kept = self.nodes[at].front.pending_batches();
         if let Some((first, _)) = kept.front() {
-            self.lost[at] = first - 1 + numbers.below(kept.len() as u64 + 1);
+            self.lost[at] = first - 1 + rng.below(kept.len() as u64 + 1);
         }
         self.inbox.clear();
         self.sent = [0; NODES];
     }
 
-    // ---- the end
+    // Final checks
 
-    /// Nothing fails any more, and everything gets where it should.
+    /// Runs without faults until every request is complete.
     pub fn settle(&mut self) {
-        // A batch that is lost is noticed by the next one.
+        // A lost batch is detected only when a later one is applied.
         (0..NODES).for_each(|at| self.open_link(at, 0, [0; 16]));
         for _ in 0..4 {
             for at in 0..NODES {
@@ -243,8 +243,8 @@ impl World {
                 }
             }
         }
-        let given_up = self.nodes.iter().map(|node| node.front.metrics.batches_discarded);
-        self.given_up += given_up.sum::<u64>();
+        let abandoned = self.nodes.iter().map(|node| node.front.metrics.batches_discarded);
+        self.abandoned += abandoned.sum::<u64>();
     }
 
     pub fn check(&self, seed: u64) {
@@ -256,9 +256,9 @@ impl World {
         let machine = self.nodes[0].front.machine();
         for link in &self.links {
             if !link.closed {
-                assert!(link.open && link.waiting.is_empty(), "seed {seed}: unanswered");
+                assert!(link.open && link.waiting.is_empty(), "seed {seed}: missing response");
             }
-            // What was applied of one connection is a beginning of what it asked for.
+            // The applied writes of a connection must be a prefix of its requests.
             let applied: Vec<bool> =
                 link.writes.iter().map(|(path, _)| machine.zxids(path).is_some()).collect();
             assert!(applied.is_sorted_by(|a, b| a >= b), "seed {seed}: {applied:?}");
