@@ -1,4 +1,4 @@
-"""The CRDs: they are up to date, structural and bounded, and have the same defaults as the models."""
+"""Tests that the CRDs are up to date, structural and bounded, and share the models' defaults."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,7 +22,7 @@ def schema_of(resource: CustomResource) -> dict[str, Any]:
 
 
 def nodes(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[str, Any]]]:
-    """Every schema within a schema, with its path."""
+    """Yield every nested schema with its path."""
     yield path, schema
     for name, child in schema.get("properties", {}).items():
         yield from nodes(child, f"{path}.{name}")
@@ -41,15 +41,14 @@ def test_crds_chart_links_to_the_crds_directory() -> None:
     assert (ROOT / "charts/raftkeeper-crds/templates").samefile(ROOT / "crds")
 
 
-def test_reference_page_is_of_the_models() -> None:
-    """docs/reference/resources.md is what `make crds` would write."""
+def test_reference_page_is_up_to_date() -> None:
     page = ROOT / "docs" / "reference" / "resources.md"
     assert page.read_text(encoding="utf-8") == reference_page(), "run make crds"
 
 
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)
-def test_every_part_of_a_spec_is_bounded(resource: CustomResource) -> None:
-    """Each string, list and map of a spec has a maximum size, because the cost of CEL rules depends on it."""
+def test_every_spec_field_has_a_maximum_size(resource: CustomResource) -> None:
+    """The estimated cost of CEL rules depends on these bounds."""
     unbounded = []
     for path, node in nodes(schema_of(resource)["properties"]["spec"]):
         kind = node.get("type")
@@ -59,13 +58,12 @@ def test_every_part_of_a_spec_is_bounded(resource: CustomResource) -> None:
             unbounded.append(path)
         if "additionalProperties" in node and "maxProperties" not in node:
             unbounded.append(path)
-    # These fields are in the schema only so that they can be refused; see FORBIDDEN_POD_FIELDS.
+    # These fields are in the schema only to be rejected; see FORBIDDEN_POD_FIELDS.
     assert [path for path in unbounded if not path.startswith(".podTemplate.spec.")] == []
 
 
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)
 def test_schema_is_structural(resource: CustomResource) -> None:
-    """Each node has a type, and contains only keywords that Kubernetes knows."""
     for path, node in nodes(schema_of(resource)):
         assert "type" in node or node.get("x-kubernetes-int-or-string"), path
         assert not {"$ref", "title", "allOf", "$defs", "const"} & set(node), path
@@ -75,8 +73,7 @@ def test_schema_is_structural(resource: CustomResource) -> None:
             )
 
 
-def test_rules_have_messages_for_people() -> None:
-    """The message of each rule is a sentence, and contains no CEL."""
+def test_rule_messages_are_prose_not_cel() -> None:
     for resource in RESOURCES:
         for path, node in nodes(schema_of(resource)):
             for rule in node.get("x-kubernetes-validations", ()):
@@ -85,7 +82,7 @@ def test_rules_have_messages_for_people() -> None:
 
 
 def defaulted(schema: dict[str, Any], value: Any) -> Any:
-    """What the API server makes of a value: missing fields get their defaults, objects first."""
+    """Apply the schema's defaults to a value, as the API server does."""
     if isinstance(value, dict):
         for name, child in schema.get("properties", {}).items():
             if name not in value and "default" in child:
@@ -95,27 +92,23 @@ def defaulted(schema: dict[str, Any], value: Any) -> Any:
     return value
 
 
-def test_defaults_of_the_crd_are_those_of_the_model() -> None:
-    """A spec that the API server has completed means the same as the model's own defaults."""
+def test_crd_defaults_match_model_defaults() -> None:
     spec = schema_of(RESOURCES[0])["properties"]["spec"]
     assert ClusterSpec.model_validate(defaulted(spec, {})) == ClusterSpec()
     assert ClusterSpec().storage.retention.quarantine_for_ms == 7 * 24 * 3_600_000
 
 
-def test_spec_may_be_left_out_altogether() -> None:
-    """`spec: {}` means a cluster with three members."""
+def test_empty_spec_defaults_to_three_replicas() -> None:
     cluster = RaftKeeperCluster.model_validate({"metadata": {"name": "zoo"}, "spec": {}})
     assert cluster.spec.replicas == 3
 
 
-def test_fields_of_a_newer_crd_are_no_error() -> None:
-    """An operator that is older than the CRD ignores fields that it does not know."""
+def test_unknown_fields_from_a_newer_crd_are_ignored() -> None:
     cluster = RaftKeeperCluster.model_validate({"spec": {"replicas": 5, "fromTheFuture": True}})
     assert cluster.spec.replicas == 5
 
 
-def test_a_written_spec_reads_back_the_same() -> None:
-    """A model that is written in the API's form and read again is the same model."""
+def test_spec_round_trips_through_json() -> None:
     backup = RaftKeeperBackup.model_validate(
         {
             "spec": {
@@ -133,34 +126,34 @@ def test_a_written_spec_reads_back_the_same() -> None:
 
 
 def test_every_reason_belongs_to_a_condition() -> None:
-    """Each reason is used by a condition, and each condition has reasons."""
     assert set(REASONS) == set(ConditionType)
     assert {reason for reasons in REASONS.values() for reason in reasons} == set(Reason)
 
 
 REJECTED = ROOT / "tests" / "e2e" / "specs" / "invalid.yaml"
-# Messages of the API server itself, for types and limits.
+# Messages generated by the API server for type and bound violations.
 GENERIC = ("should ", "Duplicate value", "Required value", "unknown field")
 
 
-def test_every_rule_has_a_spec_that_it_refuses() -> None:
-    """The end-to-end story has a bad spec for each rule, and none for a rule that does not exist."""
+def test_every_rule_has_an_invalid_spec_in_the_e2e_suite() -> None:
     messages = {
         rule["message"]
         for resource in RESOURCES
         for _, node in nodes(schema_of(resource))
         for rule in node.get("x-kubernetes-validations", ())
     }
-    said = [
+    expected = [
         case["message"]
         for case in yaml.safe_load(REJECTED.read_text(encoding="utf-8"))
         if not case["message"].startswith(GENERIC)
     ]
-    assert [says for says in said if not any(says in message for message in messages)] == []
-    untried = [text for text in messages if not any(says in text for says in said)]
-    # One of them stands for all fields of a pod that belong to the operator.
+    assert [
+        fragment for fragment in expected if not any(fragment in message for message in messages)
+    ] == []
+    uncovered = [text for text in messages if not any(fragment in text for fragment in expected)]
+    # A single case covers all operator-managed pod fields.
     assert [
         text
-        for text in untried
-        if not text.endswith("belongs to the operator and cannot be changed")
+        for text in uncovered
+        if not text.endswith("is managed by the operator and cannot be set")
     ] == []

@@ -1,4 +1,4 @@
-"""Fields that cannot be changed after the bootstrap can all be corrected before it."""
+"""Tests for fields that become immutable after bootstrap."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ ISSUER = {"name": "ours"}
 BY_ISSUER = {"issuerRef": ISSUER}
 OTHER_CA = "would not trust each other"
 SMALLER = "volumes can only grow"
-OTHER_LOG = "a log does not move between volumes"
+OTHER_LOG = "the log cannot be moved between volumes"
 OTHER_RESTORE = "a backup is restored only when a cluster is created"
 TOO_FAR = "by one minor version at a time"
 
@@ -55,44 +55,40 @@ CHANGES: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
 ]
 
 
-def refuse(before: dict[str, Any], after: dict[str, Any], **status: str) -> list[str]:
+def errors_for(before: dict[str, Any], after: dict[str, Any], **status: str) -> list[str]:
     bodies = ({"spec": spec, "status": status} for spec in (after, before))
     return violations(IMMUTABLE_FIELDS, RaftKeeperCluster, *bodies)
 
 
-@pytest.mark.parametrize(("sentence", "before", "after"), CHANGES)
-def test_a_change_is_refused_once_there_is_an_ensemble(
-    sentence: str, before: dict[str, Any], after: dict[str, Any]
+@pytest.mark.parametrize(("fragment", "before", "after"), CHANGES)
+def test_change_is_rejected_after_bootstrap(
+    fragment: str, before: dict[str, Any], after: dict[str, Any]
 ) -> None:
-    """Only the rule of this field refuses it, and its message says why."""
-    (message,) = refuse(before, after, clusterId="c")
-    assert sentence in message
+    (message,) = errors_for(before, after, clusterId="c")
+    assert fragment in message
 
 
-@pytest.mark.parametrize(("sentence", "before", "after"), CHANGES)
-def test_a_mistake_of_the_first_apply_can_be_put_right(
-    sentence: str, before: dict[str, Any], after: dict[str, Any]
+@pytest.mark.parametrize(("fragment", "before", "after"), CHANGES)
+def test_change_is_allowed_before_bootstrap(
+    fragment: str, before: dict[str, Any], after: dict[str, Any]
 ) -> None:
-    """Nothing is stored yet, so no data can be lost."""
-    assert refuse(before, after, phase="Bootstrapping") == [], sentence
+    assert errors_for(before, after, phase="Bootstrapping") == [], fragment
 
 
 @pytest.mark.parametrize("spec", [spec for _, *both in CHANGES for spec in both])
-def test_a_spec_that_is_applied_again_is_no_change(spec: dict[str, Any]) -> None:
-    """Writing down a default is no change either."""
-    assert refuse(spec, spec, clusterId="c") == []
+def test_reapplying_the_same_spec_or_its_defaults_is_allowed(spec: dict[str, Any]) -> None:
+    assert errors_for(spec, spec, clusterId="c") == []
     written_out = peer(issuerRef={**ISSUER, "kind": "Issuer", "group": "cert-manager.io"})
-    assert refuse(peer(**BY_ISSUER), written_out, clusterId="c") == []
+    assert errors_for(peer(**BY_ISSUER), written_out, clusterId="c") == []
 
 
-def test_neighbouring_versions_follow_each_other() -> None:
-    """One minor version is allowed, and the step from the last minor version to the next major one."""
+def test_upgrade_to_an_adjacent_version_is_allowed() -> None:
     for before, after in (("1.2.0", "1.3.7"), ("1.3.0", "1.2.0"), ("1.9.0", "2.0.0")):
-        assert refuse({"version": before}, {"version": after}, clusterId="c") == []
+        assert errors_for({"version": before}, {"version": after}, clusterId="c") == []
 
 
-def test_volumes_to_come_may_be_of_another_class() -> None:
-    """Otherwise a typing error in the class would keep the cluster from growing."""
+def test_storage_class_can_change_after_bootstrap() -> None:
+    """Otherwise a typo in the class would prevent the cluster from scaling up."""
     for volume in (data, log):
         mistyped, right = volume(storageClassName="fst"), volume(storageClassName="fast")
-        assert refuse(mistyped, right, clusterId="c") == []
+        assert errors_for(mistyped, right, clusterId="c") == []

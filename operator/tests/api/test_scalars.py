@@ -1,4 +1,4 @@
-"""Durations and sizes: how they are written, what they mean, and what is refused."""
+"""Tests for parsing and formatting durations and sizes."""
 
 import pytest
 
@@ -9,16 +9,14 @@ from raftkeeper_operator.api.scalars import format_duration, parse_duration_ms, 
     ("text", "milliseconds"),
     [("250ms", 250), ("30s", 30_000), ("1h30m", 5_400_000), ("0s", 0), ("1s500ms", 1_500)],
 )
-def test_duration_is_milliseconds(text: str, milliseconds: int) -> None:
-    """A duration becomes a number of milliseconds, and is written in the same form again."""
+def test_duration_round_trips(text: str, milliseconds: int) -> None:
     assert parse_duration_ms(text) == milliseconds
     assert format_duration(milliseconds) == text
 
 
 @pytest.mark.parametrize("text", ["", "10", "m", "1d", "-1s", "1.5h", "1 h"])
-def test_other_text_is_no_duration(text: str) -> None:
-    """The error message shows how to write a duration."""
-    with pytest.raises(ValueError, match="write it like"):
+def test_invalid_duration_is_rejected(text: str) -> None:
+    with pytest.raises(ValueError, match="invalid duration .* expected a value such as"):
         parse_duration_ms(text)
 
 
@@ -34,12 +32,10 @@ def test_other_text_is_no_duration(text: str) -> None:
     ],
 )
 def test_quantity_is_bytes_rounded_up(text: str, size: int) -> None:
-    """A size becomes a number of bytes. A fraction of a byte counts as a whole one."""
     assert parse_quantity(text) == size
 
 
 @pytest.mark.parametrize("text", ["", "10GB", "-1Gi", "Gi", "1e3"])
-def test_other_text_is_no_quantity(text: str) -> None:
-    """Text in another form than 10Gi is refused."""
-    with pytest.raises(ValueError, match="no size"):
+def test_invalid_quantity_is_rejected(text: str) -> None:
+    with pytest.raises(ValueError, match="invalid size"):
         parse_quantity(text)

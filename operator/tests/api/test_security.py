@@ -1,4 +1,4 @@
-"""CEL rules about the certificates of clients."""
+"""Tests for the CEL rules on client certificates."""
 
 import pytest
 from tests.api.cel import violations
@@ -8,12 +8,11 @@ from raftkeeper_operator.api.security import ClientTls
 BY_ISSUER = {"issuerRef": {"name": "ours"}}
 
 
-@pytest.mark.parametrize("wish", ["Want", "Need"])
-def test_clients_certificates_need_somebody_who_signs_them(wish: str) -> None:
-    """The operator's own CA signs no clients, so all of them would be refused."""
-    asked = {"mode": "Required", "clientAuth": wish}
-    (message,) = violations(ClientTls.rules, ClientTls, asked, asked)
-    assert "signs members only" in message
+@pytest.mark.parametrize("client_auth", ["Want", "Need"])
+def test_client_auth_requires_a_secret_or_issuer(client_auth: str) -> None:
+    spec = {"mode": "Required", "clientAuth": client_auth}
+    (message,) = violations(ClientTls.rules, ClientTls, spec, spec)
+    assert "does not issue client certificates" in message
     for source in ({"secretName": "a"}, BY_ISSUER):
-        assert violations(ClientTls.rules, ClientTls, asked | source, {}) == []
+        assert violations(ClientTls.rules, ClientTls, spec | source, {}) == []
     assert violations(ClientTls.rules, ClientTls, {"mode": "Required"}, {}) == []

@@ -1,6 +1,6 @@
-"""Observed states of clusters for the tests of decisions: one that is all well, and small changes to it.
+"""Builders for observed states: a healthy cluster, and small modifications of it.
 
-Ids, incarnations and UIDs are made from names, so that a test can say what it means.
+IDs, incarnations and UIDs are derived from names, so that tests can refer to them directly.
 """
 
 from dataclasses import replace
@@ -26,20 +26,20 @@ SUFFIX = ".x-members.ns.svc.cluster.local:2888"
 GIB = 1 << 30
 CLUSTER_ID = "c1"
 ALL = tuple((number, f"x-{number - 1}{SUFFIX}") for number in (1, 2, 3))
-"""The initial members of a cluster of three."""
+"""The initial members of a three-member cluster."""
 OPEN = BootstrapConfig(
     True, "rv", ",".join(f"{number}={address}" for number, address in ALL), LONG_AGO - 1
 )
 
 
 def make_desired(**changes: Any) -> DesiredState:
-    """Three members in one StatefulSet."""
+    """Return a desired state with three members in one StatefulSet."""
     values = {"replicas": 3, "revision": "v1", "address_suffix": SUFFIX, "storage_bytes": GIB}
     return DesiredState(**(values | changes))
 
 
 def make_member(member_id: int, pod: str, role: str = "voter", **changes: Any) -> Member:
-    """A healthy member on the disk `life-<id>`."""
+    """Return a healthy member with incarnation `life-<id>`."""
     values: dict[str, Any] = {
         "id": member_id,
         "role": role,
@@ -53,7 +53,7 @@ def make_member(member_id: int, pod: str, role: str = "voter", **changes: Any) -
 
 
 def make_node(member_id: int, **changes: Any) -> NodeStatus:
-    """The status of a member that serves."""
+    """Return the status of a serving member."""
     values: dict[str, Any] = {
         "state": "member",
         "member_id": member_id,
@@ -63,13 +63,13 @@ def make_node(member_id: int, **changes: Any) -> NodeStatus:
     return NodeStatus(**(values | changes))
 
 
-def make_waiting(life: str) -> NodeStatus:
-    """The status of a node with an empty disk, which waits to be added."""
-    return NodeStatus(state="waiting", member_id=0, cluster_id="", incarnation=life)
+def make_waiting(incarnation: str) -> NodeStatus:
+    """Return the status of an empty node that is waiting to be added."""
+    return NodeStatus(state="waiting", member_id=0, cluster_id="", incarnation=incarnation)
 
 
 def make_pod(name: str, node: NodeStatus | None, **changes: Any) -> Pod:
-    """A pod with the template v1 that has been ready for a long time."""
+    """Return a pod on revision v1 that has been ready for an hour."""
     stateful_set, _, ordinal = name.rpartition("-")
     values: dict[str, Any] = {
         "name": name,
@@ -87,7 +87,7 @@ def make_pod(name: str, node: NodeStatus | None, **changes: Any) -> Pod:
 
 
 def make_volume(pod: str, member_id: int, **changes: Any) -> Volume:
-    """The bound data volume of a pod."""
+    """Return a pod's bound data volume."""
     stateful_set, _, ordinal = pod.rpartition("-")
     values: dict[str, Any] = {
         "name": f"data-{pod}",
@@ -104,13 +104,13 @@ def make_volume(pod: str, member_id: int, **changes: Any) -> Volume:
 
 
 def make_log(pod: str, member_id: int, **changes: Any) -> Volume:
-    """The log volume of a pod."""
+    """Return a pod's bound log volume."""
     values: dict[str, Any] = {"name": f"log-{pod}", "uid": f"uid-log-{pod}", "is_log": True}
     return make_volume(pod, member_id, **(values | changes))
 
 
 def with_logs(state: ObservedState) -> ObservedState:
-    """The same state, in which every member has a log volume."""
+    """Add a log volume to every member."""
     logs = tuple(
         make_log(volume.name.removeprefix("data-"), volume.member_id) for volume in state.volumes
     )
@@ -122,7 +122,7 @@ def with_logs(state: ObservedState) -> ObservedState:
 
 
 def make_stateful_set(name: str, replicas: int, **changes: Any) -> StatefulSet:
-    """A StatefulSet with the template v1."""
+    """Return a StatefulSet on revision v1."""
     values: dict[str, Any] = {
         "name": name,
         "zone": name.partition("-")[2],
@@ -136,12 +136,12 @@ def make_stateful_set(name: str, replicas: int, **changes: Any) -> StatefulSet:
 
 
 def empty(**desired: Any) -> ObservedState:
-    """A new cluster: nothing exists yet."""
+    """Return a new cluster that has no objects yet."""
     return ObservedState(NOW, "uid-x", "x", "ns", 1, make_desired(**desired))
 
 
 def well(**desired: Any) -> ObservedState:
-    """A healthy cluster named x that is as the spec has it. Member 1 leads."""
+    """Return a healthy, reconciled cluster named x, led by member 1."""
     state = empty(**desired)
     sizes = stateful_set_sizes("x", state.desired)
     pods = [
@@ -179,11 +179,11 @@ def well(**desired: Any) -> ObservedState:
     )
 
 
-# ---- small changes ---------------------------------------------------------------------------------
+# ---- modifications ---------------------------------------------------------------------------------
 
 
 def want(state: ObservedState, **changes: Any) -> ObservedState:
-    """The same state with another spec."""
+    """Return the state with a modified spec."""
     return replace(state, desired=replace(state.desired, **changes))
 
 
@@ -200,7 +200,7 @@ def change_node(state: ObservedState, pod: str, /, **changes: Any) -> ObservedSt
 
 
 def break_pod(state: ObservedState, name: str, problem: str = "CrashLoopBackOff") -> ObservedState:
-    """The pod's container does not run, and the leader does not hear its member."""
+    """Crash a pod's container and disconnect its member from the leader."""
     found = state.pod(name)
     assert found is not None
     state = change_pod(
@@ -273,18 +273,18 @@ def change_stateful_set(state: ObservedState, name: str, **changes: Any) -> Obse
 
 
 def without_budget(state: ObservedState) -> ObservedState:
-    """The spec wants no PodDisruptionBudget, so no rule changes it."""
+    """Disable the PodDisruptionBudget, so that no rule acts on it."""
     return replace(want(state, pod_disruption_budget=False), budget=None)
 
 
 def leaderless(state: ObservedState, since_ms: int = LONG_AGO) -> ObservedState:
-    """The same state without a leader."""
+    """Return the state without a leader."""
     previous = replace(state.previous, leaderless_since_ms=since_ms)
     return replace(state, ensemble=None, previous=previous)
 
 
 def unreachable(**volume: object) -> ObservedState:
-    """The pod x-1 cannot run, because the Kubernetes node that holds its disk is gone."""
+    """Return a cluster in which x-1 cannot run because the node that holds its volume was deleted."""
     state = break_pod(well(), "x-1")
     state = change_pod(state, "x-1", unschedulable="no node", problem="")
     return change_volume(state, "data-x-1", **{"lost": True, "lost_since_ms": LONG_AGO, **volume})

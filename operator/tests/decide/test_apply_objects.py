@@ -1,4 +1,4 @@
-"""Supporting objects are kept as the spec has them, and the disruption budget follows the voters."""
+"""Tests for the rules on supporting objects, certificates and the PodDisruptionBudget."""
 
 from dataclasses import replace
 
@@ -26,37 +26,33 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBudget, DriftedObject
 
 
-def test_unwanted_resource_is_removed() -> None:
-    """An object that the spec no longer asks for is deleted."""
+def test_unwanted_object_is_deleted() -> None:
     state = replace(well(), drifted=(DriftedObject("ServiceMonitor", "x", unwanted=True),))
     plan = decide(state)
     assert plan.action == ApplyObject("ServiceMonitor", "x", unwanted=True)
-    assert "not needed any more" in plan.message
+    assert "no longer needed" in plan.message
 
 
-def test_what_is_not_there_yet_is_not_called_different() -> None:
-    """The message says "has to be created": people read it while a cluster is being created."""
+def test_message_distinguishes_missing_from_modified_objects() -> None:
     for resource, words in (
-        (DriftedObject("Service", "x", missing=True), "Service x has to be created"),
+        (DriftedObject("Service", "x", missing=True), "Service x is missing"),
         (DriftedObject("Service", "x"), "Service x differs from the spec"),
     ):
         assert decide(replace(well(), drifted=(resource,))).message == words
     unmade = Certificate("x-tls", 0, 0, covers_all=False)
     message = decide(replace(well(), certificates=(unmade,))).message
-    assert "does not exist yet" in message
-    assert "every address" not in message
+    assert "is missing or invalid" in message
+    assert "DNS names" not in message
 
 
-def test_stateful_set_is_brought_up_to_date() -> None:
-    """Labels and the retention policy change, but neither replicas nor the template."""
+def test_outdated_stateful_set_is_updated() -> None:
     assert decide(change_stateful_set(well(), "x", current=False)).action == UpdateStatefulSet(
         "x", "rv-x"
     )
 
 
 @pytest.mark.parametrize(("renew_ms", "covers"), [(NOW, True), (NOW + 1, False)])
-def test_certificate_is_renewed_in_time(renew_ms: int, covers: bool) -> None:
-    """It is renewed after two thirds of its lifetime, or when it lacks a name."""
+def test_certificate_is_renewed_when_due_or_missing_a_name(renew_ms: int, covers: bool) -> None:
     certificates = (
         Certificate("x-ca", NOW + 1, NOW + 9),
         Certificate("x-tls", renew_ms, NOW + 9, covers_all=covers),
@@ -66,8 +62,7 @@ def test_certificate_is_renewed_in_time(renew_ms: int, covers: bool) -> None:
 
 
 @pytest.mark.parametrize(("voters", "stay"), [(1, 0), (2, 2), (3, 2), (5, 4), (9, 8)])
-def test_budget_follows_the_voters(voters: int, stay: int) -> None:
-    """A drain may take one voter, but none of two. For a single voter the spec decides."""
+def test_budget_allows_at_most_one_eviction(voters: int, stay: int) -> None:
     state = replace(well(replicas=9), budget=None)
     for member_id in range(voters + 1, 10):
         state = drop_member(state, member_id)
@@ -76,35 +71,31 @@ def test_budget_follows_the_voters(voters: int, stay: int) -> None:
     assert plan.action == SetDisruptionBudget(stay)
 
 
-def test_single_member_can_be_held_against_drains() -> None:
-    """The drain then waits for a person."""
+def test_budget_blocks_drain_of_a_single_member_if_configured() -> None:
     state = want(well(replicas=1), allow_single_node_drain=False)
     assert decide(state).action == SetDisruptionBudget(1, "rv-budget")
 
 
 def test_learners_do_not_count_in_the_budget() -> None:
-    """Only committed voters count."""
     state = change_member(well(replicas=5), 3, role="learner")
     plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(3, "rv-budget")
 
 
-def test_budget_stays_while_nobody_leads() -> None:
-    """Without a leader the number of voters is not known."""
+def test_budget_is_unchanged_without_a_leader() -> None:
     state = replace(leaderless(well()), budget=DisruptionBudget(1, 0))
     assert decide(state).action is None
 
 
-def test_budget_goes_when_it_is_not_wanted() -> None:
-    """It is deleted, and not created again."""
+def test_budget_is_deleted_when_disabled() -> None:
     state = want(well(), pod_disruption_budget=False)
     assert decide(state).action == SetDisruptionBudget(None, "rv-budget")
     assert decide(replace(state, budget=None)).reason == "Reconciled"
 
 
 def test_budget_is_lowered_only_when_the_change_is_committed() -> None:
-    """The voters that the change removes are needed to commit it."""
+    """The outgoing voters are needed to commit the change."""
     state = replace(drop_member(well(), 3), budget=DisruptionBudget(3, 0, "1"))
     plan = reconcile_budget(Facts(state))
     assert plan is not None

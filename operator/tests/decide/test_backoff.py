@@ -1,4 +1,4 @@
-"""An action in back-off keeps no other action from being done, and the plan still names it."""
+"""Tests that an action in backoff is still reported and does not block other actions."""
 
 from dataclasses import replace
 
@@ -41,20 +41,21 @@ OLD = Certificate("x-tls", NOW - 1, NOW + 1)
 ZONES = well(zones=("a", "b", "c"))
 
 
-def refuse(state: ObservedState, *actions: Action) -> ObservedState:
-    """The actions of these plans are in back-off. They were decided on an older state."""
+def with_backoff(state: ObservedState, *actions: Action) -> ObservedState:
+    """Put the given actions in backoff."""
     return replace(state, backed_off=tuple(Backoff(key_of(a), f"no {a}") for a in actions))
 
 
 def test_certificates_are_renewed_before_objects_are_applied() -> None:
-    """Otherwise an object that is always refused would let the certificates expire."""
+    """Otherwise an object that is always rejected would let the certificates expire."""
     state = replace(well(), drifted=(POLICY,), certificates=(OLD,))
     assert decide(state).action == RenewCertificate("x-tls")
 
 
-def test_refused_object_keeps_no_other_from_being_applied() -> None:
-    """Neither other objects nor a rollout have to wait. At the end the plan names the refused object."""
-    state = refuse(replace(well(), drifted=(POLICY, MONITOR)), ApplyObject("NetworkPolicy", "x"))
+def test_object_in_backoff_does_not_block_other_actions() -> None:
+    state = with_backoff(
+        replace(well(), drifted=(POLICY, MONITOR)), ApplyObject("NetworkPolicy", "x")
+    )
     assert decide(state).action == ApplyObject("ServiceMonitor", "x")
     state = replace(state, drifted=(POLICY,))
     assert decide(change_stateful_set(state, "x", current=False)).action == UpdateStatefulSet(
@@ -67,20 +68,19 @@ def test_refused_object_keeps_no_other_from_being_applied() -> None:
     assert plan.blocked_by == (state.backed_off[0].message,)
 
 
-def test_what_waits_is_told_before_what_was_refused() -> None:
-    """The operator measures by the plan's reason how long a drain has lasted, so this reason must stay."""
+def test_waiting_plan_takes_precedence_over_backoff() -> None:
+    """The drain timeout is measured from the plan's reason, so that reason must stay stable."""
     state = want(well(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
-    plan = decide(refuse(state, SetDisruptionBudget(4)))
+    plan = decide(with_backoff(state, SetDisruptionBudget(4)))
     assert (plan.action, plan.reason) == (None, "DrainingClients")
 
 
-def test_refused_certificate_keeps_no_other_from_being_renewed() -> None:
-    """Objects are applied too."""
+def test_certificate_in_backoff_does_not_block_other_actions() -> None:
     state = replace(well(), drifted=(POLICY,), certificates=(replace(OLD, name="x-ca"), OLD))
-    state = refuse(state, RenewCertificate("x-ca"))
+    state = with_backoff(state, RenewCertificate("x-ca"))
     assert decide(state).action == RenewCertificate("x-tls")
-    state = refuse(state, RenewCertificate("x-ca"), RenewCertificate("x-tls"))
+    state = with_backoff(state, RenewCertificate("x-ca"), RenewCertificate("x-tls"))
     assert decide(state).action == ApplyObject("NetworkPolicy", "x")
 
 
@@ -92,60 +92,55 @@ def test_refused_certificate_keeps_no_other_from_being_renewed() -> None:
     ],
     ids=["budget", "stateful_set"],
 )
-def test_lost_volume_is_repaired_though_a_name_is_taken(
+def test_lost_volume_is_repaired_despite_a_name_conflict(
     state: ObservedState, action: Action
 ) -> None:
-    """The name may belong to somebody else's PodDisruptionBudget, or to the StatefulSet of another cluster."""
-    refused = decide(refuse(state, action))
-    assert refused.name == "AddLearner"
+    result = decide(with_backoff(state, action))
+    assert result.name == "AddLearner"
     repaired = replace(state, pods=well().pods, ensemble=well().ensemble)
     assert decide(repaired).action == action
 
 
-def test_zone_whose_stateful_set_cannot_be_made_keeps_no_other_zone_from_growing() -> None:
-    """This zone has the fewest members, so it would be first if its StatefulSet existed."""
+def test_stateful_set_in_backoff_does_not_block_scaling_other_zones() -> None:
+    """Zone d has the fewest members, so it would be scaled first if its StatefulSet existed."""
     state = want(ZONES, zones=(*"abcd",), replicas=7)
     made = CreateStatefulSet("x-d", "d", 0, "v1", GIB)
     assert decide(state).action == made
-    assert decide(refuse(state, made)).action == ScaleStatefulSet("x-a", 2, "rv-x-a")
+    assert decide(with_backoff(state, made)).action == ScaleStatefulSet("x-a", 2, "rv-x-a")
 
 
-def test_pods_do_not_get_a_template_whose_objects_cannot_be_made() -> None:
-    """Pods would wait for a missing configuration. An object that is only different does not matter."""
+def test_rollout_waits_for_missing_but_not_for_modified_objects() -> None:
     configuration = DriftedObject("ConfigMap", "x-config-v2", missing=True)
     state = want(replace(well(), drifted=(configuration,)), revision="v2")
-    state = refuse(state, ApplyObject("ConfigMap", "x-config-v2"))
+    state = with_backoff(state, ApplyObject("ConfigMap", "x-config-v2"))
     assert decide(state).action is None
     half = change_stateful_set(state, "x", revision="v2")
     assert decide(half).action is None
     different = replace(state, drifted=(replace(configuration, missing=False),))
-    different = refuse(different, ApplyObject("ConfigMap", "x-config-v2"))
+    different = with_backoff(different, ApplyObject("ConfigMap", "x-config-v2"))
     assert decide(different).name == "SetPodTemplate"
 
 
-def test_first_pods_do_not_need_monitoring() -> None:
-    """A refused ServiceMonitor does not stop the creation of a cluster, but a refused NetworkPolicy does."""
+def test_first_pods_wait_for_network_policy_but_not_for_monitoring() -> None:
     bare = replace(well(), stateful_sets=(), pods=(), volumes=(), ensemble=None, drifted=(MONITOR,))
     assert decide(bare).name == "CreateStatefulSet"
-    closed = refuse(replace(bare, drifted=(POLICY,)), ApplyObject("NetworkPolicy", "x"))
+    closed = with_backoff(replace(bare, drifted=(POLICY,)), ApplyObject("NetworkPolicy", "x"))
     assert decide(closed).name != "CreateStatefulSet"
 
 
-def test_exclusive_rules_ignore_back_off() -> None:
-    """Without the bootstrap ConfigMap no pod may start, and volumes must be retained before a deletion."""
+def test_exclusive_rules_ignore_backoff() -> None:
     bare = replace(well(), bootstrap=None)
     plan = decide(bare)
     assert isinstance(plan.action, CreateBootstrapConfig)
-    assert decide(refuse(bare, plan.action)) == plan
+    assert decide(with_backoff(bare, plan.action)) == plan
     kept = change_stateful_set(well(), "x", deletes_volumes=True)
     keep = RetainVolumes("x", "rv-x")
     assert decide(kept).action == keep
-    assert decide(refuse(kept, keep)).reason == "Reconciled"
-    assert decide(refuse(replace(kept, deleting=True), keep)).action == keep
+    assert decide(with_backoff(kept, keep)).reason == "Reconciled"
+    assert decide(with_backoff(replace(kept, deleting=True), keep)).action == keep
 
 
-def test_stateful_set_in_back_off_does_not_stop_hibernation() -> None:
-    """Each StatefulSet is scaled down by itself."""
+def test_stateful_set_in_backoff_does_not_block_hibernation() -> None:
     state = want(well(zones=("a", "b", "c")), hibernate=True)
-    refused = refuse(state, ScaleStatefulSet("x-a", 0, ""))
-    assert decide(refused).action == ScaleStatefulSet("x-b", 0, "rv-x-b")
+    result = with_backoff(state, ScaleStatefulSet("x-a", 0, ""))
+    assert decide(result).action == ScaleStatefulSet("x-b", 0, "rv-x-b")

@@ -1,4 +1,4 @@
-"""Decisions about backups: which are started, finished, created and deleted, and when nothing is done."""
+"""Tests for the decisions that start, finish, schedule and prune backups."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -24,8 +24,8 @@ from raftkeeper_operator.observe.observed_backups import (
 
 HOUR_MS = 3_600_000
 NOW_MS = int(datetime(2026, 5, 1, 12, 30, tzinfo=UTC).timestamp()) * 1000
-PLACE = {"cluster": "zoo", "destination": {"volume": {"claimName": "backups"}}}
-SPEC = BackupSpec.model_validate(PLACE)
+BASE_SPEC = {"cluster": "zoo", "destination": {"volume": {"claimName": "backups"}}}
+SPEC = BackupSpec.model_validate(BASE_SPEC)
 DONE = ObservedJob(
     "j", "ju", done=True, succeeded=True, termination_message='{"sha256": "x", "znodes": 5}'
 )
@@ -37,7 +37,7 @@ def backup(name: str, phase: str = "", age_h: float = 1, **more: Any) -> Observe
 
 
 def schedule(text: str = "0 * * * *", last_h: float = 0.4, **spec: Any) -> ObservedSchedule:
-    made = BackupScheduleSpec.model_validate({**PLACE, "schedule": text, **spec})
+    made = BackupScheduleSpec.model_validate({**BASE_SPEC, "schedule": text, **spec})
     created_ms = NOW_MS - 1000 * HOUR_MS
     return ObservedSchedule("s", "su", created_ms, made, NOW_MS - int(last_h * HOUR_MS))
 
@@ -48,8 +48,7 @@ def observed(
     return ObservedBackups(NOW_MS, "", backups, schedules)
 
 
-def test_a_new_backup_is_started() -> None:
-    """The oldest one is started first, and only a few run at the same time."""
+def test_oldest_backups_start_first_up_to_the_concurrency_limit() -> None:
     many = [backup(f"b{age}", age_h=age) for age in range(1, 5)]
     started = decide_backups(observed(*many))
     assert started == (StartBackup("b4", "uid-b4"), StartBackup("b3", "uid-b3"))
@@ -58,37 +57,33 @@ def test_a_new_backup_is_started() -> None:
     assert decide_backups(observed(*many, *running)) == ()
 
 
-def test_nothing_is_started_without_a_leader() -> None:
-    """The backup waits until there is a leader."""
+def test_no_backup_starts_without_a_leader() -> None:
     waiting = replace(
         observed(backup("b"), schedules=(schedule(last_h=9),)), blocked_reason="no leader"
     )
     assert decide_backups(waiting) == ()
 
 
-def test_a_job_that_ended_well_finishes_its_backup() -> None:
-    """The result is in the Job's termination message."""
+def test_successful_job_finishes_its_backup() -> None:
     (action,) = decide_backups(observed(backup("b", "Running", job=DONE)))
     assert action == FinishBackup("b", "uid-b", {"sha256": "x", "znodes": 5})
 
 
-def test_a_job_that_failed_says_why() -> None:
-    """The message is the Job's own, or else that of Kubernetes."""
+def test_failed_job_reports_its_error() -> None:
     for termination_message, message in (
         ('{"error": "the bucket refused"}', "the bucket refused"),
         (
             "Job has reached the specified backoff limit",
             "Job has reached the specified backoff limit",
         ),
-        ("", "its Job failed without a message"),
+        ("", "the backup Job failed without a message"),
     ):
         job = ObservedJob("j", "u", done=True, termination_message=termination_message)
         (action,) = decide_backups(observed(backup("b", "Running", job=job)))
         assert action == FinishBackup("b", "uid-b", None, message)
 
 
-def test_a_job_that_says_nothing_has_not_succeeded() -> None:
-    """A backup without a digest counts as failed."""
+def test_job_without_a_checksum_fails_its_backup() -> None:
     (action,) = decide_backups(
         observed(backup("b", "Running", job=replace(DONE, termination_message="[]")))
     )
@@ -96,35 +91,31 @@ def test_a_job_that_says_nothing_has_not_succeeded() -> None:
     assert action.result is None
 
 
-def test_a_job_that_is_gone_ends_its_backup() -> None:
-    """Its result is not known, so the backup counts as failed."""
+def test_deleted_job_fails_its_backup() -> None:
     (action,) = decide_backups(observed(backup("b", "Running")))
     assert isinstance(action, FinishBackup)
     assert action.result is None
 
 
-def test_what_has_ended_stays_ended() -> None:
-    """A finished backup does not change, whatever its Job reports later."""
+def test_finished_backup_is_never_changed() -> None:
     ended = (backup("a", "Succeeded", job=DONE), backup("b", "Failed"))
     assert decide_backups(observed(*ended)) == ()
 
 
-def test_a_due_backup_is_made_with_its_moment_in_the_name() -> None:
-    """Two operators choose the same name, so there is only one backup."""
+def test_scheduled_backup_is_named_after_its_due_time() -> None:
+    """A deterministic name prevents duplicates if the action is repeated."""
     (action,) = decide_backups(observed(schedules=(schedule(last_h=0.6),)))
     due_ms = NOW_MS - HOUR_MS // 2
     assert action == CreateBackup("s", "su", "s-202605011200", due_ms)
 
 
-def test_many_missed_backups_are_made_once() -> None:
-    """After a long pause only the last missed backup is made."""
+def test_only_the_latest_missed_backup_is_created() -> None:
     (action,) = decide_backups(observed(schedules=(schedule(last_h=500),)))
     assert isinstance(action, CreateBackup)
     assert action.backup == "s-202605011200"
 
 
-def test_no_backup_is_made_before_its_time_or_while_one_runs() -> None:
-    """None is made if the schedule is not due, suspended or wrong, or if its last backup still runs."""
+def test_no_backup_is_created_unless_due_and_idle() -> None:
     running = backup("b", "Running", schedule="s", job=ObservedJob("j", "u", done=False))
     for found in (
         observed(schedules=(schedule(last_h=0.4),)),
@@ -135,21 +126,19 @@ def test_no_backup_is_made_before_its_time_or_while_one_runs() -> None:
         assert decide_backups(found) == ()
 
 
-def test_next_due_is_after_now() -> None:
-    """The operator starts a step at this time. 0 means never."""
+def test_next_due_time_is_zero_for_suspended_or_invalid_schedules() -> None:
     assert next_due_ms(schedule(), NOW_MS) == NOW_MS + HOUR_MS // 2
     assert next_due_ms(schedule(suspend=True), NOW_MS) == 0
     assert next_due_ms(schedule("61 * * * *"), NOW_MS) == 0
 
 
-def of_schedule(*ages_h: float, phase: str = "Succeeded") -> list[ObservedBackup]:
+def scheduled_backups(*ages_h: float, phase: str = "Succeeded") -> list[ObservedBackup]:
     return [backup(f"{phase[0]}{age}", phase, age_h=age, schedule="s") for age in ages_h]
 
 
-def test_those_beyond_the_count_lose_their_files() -> None:
-    """The oldest backups are deleted: first the file, and then the resource."""
+def test_pruning_deletes_the_file_before_the_resource() -> None:
     kept = schedule(retention={"keepLast": 2})
-    made = of_schedule(1, 2, 3)
+    made = scheduled_backups(1, 2, 3)
     assert decide_backups(observed(*made, schedules=(kept,))) == (DeleteBackupFile("S3", "uid-S3"),)
     removing = replace(made[2], removal=ObservedJob("r", "u", done=False))
     assert decide_backups(observed(*made[:2], removing, schedules=(kept,))) == ()
@@ -161,15 +150,13 @@ def test_those_beyond_the_count_lose_their_files() -> None:
     )
 
 
-def test_the_newest_that_succeeded_always_stays() -> None:
-    """Its age does not matter, nor how many backups have failed since."""
+def test_latest_successful_backup_is_never_pruned() -> None:
     kept = schedule(retention={"keepLast": 1, "maxAge": "1h"})
-    made = [*of_schedule(50), *of_schedule(1, 2, phase="Failed")]
+    made = [*scheduled_backups(50), *scheduled_backups(1, 2, phase="Failed")]
     assert decide_backups(observed(*made, schedules=(kept,))) == (DeleteBackup("F2", "uid-F2"),)
 
 
-def test_those_of_people_are_never_removed() -> None:
-    """The retention of a schedule applies only to backups that the schedule has made."""
+def test_manual_backups_are_never_pruned() -> None:
     kept = schedule(retention={"keepLast": 1})
-    by_hand = [backup(f"h{age}", "Succeeded", age_h=age) for age in (1, 2, 3)]
-    assert decide_backups(observed(*by_hand, schedules=(kept,))) == ()
+    manual = [backup(f"h{age}", "Succeeded", age_h=age) for age in (1, 2, 3)]
+    assert decide_backups(observed(*manual, schedules=(kept,))) == ()

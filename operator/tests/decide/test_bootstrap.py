@@ -1,4 +1,4 @@
-"""The ensemble is bootstrapped once, on empty disks only. Volumes of a former cluster are adopted."""
+"""Tests for bootstrapping the ensemble and adopting volumes from a previous cluster."""
 
 from dataclasses import replace
 
@@ -55,9 +55,7 @@ def plan_of(plan: Plan | None) -> Plan:
 
 
 def retained() -> ObservedState:
-    """The bootstrap is closed. There are volumes of a former cluster, with StatefulSets and pods that have not
-    answered yet.
-    """
+    """Return a cluster with a closed bootstrap, retained volumes, and pods that have not responded yet."""
     pods = tuple(make_pod(f"x-{at}", None, ready=False) for at in range(3))
     return replace(
         empty(),
@@ -68,50 +66,43 @@ def retained() -> ObservedState:
     )
 
 
-def test_first_thing_is_an_open_bootstrap() -> None:
-    """If no volume exists, all members of the first size create the ensemble."""
+def test_new_cluster_starts_with_an_open_bootstrap() -> None:
     assert decide(empty()).action == CreateBootstrapConfig(ALL)
 
 
-def test_restored_ensemble_is_bootstrapped_by_one() -> None:
-    """Only the pod with the restored backup may create the ensemble."""
+def test_restore_bootstraps_with_a_single_member() -> None:
     assert decide(empty(restore=True)).action == CreateBootstrapConfig(ALL[:1])
 
 
-def test_initial_members_spread_over_zones() -> None:
-    """Each zone gets its first member before any zone gets a second one."""
+def test_initial_members_are_spread_across_zones() -> None:
     action = decide(empty(replicas=5, zones=("a", "b", "c"))).action
     assert isinstance(action, CreateBootstrapConfig)
     pods = [address.partition(".")[0] for _, address in action.members]
     assert pods == ["x-a-0", "x-b-0", "x-c-0", "x-a-1", "x-b-1"]
 
 
-def test_bootstrap_is_closed_over_volumes() -> None:
-    """A volume may hold a former ensemble, so no pod may create another one."""
+def test_bootstrap_starts_closed_if_volumes_exist() -> None:
     state = replace(empty(), volumes=(make_volume("x-0", 0),))
     assert decide(state).action == CreateBootstrapConfig(())
 
 
-def test_bootstrap_is_closed_over_members() -> None:
-    """If a pod reports that it is a member, there is an ensemble."""
+def test_bootstrap_starts_closed_if_members_exist() -> None:
     state = replace(empty(), pods=(make_pod("x-0", make_node(1)),))
     assert decide(state).action == CreateBootstrapConfig(())
 
 
-def test_lost_bootstrap_of_a_bootstrapped_cluster_is_made_closed() -> None:
-    """If somebody deletes the ConfigMap, no second ensemble is created."""
+def test_deleted_bootstrap_config_is_recreated_closed() -> None:
     state = replace(empty(), previous=PreviousStatus(CLUSTER_ID))
     assert decide(state).action == CreateBootstrapConfig(())
 
 
 def test_stateful_sets_are_created_with_all_initial_members() -> None:
-    """All pods of the first size start at the same time."""
     action = plan_of(create_stateful_sets(Facts(replace(empty(), bootstrap=OPEN)))).action
     assert action == CreateStatefulSet("x", "", 3, "v1", GIB)
 
 
-def test_adopted_cluster_starts_with_all_its_volumes() -> None:
-    """Members that the spec no longer asks for are needed until they have been removed."""
+def test_adopted_cluster_starts_a_pod_for_every_volume() -> None:
+    """Members beyond spec.replicas are needed until they have been removed."""
     volumes = tuple(make_volume(f"x-{at}", 0) for at in range(5))
     state = replace(empty(), bootstrap=CLOSED, volumes=volumes)
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
@@ -119,71 +110,63 @@ def test_adopted_cluster_starts_with_all_its_volumes() -> None:
     )
 
 
-def test_stateful_set_of_a_new_zone_begins_empty() -> None:
-    """Its members are added one at a time, with the template that the other StatefulSets have."""
+def test_stateful_set_for_a_new_zone_starts_empty_on_the_current_revision() -> None:
     state = want(well(zones=("a", "b", "c")), zones=("a", "b", "d"), revision="v2")
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
         "x-d", "d", 0, "v1", GIB
     )
 
 
-def test_deleted_stateful_set_is_made_again_over_its_pods() -> None:
-    """This is also done if the spec no longer asks for it, so that its members can be removed in order."""
+def test_orphaned_pods_get_their_stateful_set_back() -> None:
+    """This applies even if the spec no longer requires it, so that its members can be removed safely."""
     state = want(replace(well(), stateful_sets=(make_stateful_set("x-a", 0),)), zones=("a",))
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
         "x", "", 3, "v1", GIB
     )
 
 
-def test_stateful_set_that_is_being_deleted_is_waited_for() -> None:
-    """Its name cannot be used before it is gone."""
+def test_terminating_stateful_set_is_awaited() -> None:
     plan = plan_of(create_stateful_sets(Facts(change_stateful_set(well(), "x", deleting=True))))
     assert (plan.action, plan.reason) == (None, "StatefulSetTerminating")
 
 
-def test_bootstrap_closes_when_a_leader_is_seen() -> None:
-    """From then on empty disks wait to be added."""
+def test_bootstrap_closes_once_a_leader_is_elected() -> None:
     plan = plan_of(bootstrap_ensemble(Facts(replace(well(), bootstrap=OPEN))))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv")
 
 
-def test_adopted_ensemble_gets_its_id_written_down() -> None:
-    """If the bootstrap was closed from the start, the leader tells the id of the ensemble."""
+def test_adopted_ensemble_id_is_recorded() -> None:
     plan = plan_of(bootstrap_ensemble(Facts(replace(well(), bootstrap=CLOSED))))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv")
 
 
-def test_recovery_that_members_have_been_through_is_written_down_again() -> None:
-    """The order was deleted with a former cluster of this name, but older disks must still be set aside."""
+def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
+    """The order was deleted with the previous cluster, but older disks must still be fenced."""
     state = change_ensemble(replace(well(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")
 
 
-def test_bootstrap_waits_for_a_leader() -> None:
-    """The bootstrap is not closed before the ensemble exists."""
+def test_bootstrap_stays_open_without_a_leader() -> None:
     assert bootstrap_ensemble(Facts(replace(leaderless(well()), bootstrap=OPEN))) is None
 
 
-def test_retained_volume_becomes_this_clusters() -> None:
-    """The volume is found by its name, and gets the UID of this cluster as a label."""
+def test_retained_volume_is_adopted() -> None:
     state = retained()
     volume = replace(state.volumes[0], owned=False)
     plan = plan_of(adopt_volumes(Facts(replace(state, volumes=(volume,)))))
     assert plan.action == AdoptVolume("data-x-0", "uid-data-x-0")
 
 
-def test_nothing_is_bootstrapped_while_a_disk_has_not_been_seen() -> None:
-    """The disk that has not been seen may hold all the data."""
+def test_bootstrap_stays_closed_until_every_disk_is_inspected() -> None:
     state = retained()
     for name in ("x-0", "x-1"):
         state = change_pod(state, name, node=make_waiting(name))
     plan = plan_of(adopt_volumes(Facts(state)))
-    assert (plan.action, plan.blocked_by) == (None, ("x-2 must report what is on its disk",))
+    assert (plan.action, plan.blocked_by) == (None, ("x-2 must report its disk state",))
 
 
-def test_volume_without_a_pod_counts_as_not_seen() -> None:
-    """Beside three empty disks, a fourth volume may hold a former member."""
+def test_volume_without_a_pod_keeps_bootstrap_closed() -> None:
     state = retained()
     for name in ("x-0", "x-1", "x-2"):
         state = change_pod(state, name, node=make_waiting(name))
@@ -192,20 +175,18 @@ def test_volume_without_a_pod_counts_as_not_seen() -> None:
 
 
 def test_bootstrap_opens_when_all_disks_are_empty() -> None:
-    """This happens when a cluster was deleted before its bootstrap."""
     state = retained()
     for name in ("x-0", "x-1", "x-2"):
         state = change_pod(state, name, node=make_waiting(name))
     assert plan_of(adopt_volumes(Facts(state))).action == OpenBootstrap(ALL, "rv")
 
 
-def test_one_member_keeps_bootstrap_closed() -> None:
-    """Its ensemble is adopted. Another rule explains which members are missing."""
+def test_existing_member_keeps_bootstrap_closed() -> None:
     state = change_pod(retained(), "x-0", node=make_node(1))
     assert adopt_volumes(Facts(state)) is None
 
 
-def test_pods_from_before_the_opening_start_again() -> None:
+def test_pods_created_before_the_bootstrap_opened_are_restarted() -> None:
     """A container reads the bootstrap ConfigMap only when it starts."""
     state = replace(retained(), bootstrap=replace(OPEN, opened_ms=NOW))
     assert plan_of(adopt_volumes(Facts(state))).action == DeletePod("x-0", "uid-x-0")
@@ -213,7 +194,6 @@ def test_pods_from_before_the_opening_start_again() -> None:
     assert adopt_volumes(Facts(state)) is None
 
 
-def test_bootstrapped_cluster_adopts_nothing_more() -> None:
-    """An empty disk that appears later is a lost one."""
+def test_adoption_does_nothing_for_a_bootstrapped_or_new_cluster() -> None:
     assert adopt_volumes(Facts(leaderless(well()))) is None
     assert adopt_volumes(Facts(empty())) is None

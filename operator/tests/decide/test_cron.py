@@ -1,4 +1,4 @@
-"""Cron schedules: when they are due, and which errors are reported."""
+"""Tests for cron schedules."""
 
 from datetime import UTC, datetime
 
@@ -31,13 +31,11 @@ def at(text: str) -> int:
         ("50/5 * * * *", "2026-05-01T10:51", "2026-05-01T10:55"),
     ],
 )
-def test_next_moment(expression: str, after: str, due: str) -> None:
-    """The result is the first moment after the given one."""
+def test_next_after_returns_the_next_scheduled_time(expression: str, after: str, due: str) -> None:
     assert parse_schedule(expression).next_after(at(after)) == at(due)
 
 
-def test_latest_of_many_missed_is_found() -> None:
-    """After a year only the last moment counts, for all lengths of the interval."""
+def test_latest_returns_the_last_time_in_the_interval() -> None:
     now = at("2026-05-01T10:07:30")
     year_ago = at("2025-05-01T00:00")
     assert parse_schedule("* * * * *").latest(year_ago, now) == at("2026-05-01T10:07")
@@ -62,14 +60,12 @@ def test_latest_of_many_missed_is_found() -> None:
         ("@never x x x x", "'@never .*bad minute"),
     ],
 )
-def test_bad_schedules_are_explained(expression: str, words: str) -> None:
-    """The message names the field and its value."""
+def test_invalid_expression_names_the_bad_field(expression: str, words: str) -> None:
     with pytest.raises(InvalidSchedule, match=words):
         parse_schedule(expression)
 
 
-def test_latest_of_moments_that_come_close_together() -> None:
-    """Of several missed moments the last one is taken."""
+def test_latest_picks_the_last_of_adjacent_times() -> None:
     schedule = parse_schedule("0,1 * * * *")
     hour_ms = 3_600_000
     assert schedule.latest(0, 10 * hour_ms + 30 * 60_000) == 10 * hour_ms + 60_000

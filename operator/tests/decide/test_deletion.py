@@ -1,4 +1,4 @@
-"""A cluster can always be deleted, and its volumes stay or go as the spec says."""
+"""Tests for cluster deletion and the whenDeleted volume policy."""
 
 from dataclasses import replace
 
@@ -27,36 +27,35 @@ from raftkeeper_operator.observe.observed_state import ObservedState
 VOLUMES = ("data-x-0", "data-x-1", "data-x-2")
 
 
-def tied(state: ObservedState) -> ObservedState:
-    """Kubernetes has prepared the deletion of the volumes, because the spec said `whenDeleted: Delete`."""
+def owned_for_deletion(state: ObservedState) -> ObservedState:
+    """Set the policy and owner references that result from `whenDeleted: Delete`."""
     for name in VOLUMES:
         state = change_volume(state, name, owner_uids=frozenset({"uid-x"}))
     return change_stateful_set(state, "x", deletes_volumes=True, current=False)
 
 
 CASES = {
-    "deleted": replace(tied(leaderless(well())), deleting=True),
-    "paused": want(tied(well()), paused=True),
-    "asleep": replace(want(tied(leaderless(well())), hibernate=True), pods=()),
-    "awake": tied(well()),
-    "no StatefulSet": replace(tied(leaderless(well())), deleting=True, stateful_sets=()),
+    "deleted": replace(owned_for_deletion(leaderless(well())), deleting=True),
+    "paused": want(owned_for_deletion(well()), paused=True),
+    "hibernated": replace(want(owned_for_deletion(leaderless(well())), hibernate=True), pods=()),
+    "running": owned_for_deletion(well()),
+    "no StatefulSet": replace(
+        owned_for_deletion(leaderless(well())), deleting=True, stateful_sets=()
+    ),
 }
 
 
 def test_deletion_needs_no_leader() -> None:
-    """The deletion does not depend on the nodes."""
     assert decide(replace(leaderless(well()), deleting=True)).action == FinishDeletion()
 
 
-def test_retired_volumes_stay_by_default() -> None:
-    """Retain applies to retired volumes too."""
+def test_retired_volumes_are_retained_by_default() -> None:
     state = add_volume(well(), make_volume("x-3", 4, retired_ms=LONG_AGO))
     assert decide(replace(state, deleting=True)).action == FinishDeletion()
 
 
-def test_retired_volumes_go_with_the_cluster() -> None:
-    """Kubernetes deletes the volumes that the StatefulSet owns, and the operator deletes the retired ones."""
-    state = with_ties(well(delete_volumes=True))
+def test_delete_policy_deletes_retired_volumes() -> None:
+    state = with_owner_references(well(delete_volumes=True))
     state = add_volume(state, make_volume("x-3", 4, retired_ms=LONG_AGO))
     state = replace(state, deleting=True)
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
@@ -64,23 +63,22 @@ def test_retired_volumes_go_with_the_cluster() -> None:
         assert decide(change_volume(state, "data-x-3", **changes)).action == FinishDeletion()
 
 
-def test_volumes_that_nobody_would_take_along_go_with_the_cluster() -> None:
+def test_delete_policy_deletes_volumes_without_an_owner() -> None:
     """A StatefulSet does not own its volumes if Delete was set during hibernation."""
     state = replace(want(leaderless(well()), delete_volumes=True, hibernate=True), deleting=True)
     assert decide(state).action == DeleteVolume("data-x-0", "uid-data-x-0")
-    assert decide(with_ties(state)).action == FinishDeletion()
+    assert decide(with_owner_references(state)).action == FinishDeletion()
 
 
-def with_ties(state: ObservedState) -> ObservedState:
-    """Every claim is owned by its StatefulSet."""
+def with_owner_references(state: ObservedState) -> ObservedState:
+    """Make the StatefulSet an owner of every claim."""
     stateful_set_owners = frozenset({"uid-x"})
     volumes = tuple(replace(volume, owner_uids=stateful_set_owners) for volume in state.volumes)
     return replace(state, volumes=volumes)
 
 
 @pytest.mark.parametrize("state", CASES.values(), ids=CASES.keys())
-def test_volumes_are_taken_back_from_kubernetes(state: ObservedState) -> None:
-    """First the policy of the StatefulSet changes, then the owners of one claim after the other."""
+def test_retain_policy_updates_stateful_set_then_removes_owners(state: ObservedState) -> None:
     done = []
     for _ in range(4):
         plan = decide(state)
@@ -98,10 +96,10 @@ def test_volumes_are_taken_back_from_kubernetes(state: ObservedState) -> None:
     assert last.action == FinishDeletion()
 
 
-def test_claims_are_untied_only_when_kubernetes_has_seen_the_new_policy() -> None:
-    """Before that, its controller may add the owner again, so a deletion has to wait."""
+def test_owners_are_removed_only_after_the_new_policy_is_observed() -> None:
+    """Until then, the StatefulSet controller may add the owner reference again."""
     early = change_stateful_set(
-        tied(well()), "x", deletes_volumes=False, observed=False, resource_version="2"
+        owned_for_deletion(well()), "x", deletes_volumes=False, observed=False, resource_version="2"
     )
     assert decide(early).action == UpdateStatefulSet("x", "2")
     plan = decide(replace(early, deleting=True))
@@ -112,8 +110,7 @@ def test_claims_are_untied_only_when_kubernetes_has_seen_the_new_policy() -> Non
     )
 
 
-def test_volumes_of_others_are_left_as_they_are() -> None:
-    """Volumes of a former cluster stay untouched, and so do volumes that are being deleted."""
+def test_foreign_and_terminating_volumes_are_not_modified() -> None:
     state = well()
     former = frozenset({"uid-of-a-former-StatefulSet"})
     state = change_volume(state, "data-x-0", owner_uids=former, owned=False)
@@ -125,8 +122,7 @@ def test_volumes_of_others_are_left_as_they_are() -> None:
     assert action == RemoveVolumeOwner("data-x-0", "uid-data-x-0")
 
 
-def test_delete_leaves_the_ties() -> None:
-    """Kubernetes shall delete the volumes with the cluster."""
-    state = want(tied(well()), delete_volumes=True, paused=True)
+def test_delete_policy_keeps_owner_references() -> None:
+    state = want(owned_for_deletion(well()), delete_volumes=True, paused=True)
     assert decide(state).reason == "Paused"
     assert decide(replace(state, deleting=True)).action == FinishDeletion()

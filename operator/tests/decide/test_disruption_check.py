@@ -1,4 +1,4 @@
-"""The disruption check: when a member may be restarted, and when it may be removed."""
+"""Tests for the safety checks on restarting, removing and promoting members."""
 
 from tests.decide.states import (
     add_member,
@@ -35,41 +35,34 @@ def removal(state: ObservedState, member_id: int) -> str:
     return "; ".join(removal_blockers(Facts(state), ensemble, member))
 
 
-def test_healthy_ensemble_spares_one() -> None:
-    """If all voters are healthy, nothing blocks."""
+def test_healthy_ensemble_allows_a_disruption() -> None:
     assert disruption(well()) == ""
 
 
-def test_five_voters_spare_one_too_not_two() -> None:
-    """The majority would survive a second loss, but the operator does not cause it."""
+def test_second_disruption_is_blocked_even_with_five_voters() -> None:
     assert disruption(break_pod(well(replicas=5), "x-4")) == "not healthy: x-4 (member 5)"
 
 
-def test_two_voters_spare_none() -> None:
-    """Both are needed for the majority."""
-    assert "with two voters both are needed" in disruption(drop_member(well(), 3))
+def test_two_voters_allow_no_disruption() -> None:
+    assert "with two voters, both are required" in disruption(drop_member(well(), 3))
 
 
-def test_stopping_pod_and_learner_block() -> None:
-    """A restart waits for a pod that is stopping, and for a learner that is catching up."""
+def test_terminating_pod_or_learner_blocks_disruption() -> None:
     assert "x-2 is stopping" in disruption(change_pod(well(), "x-2", terminating=True))
     learner = make_member(4, "x-3", "learner")
     assert "learners are catching up: x-3" in disruption(add_member(well(), learner))
 
 
-def test_drained_voter_is_well() -> None:
-    """It serves no clients, but it still votes."""
+def test_draining_voter_counts_as_healthy() -> None:
     drained = change_node(change_pod(well(), "x-2", ready=False), "x-2", draining=True)
     assert disruption(drained) == ""
 
 
 def test_last_voter_is_never_removed() -> None:
-    """The node would refuse this too."""
     assert removal(well(replicas=1), 1) == "it is the last voter"
 
 
-def test_removal_needs_a_majority_that_is_well() -> None:
-    """The healthy voters that remain must be a majority."""
+def test_removal_requires_a_healthy_majority() -> None:
     assert removal(well(), 3) == ""
     assert "not healthy: x-1" in removal(break_pod(well(replicas=5), "x-1"), 3)
     two_down = break_pod(break_pod(well(replicas=5), "x-3"), "x-4")
@@ -77,14 +70,12 @@ def test_removal_needs_a_majority_that_is_well() -> None:
     assert "too few healthy voters would remain" in removal(break_pod(well(), "x-2"), 2)
 
 
-def test_voter_that_is_heard_is_not_removed_beside_one_that_is_down() -> None:
-    """Its vote counts even if its pod is not ready. Without it the next failure would stop the ensemble."""
+def test_active_voter_is_not_removed_while_another_is_down() -> None:
     unready = change_pod(break_pod(well(replicas=5), "x-3"), "x-4", ready=False)
     assert "not healthy: x-3" in removal(unready, 5)
 
 
-def test_promotion_is_borne_by_those_that_are_well() -> None:
-    """A promotion adds a voter, or replaces one. The healthy voters must still be a majority."""
+def test_promotion_requires_a_healthy_majority() -> None:
     ensemble = well().ensemble
     assert ensemble is not None
     assert allows_promotion(Facts(well()), ensemble)
@@ -95,5 +86,4 @@ def test_promotion_is_borne_by_those_that_are_well() -> None:
 
 
 def test_quorum_is_more_than_half() -> None:
-    """This holds for odd and for even numbers."""
     assert [quorum(count) for count in (1, 2, 3, 4, 5, 9)] == [1, 2, 2, 3, 3, 5]

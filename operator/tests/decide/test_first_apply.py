@@ -1,6 +1,4 @@
-"""A mistake of the first apply is corrected by applying the right spec. No disk is deleted unless it is known
-to be empty.
-"""
+"""Tests for correcting the spec before bootstrap, without deleting any disk that may hold data."""
 
 from dataclasses import replace
 from typing import Any
@@ -45,8 +43,8 @@ MISTYPED = {
 CLOSED = BootstrapConfig(False, "rv")
 
 
-def hanging(**desired: Any) -> ObservedState:
-    """Three pods wait for volumes of a storage class that does not exist."""
+def stuck_pending(**desired: Any) -> ObservedState:
+    """Return three pods that are waiting for volumes of a nonexistent storage class."""
     pods = [
         make_pod(f"x-{at}", None, ready=False, running=False, unschedulable="unbound claims")
         for at in range(3)
@@ -64,9 +62,8 @@ def stopped(state: ObservedState) -> ObservedState:
     return change_stateful_set(replace(state, pods=()), "x", replicas=0)
 
 
-def test_what_is_wrong_is_named() -> None:
-    """The message names the class and the field of the spec, not the words of the scheduler."""
-    plan = decide(hanging())
+def test_plan_names_the_missing_storage_class() -> None:
+    plan = decide(stuck_pending())
     assert plan.action is None
     assert "there is no StorageClass fst" in plan.message
 
@@ -85,44 +82,40 @@ def test_what_is_wrong_is_named() -> None:
         {"restore": True},
     ],
 )
-def test_the_right_value_stops_the_pods_first(change: dict[str, Any]) -> None:
-    """The pods could create the ensemble at any moment, with members or volumes of the old spec."""
-    assert decide(want(hanging(), **change)).action == ScaleStatefulSet("x", 0, "rv-x")
+def test_spec_correction_stops_the_pods_first(change: dict[str, Any]) -> None:
+    """The pods could otherwise bootstrap with the old spec at any time."""
+    assert decide(want(stuck_pending(), **change)).action == ScaleStatefulSet("x", 0, "rv-x")
 
 
-def test_a_stateful_set_that_differs_in_another_way_is_made_anew() -> None:
-    """Its pods would keep an old mistake, such as a restore that fails, or a zone that does not exist."""
-    plan = decide(change_stateful_set(hanging(), "x", current=False))
+def test_outdated_stateful_set_is_recreated_before_bootstrap() -> None:
+    plan = decide(change_stateful_set(stuck_pending(), "x", current=False))
     assert plan.action == ScaleStatefulSet("x", 0, "rv-x")
 
 
-def test_claims_that_were_never_bound_go_then_the_stateful_set() -> None:
-    """They are deleted one after the other, and the ensemble can still be bootstrapped."""
-    state = want(stopped(hanging()), data_class="fast")
+def test_unbound_claims_are_deleted_before_the_stateful_set() -> None:
+    state = want(stopped(stuck_pending()), data_class="fast")
     assert decide(state).action == DeleteEmptyVolume("data-x-0", "uid-data-x-0")
     state = replace(state, volumes=())
     assert decide(state).action == DeleteStatefulSet("x", "uid-x", "rv-x")
     assert decide(replace(state, stateful_sets=())).reason == "CreatingStatefulSet"
 
 
-def test_other_initial_members_are_told_when_no_disk_is_there() -> None:
-    """For instance, five members could not run on three nodes, so three create the ensemble."""
-    state = want(hanging(), replicas=5)
+def test_initial_members_are_updated_when_no_volumes_exist() -> None:
+    state = want(stuck_pending(), replicas=5)
     five = ",".join(f"{at}=x-{at - 1}.s" for at in range(1, 6))
     state = replace(want(state, replicas=3), bootstrap=replace(OPEN, members=five))
     assert decide(state).action == ScaleStatefulSet("x", 0, "rv-x")
     assert decide(replace(stopped(state), volumes=())).action == OpenBootstrap(ALL, "rv")
 
 
-def test_nobody_bootstraps_over_disks_that_were_not_seen() -> None:
-    """The pods may have created the ensemble at the last moment."""
-    state = want(stopped(hanging()), data_class="fast")
+def test_bootstrap_closes_when_bound_volumes_differ_from_the_spec() -> None:
+    """The pods may have bootstrapped just before they were stopped."""
+    state = want(stopped(stuck_pending()), data_class="fast")
     bound = tuple(make_volume(f"x-{at}", 0, storage_class="fst") for at in range(3))
     assert decide(replace(state, volumes=bound)).action == CloseBootstrap("", "rv")
 
 
-def test_an_empty_disk_of_another_class_is_made_anew() -> None:
-    """Its node reports that the disk is empty. While the bootstrap ConfigMap is closed, it stays empty."""
+def test_empty_volume_of_the_wrong_class_is_replaced() -> None:
     pods = tuple(make_pod(f"x-{at}", make_waiting(f"l{at}"), ready=False) for at in range(3))
     volumes = tuple(make_volume(f"x-{at}", 0, storage_class="slow") for at in range(3))
     stateful_sets = (make_stateful_set("x", 3, data_class="fast"),)
@@ -134,30 +127,28 @@ def test_an_empty_disk_of_another_class_is_made_anew() -> None:
         volumes=volumes,
     )
     assert decide(state).action == DeleteEmptyVolume("data-x-0", "uid-data-x-0")
-    going = change_volume(state, "data-x-0", terminating=True)
-    assert decide(going).action == DeletePod("x-0", "uid-x-0")
-    unseen = change_pod(state, "x-2", node=None)
-    assert decide(unseen).action is None, "its disk may hold what the others lack"
+    terminating = change_volume(state, "data-x-0", terminating=True)
+    assert decide(terminating).action == DeletePod("x-0", "uid-x-0")
+    unreported = change_pod(state, "x-2", node=None)
+    assert decide(unreported).action is None, "the uninspected disk may hold data"
 
 
 @pytest.mark.parametrize(
     "bootstrapped",
     [
-        change_pod(hanging(), "x-0", node=make_node(1)),
-        change_volume(hanging(), "data-x-0", member_id=1),
-        replace(hanging(), ensemble=well().ensemble),
-        replace(hanging(), bootstrap=replace(CLOSED, cluster_id="c1")),
-        replace(hanging(), previous=well().previous),
+        change_pod(stuck_pending(), "x-0", node=make_node(1)),
+        change_volume(stuck_pending(), "data-x-0", member_id=1),
+        replace(stuck_pending(), ensemble=well().ensemble),
+        replace(stuck_pending(), bootstrap=replace(CLOSED, cluster_id="c1")),
+        replace(stuck_pending(), previous=well().previous),
     ],
 )
-def test_nothing_is_made_anew_once_somebody_is_a_member(bootstrapped: ObservedState) -> None:
-    """One sign of an ensemble is enough. Later changes of the spec cannot be followed, but no data are lost."""
+def test_nothing_is_recreated_after_any_sign_of_an_ensemble(bootstrapped: ObservedState) -> None:
     action = decide(want(bootstrapped, data_class="fast", storage_bytes=GIB // 2)).action
     assert not isinstance(action, ScaleStatefulSet | DeleteEmptyVolume | DeleteStatefulSet)
 
 
-def test_claims_of_a_former_cluster_that_were_never_bound_are_not_taken_up() -> None:
-    """Otherwise the new cluster would inherit the mistake of the old one."""
+def test_unbound_claims_of_a_previous_cluster_are_deleted_not_adopted() -> None:
     left = tuple(make_volume(f"x-{at}", 0, owned=False, **MISTYPED) for at in range(3))
     state = replace(empty(data_class="fast"), volumes=left)
     assert decide(state).action == DeleteEmptyVolume("data-x-0", "uid-data-x-0")
@@ -166,10 +157,9 @@ def test_claims_of_a_former_cluster_that_were_never_bound_are_not_taken_up() -> 
     assert decide(replace(state, volumes=(bound,))).action == CreateBootstrapConfig(())
 
 
-def test_claims_that_pods_wait_for_stay() -> None:
-    """A claim is unbound until its pod has a node, which is normal."""
+def test_unbound_claims_with_pending_pods_are_kept() -> None:
     plain = {"unbound": True, "class_error": "", "storage_class": ""}
-    state = want(hanging(), data_class="")
+    state = want(stuck_pending(), data_class="")
     state = change_stateful_set(state, "x", data_class="")
     for at in range(3):
         state = change_volume(state, f"data-x-{at}", **plain)
@@ -177,8 +167,7 @@ def test_claims_that_pods_wait_for_stay() -> None:
     assert decide(replace(state, pods=())).action is None
 
 
-def test_a_volume_that_is_bound_is_adopted_as_ever() -> None:
-    """Volumes with data of a former cluster are adopted, whatever their class is."""
+def test_bound_volume_is_adopted_regardless_of_its_class() -> None:
     state = replace(
         change_node(well(), "x-0"),
         volumes=tuple(replace(v, owned=False, storage_class="old") for v in well().volumes),

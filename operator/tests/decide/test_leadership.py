@@ -1,4 +1,4 @@
-"""Leadership is transferred on request and to preferred zones, and only between healthy voters."""
+"""Tests for leadership transfers, on request and to preferred zones."""
 
 from dataclasses import replace
 
@@ -23,45 +23,38 @@ from raftkeeper_operator.observe.observed_state import ObservedState, TransferRe
 ZONED = want(well(zones=("a", "b", "c")), leader_zones=("b",))
 
 
-def asked(pod: str, state: ObservedState | None = None) -> ObservedState:
+def with_request(pod: str, state: ObservedState | None = None) -> ObservedState:
     return replace(state or well(), transfer_request=TransferRequest("t1", pod))
 
 
-def test_requested_member_leads() -> None:
-    """The action contains the token of the request, so it is done only once."""
-    assert decide(asked("x-2")).action == TransferLeadership(1, 3, 2, "t1")
+def test_requested_transfer_targets_the_named_pod() -> None:
+    assert decide(with_request("x-2")).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_request_without_a_name_takes_the_best() -> None:
-    """Among equal voters the one with the longest log is chosen."""
+def test_request_without_a_target_picks_the_longest_log() -> None:
     state = change_member(well(), 3, match_index=101)
-    assert decide(asked("", state)).action == TransferLeadership(1, 3, 2, "t1")
+    assert decide(with_request("", state)).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_request_for_the_leader_is_answered_too() -> None:
-    """The leader stays the same, and the request gets its answer."""
-    assert decide(asked("x-0")).action == TransferLeadership(1, 1, 2, "t1")
+def test_request_for_the_current_leader_is_acknowledged() -> None:
+    assert decide(with_request("x-0")).action == TransferLeadership(1, 1, 2, "t1")
 
 
 def test_request_for_a_member_that_is_down_waits() -> None:
-    """The plan names the reason."""
-    plan = decide(asked("x-2", break_pod(well(), "x-2")))
+    plan = decide(with_request("x-2", break_pod(well(), "x-2")))
     assert (plan.action, plan.reason) == (None, "NoEligibleLeader")
 
 
-def test_request_waits_for_a_change_under_way() -> None:
-    """Only one change may be in progress."""
-    plan = decide(asked("x-2", change_ensemble(well(), transferring=True)))
+def test_request_waits_for_a_change_in_progress() -> None:
+    plan = decide(with_request("x-2", change_ensemble(well(), transferring=True)))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
 
 def test_request_without_a_leader_waits() -> None:
-    """There is no leadership that could be transferred."""
-    assert decide(asked("x-2", leaderless(well()))).action is None
+    assert decide(with_request("x-2", leaderless(well()))).action is None
 
 
 def test_best_successor_prefers_zone_then_priority_then_log() -> None:
-    """The three criteria count in this order."""
     state = change_member(well(zones=("a", "b", "c")), 3, match_index=200)
 
     def best(state: ObservedState) -> int:
@@ -75,13 +68,11 @@ def test_best_successor_prefers_zone_then_priority_then_log() -> None:
     assert best(change_member(state, 2, priority=2, ineligible="slow disk")) == 3
 
 
-def test_leader_goes_to_a_preferred_zone() -> None:
-    """This is done only when all voters are healthy."""
+def test_leader_moves_to_a_preferred_zone() -> None:
     assert decide(ZONED).action == TransferLeadership(1, 2, 2)
 
 
-def test_leader_stays_while_something_is_wrong() -> None:
-    """A preference is no reason for an election while a voter is missing."""
+def test_leader_is_not_moved_unless_safe_and_useful() -> None:
     for state in (
         break_pod(ZONED, "x-c-0"),
         change_pod(ZONED, "x-c-0", terminating=True),
@@ -95,15 +86,13 @@ def test_leader_stays_while_something_is_wrong() -> None:
         assert decide(state).action is None
 
 
-def test_membership_learns_the_zones_of_its_members() -> None:
-    """The first members do not know their zones, and a pod may move to another zone."""
+def test_member_zone_is_updated_from_its_pod() -> None:
     state = change_member(well(zones=("a", "b", "c")), 2, zone="")
     assert decide(state).action == UpdateMember(2, "b", 7)
     assert decide(change_pod(well(), "x-1", zone="n")).action == UpdateMember(2, "n", 7)
 
 
-def test_leader_is_not_placed_where_it_would_have_to_go_again() -> None:
-    """A member that will be removed or is drained would hand leadership back, again and again."""
+def test_leader_is_not_moved_to_an_outgoing_or_draining_member() -> None:
     assert move_leader(Facts(ZONED)) is not None
     assert move_leader(Facts(want(ZONED, zones=("a", "c")))) is None
     assert move_leader(Facts(change_node(ZONED, "x-b-0", draining=True))) is None

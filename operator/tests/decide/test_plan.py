@@ -1,4 +1,4 @@
-"""Plans, and the operation ids of their actions."""
+"""Tests for plans and operation IDs."""
 
 from raftkeeper_operator.decide.plan import (
     Plan,
@@ -10,8 +10,7 @@ from raftkeeper_operator.decide.plan import (
 )
 
 
-def test_operation_id_is_the_same_for_a_repetition_only() -> None:
-    """Another target, term or generation gives another id."""
+def test_operation_id_is_stable_only_for_the_same_action() -> None:
     first = operation_id("uid", 1, TransferLeadership(1, 2, 5))
     assert operation_id("uid", 1, TransferLeadership(1, 2, 5)) == first
     others = {
@@ -24,13 +23,11 @@ def test_operation_id_is_the_same_for_a_repetition_only() -> None:
     assert len(others) == 4
 
 
-def test_operation_id_fits_a_node() -> None:
-    """Nodes accept 200 characters, and a UID has 36."""
+def test_operation_id_fits_the_nodes_length_limit() -> None:
     assert len(operation_id("u" * 36, 10**9, TransferLeadership(1, 2, 5, "t" * 500))) < 200
 
 
-def test_plan_says_what_it_is() -> None:
-    """A plan has the name of its action. A plan that waits is blocked by its own message."""
+def test_plan_exposes_its_name_and_blockers() -> None:
     assert act(PromoteLearner(1, 2), "R", "m").name == "PromoteLearner"
     blocked = wait("R", "m")
     assert (blocked.name, blocked.blocked_by, blocked.idle) == ("Wait", ("m",), False)

@@ -1,4 +1,4 @@
-"""An unscheduled pod is created again when other members have moved, but not again and again."""
+"""Tests for reporting and recreating unschedulable pods."""
 
 from dataclasses import replace
 
@@ -27,13 +27,21 @@ from raftkeeper_operator.decide.pods_not_running import pod_not_running
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 
-WORDS = "0/3 nodes are available: 3 node(s) didn't satisfy existing pods anti-affinity rules"
+SCHEDULER_MESSAGE = (
+    "0/3 nodes are available: 3 node(s) didn't satisfy existing pods anti-affinity rules"
+)
 
 
 def crowded(**pod: object) -> ObservedState:
-    """The spec asks for five members on three nodes. The fourth pod is one hour old and has no node."""
+    """Return a cluster that wants five members on three nodes, with an unschedulable fourth pod."""
     waiting = make_pod(
-        "x-3", None, ready=False, running=False, ready_since_ms=0, unschedulable=WORDS, **pod
+        "x-3",
+        None,
+        ready=False,
+        running=False,
+        ready_since_ms=0,
+        unschedulable=SCHEDULER_MESSAGE,
+        **pod,
     )
     state = add_volume(add_pod(want(well(), replicas=5), waiting), make_volume("x-3", 0))
     state = change_stateful_set(state, "x", replicas=4)
@@ -42,27 +50,24 @@ def crowded(**pod: object) -> ObservedState:
     return state
 
 
-def test_what_would_help_is_named() -> None:
-    """The message names the field of the spec, and the time of the scheduler's message, which may be old."""
+def test_unschedulable_message_suggests_a_fix() -> None:
     plan = decide(want(crowded(unschedulable_ms=0), requires_own_node=True))
     assert plan.action is None
     assert "placement.nodeAntiAffinity is Required" in plan.message
     assert "existing pods anti-affinity" in plan.message
-    said = decide(crowded(unschedulable_ms=1_000_000_000)).message
-    assert "as the scheduler said at 13:46:40 UTC" in said
-    assert "nodeAntiAffinity" not in said, "it is not Required"
+    message = decide(crowded(unschedulable_ms=1_000_000_000)).message
+    assert "as of 13:46:40 UTC" in message
+    assert "nodeAntiAffinity" not in message, "it is not Required"
 
 
-def test_it_is_made_anew_when_another_pod_has_got_a_node_since() -> None:
-    """The other pod may have left a node that this one can use, and the scheduler does not notice that."""
+def test_unschedulable_pod_is_recreated_once_after_another_pod_moves() -> None:
     moved = change_pod(crowded(), "x-1", scheduled_ms=NOW - 1_000)
     assert decide(moved).action == DeletePod("x-3", "uid-x-3")
     assert decide(change_pod(moved, "x-3", created_ms=NOW)).action is None, "once is enough"
     assert decide(change_pod(moved, "x-3", terminating=True)).action is None
 
 
-def test_a_running_cluster_grows_again_when_its_class_is_put_right() -> None:
-    """The StatefulSet is created again without its pods, and then the claim with the wrong class is deleted."""
+def test_scale_up_resumes_after_the_storage_class_is_corrected() -> None:
     wrong = {"unbound": True, "storage_class": "fst", "class_error": "there is no such class"}
     state = want(change_volume(crowded(), "data-x-3", **wrong), data_class="fast")
     state = replace(
@@ -74,8 +79,7 @@ def test_a_running_cluster_grows_again_when_its_class_is_put_right() -> None:
     assert decide(state).action == DeleteEmptyVolume("data-x-3", "uid-data-x-3")
 
 
-def test_superfluous_pod_does_not_have_to_run() -> None:
-    """A pod that the spec does not ask for does not need a node."""
+def test_unneeded_unschedulable_pod_is_ignored() -> None:
     extra = change_pod(well(), "x-2", unschedulable="no", ready=False, ready_since_ms=0)
     unwanted = want(drop_member(extra, 3), replicas=1)
     assert pod_not_running(Facts(unwanted)) is None

@@ -1,4 +1,4 @@
-"""Without a leader the plan explains which voters are missing and why, and the membership stays as it is."""
+"""Tests for the diagnosis of a leaderless ensemble."""
 
 from dataclasses import replace
 
@@ -25,17 +25,15 @@ from raftkeeper_operator.decide.quorum import evidence, majority_is_lost, why_un
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, ObservedState
 
-AWAY = leaderless(well(), NOW - 1)
+LEADERLESS = leaderless(well(), NOW - 1)
 
 
-def test_election_is_given_time() -> None:
-    """An election takes some seconds, so at first nothing is explained."""
-    assert decide(AWAY).reason == "NoLeader"
-    assert "election takes seconds" in decide(AWAY).message
+def test_recent_leader_loss_is_reported_as_an_election() -> None:
+    assert decide(LEADERLESS).reason == "NoLeader"
+    assert "waiting for a leader to be elected" in decide(LEADERLESS).message
 
 
-def test_voters_that_all_answer_and_elect_nobody_are_named() -> None:
-    """After a minute the plan asks whether the voters can reach each other."""
+def test_prolonged_election_suggests_checking_the_peer_port() -> None:
     plan = decide(leaderless(well()))
     assert plan.reason == "NoLeader"
     assert "peer port" in plan.message
@@ -44,37 +42,38 @@ def test_voters_that_all_answer_and_elect_nobody_are_named() -> None:
 @pytest.mark.parametrize(
     ("state", "line"),
     [
-        (drop_pod(AWAY, "x-1"), "its pod is not there"),
+        (drop_pod(LEADERLESS, "x-1"), "its pod does not exist"),
         (
-            change_pod(AWAY, "x-1", ready=False, unschedulable="no room"),
-            "no node accepts it: no room",
+            change_pod(LEADERLESS, "x-1", ready=False, unschedulable="no capacity"),
+            "unschedulable: no capacity",
         ),
-        (change_pod(AWAY, "x-1", problem="OOM"), "its container does not run: OOM"),
-        (change_pod(AWAY, "x-1", terminating=True), "its pod is stopping"),
-        (change_pod(AWAY, "x-1", node=None), "it does not answer"),
-        (change_node(AWAY, "x-1", corruption="bad CRC"), "its disk is damaged: bad CRC"),
-        (change_pod(AWAY, "x-1", node=make_waiting("l")), "its disk was lost and is empty now"),
-        (drop_volume(drop_pod(AWAY, "x-1"), "data-x-1"), "its volume is gone"),
+        (change_pod(LEADERLESS, "x-1", problem="OOM"), "its container is not running: OOM"),
+        (change_pod(LEADERLESS, "x-1", terminating=True), "its pod is stopping"),
+        (change_pod(LEADERLESS, "x-1", node=None), "it is not responding"),
+        (change_node(LEADERLESS, "x-1", corruption="bad CRC"), "its disk is corrupt: bad CRC"),
         (
-            change_volume(drop_pod(AWAY, "x-1"), "data-x-1", terminating=True),
-            "its volume is gone",
+            change_pod(LEADERLESS, "x-1", node=make_waiting("l")),
+            "its disk was replaced with an empty one",
+        ),
+        (drop_volume(drop_pod(LEADERLESS, "x-1"), "data-x-1"), "its volume is missing"),
+        (
+            change_volume(drop_pod(LEADERLESS, "x-1"), "data-x-1", terminating=True),
+            "its volume is missing",
         ),
         (
-            change_volume(drop_pod(AWAY, "x-1"), "data-x-1", lost=True),
+            change_volume(drop_pod(LEADERLESS, "x-1"), "data-x-1", lost=True),
             "its volume data-x-1 is lost",
         ),
     ],
 )
 def test_each_missing_voter_is_explained(state: ObservedState, line: str) -> None:
-    """There is one line for each missing voter, with what was observed."""
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "QuorumLost")
     assert plan.blocked_by == (f"x-1 (member 2): {line}",)
 
 
-def test_lost_majority_is_told_from_one_that_may_come_back() -> None:
-    """Two of three disks are gone, so no restart can bring the majority back."""
-    one = drop_volume(drop_pod(AWAY, "x-1"), "data-x-1")
+def test_losing_two_of_three_disks_is_a_permanent_quorum_loss() -> None:
+    one = drop_volume(drop_pod(LEADERLESS, "x-1"), "data-x-1")
     assert not majority_is_lost(Facts(one))
     two = change_pod(one, "x-2", node=make_waiting("l"))
     plan = decide(two)
@@ -83,20 +82,17 @@ def test_lost_majority_is_told_from_one_that_may_come_back() -> None:
     assert "restore a backup" in plan.message
 
 
-def test_nothing_touches_the_membership_without_a_leader() -> None:
-    """The spec does not matter."""
+def test_membership_never_changes_without_a_leader() -> None:
     for changes in ({"replicas": 5}, {"replicas": 1}, {"zones": ("a", "b")}, {"revision": "v2"}):
         assert not isinstance(decide(want(leaderless(well()), **changes)).action, MembershipAction)
 
 
-def test_foreign_ensemble_is_left_alone() -> None:
-    """If the pods belong to another ensemble, the operator changes nothing."""
+def test_cluster_id_mismatch_blocks_all_actions() -> None:
     plan = decide(change_ensemble(want(well(), replicas=5), cluster_id="other"))
     assert (plan.action, plan.reason) == (None, "ClusterIdMismatch")
 
 
-def test_bootstrap_is_explained_by_pod() -> None:
-    """Until the ensemble exists, the plan says what each pod waits for."""
+def test_bootstrap_plan_lists_what_each_pod_is_waiting_for() -> None:
     pods = (make_pod("x-0", make_waiting("l")), make_pod("x-1", None, problem="ErrImagePull"))
     members = "1=x-0.s,2=x-1.s,3=x-2.s"
     stateful_sets = well().stateful_sets
@@ -109,12 +105,11 @@ def test_bootstrap_is_explained_by_pod() -> None:
     plan = decide(state)
     assert plan.reason == "Bootstrapping"
     assert plan.blocked_by == (
-        "x-1: its container does not run: ErrImagePull",
-        "x-2: its pod is not there",
+        "x-1: its container is not running: ErrImagePull",
+        "x-2: its pod does not exist",
     )
 
 
-def test_voter_that_is_there_has_no_line() -> None:
-    """The evidence lists only missing voters."""
+def test_available_voter_is_not_listed_as_evidence() -> None:
     assert why_unavailable(Facts(well()), well().pods[0]) == ""
-    assert evidence(Facts(AWAY)) == ()
+    assert evidence(Facts(LEADERLESS)) == ()

@@ -1,6 +1,4 @@
-"""A new template reaches the pods one at a time: broken pods first, the leader last, and none while a member is
-down.
-"""
+"""Tests for the order and safety of rolling restarts."""
 
 from dataclasses import replace
 
@@ -40,7 +38,7 @@ from raftkeeper_operator.observe.observed_state import (
 
 
 def rolling(*updated: str, base: ObservedState | None = None) -> ObservedState:
-    """The StatefulSets have the template v2, and so have these pods. All have been healthy for a long time."""
+    """Return a healthy cluster whose StatefulSets and the given pods are on revision v2."""
     state = want(base or well(), revision="v2")
     for stateful_set in state.stateful_sets:
         state = change_stateful_set(state, stateful_set.name, revision="v2")
@@ -49,8 +47,7 @@ def rolling(*updated: str, base: ObservedState | None = None) -> ObservedState:
     return state
 
 
-def test_followers_go_first() -> None:
-    """The pod with the highest ordinal is first, and the Eviction API is used."""
+def test_followers_are_evicted_first() -> None:
     assert decide(rolling()).action == EvictPod("x-2", "uid-x-2")
 
 
@@ -62,15 +59,13 @@ def test_memory_alarm_does_not_block_a_rollout() -> None:
     assert decide(state).action == EvictPod("x-2", "uid-x-2")
 
 
-def test_zones_are_done_one_after_the_other() -> None:
-    """All pods of a zone are restarted before those of the next zone."""
+def test_zones_are_rolled_one_at_a_time() -> None:
     base = well(replicas=5, zones=("a", "b", "c"))
     assert decide(rolling(base=base)).action == EvictPod("x-a-1", "uid-x-a-1")
     assert decide(rolling("x-a-1", base=base)).action == EvictPod("x-b-1", "uid-x-b-1")
 
 
-def test_next_one_waits_until_the_last_has_been_well_for_a_while() -> None:
-    """A pod must not only become ready, but stay ready."""
+def test_rollout_waits_for_min_healthy_time() -> None:
     for changes in (
         {"ready_since_ms": NOW - 1_000},
         {"ready": False, "ready_since_ms": 0, "created_ms": NOW - 1_000},
@@ -80,22 +75,19 @@ def test_next_one_waits_until_the_last_has_been_well_for_a_while() -> None:
         assert (plan.action, plan.reason) == (None, "WaitingForPod")
 
 
-def test_next_one_waits_until_the_last_has_caught_up() -> None:
-    """A pod may be ready before the leader says that its member has all entries."""
+def test_rollout_waits_for_the_restarted_member_to_catch_up() -> None:
     plan = decide(change_member(rolling("x-2"), 3, caught_up=False))
     assert (plan.action, plan.reason) == (None, "WaitingForPod")
 
 
-def test_drained_pod_is_not_waited_for() -> None:
-    """It is not ready because it was drained. It is restarted when the broken pod is healthy again."""
+def test_unready_draining_pod_does_not_block_the_rollout() -> None:
     state = want(rolling("x-1", "x-2", "x-3", "x-4", base=well(replicas=5)), replicas=3)
     state = change_node(state, "x-4", draining=True)
     state = change_pod(state, "x-4", ready=False, ready_since_ms=0)
     assert decide(break_pod(state, "x-0")).action == DeletePod("x-0", "uid-x-0")
 
 
-def test_drained_pod_that_is_still_ready_is_waited_for_like_any_other() -> None:
-    """It became ready a second ago, so it may not stay ready."""
+def test_recently_ready_draining_pod_blocks_the_rollout() -> None:
     state = want(rolling("x-3", "x-4", base=well(replicas=5)), replicas=3)
     state = change_node(state, "x-4", draining=True)
     state = change_pod(state, "x-4", ready_since_ms=NOW - 1_000)
@@ -104,35 +96,31 @@ def test_drained_pod_that_is_still_ready_is_waited_for_like_any_other() -> None:
     assert (plan.action, plan.reason) == (None, "WaitingForPod")
 
 
-def test_pod_that_stops_is_waited_for() -> None:
-    """It does not matter who has stopped it."""
+def test_terminating_pod_blocks_the_rollout() -> None:
     plan = decide(change_pod(rolling(), "x-1", terminating=True))
     assert (plan.action, plan.reason) == (None, "PodTerminating")
 
 
-def test_leader_hands_over_to_an_updated_voter() -> None:
-    """After the transfer it is a follower, and is restarted like the others."""
+def test_leadership_is_transferred_to_an_updated_voter() -> None:
     state = rolling("x-1", "x-2")
     assert decide(change_member(state, 3, match_index=101)).action == TransferLeadership(1, 3, 2)
-    handed = change_member(change_member(state, 1, role="voter"), 3, role="leader")
-    handed = change_ensemble(handed, leader_id=3)
-    assert decide(handed).action == EvictPod("x-0", "uid-x-0")
+    transferred = change_member(change_member(state, 1, role="voter"), 3, role="leader")
+    transferred = change_ensemble(transferred, leader_id=3)
+    assert decide(transferred).action == EvictPod("x-0", "uid-x-0")
 
 
 def test_leadership_is_not_transferred_to_a_drained_member() -> None:
-    """A drained member would hand leadership back at once, again and again."""
-    going = change_node(rolling("x-1", "x-2"), "x-1", draining=True)
-    plan = roll_out(Facts(going))
+    draining = change_node(rolling("x-1", "x-2"), "x-1", draining=True)
+    plan = roll_out(Facts(draining))
     assert plan is not None
     assert plan.action == TransferLeadership(1, 3, 2)
-    plan = roll_out(Facts(change_node(going, "x-2", draining=True)))
+    plan = roll_out(Facts(change_node(draining, "x-2", draining=True)))
     assert plan is not None
     assert plan.action is None
     assert "no other voter can take over" in plan.message
 
 
-def test_only_voter_is_restarted_without_a_check() -> None:
-    """No other member can lead, and the spec has asked for the restart."""
+def test_single_voter_is_restarted_despite_the_budget() -> None:
     base = replace(well(replicas=1, allow_single_node_drain=False), budget=DisruptionBudget(1, 0))
     assert decide(rolling(base=base)).action == DeletePod("x-0", "uid-x-0")
 
@@ -141,11 +129,11 @@ def test_only_voter_is_restarted_without_a_check() -> None:
     ("state", "blocker"),
     [
         (drop_pod(rolling(), "x-1"), "not healthy: x-1 (member 2)"),
-        (change_ensemble(rolling(), leader_since_ms=NOW - 1_000), "the leader is new"),
-        (change_ensemble(rolling(), is_joint=True), "a change of the voters is not finished"),
+        (change_ensemble(rolling(), leader_since_ms=NOW - 1_000), "the leader was just elected"),
+        (change_ensemble(rolling(), is_joint=True), "a joint membership change is in progress"),
         (
             change_ensemble(rolling(), config_index=101),
-            "the last change of the membership is not committed",
+            "the last membership change is not committed",
         ),
         (change_ensemble(rolling(), transferring=True), "leadership is being transferred"),
         (
@@ -155,14 +143,12 @@ def test_only_voter_is_restarted_without_a_check() -> None:
     ],
 )
 def test_plan_names_what_blocks_the_restart(state: ObservedState, blocker: str) -> None:
-    """The message says it in words for people."""
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
     assert blocker in plan.blocked_by
 
 
-def test_learner_stops_the_rollout() -> None:
-    """The learner needs the leader and its log."""
+def test_learner_blocks_the_rollout() -> None:
     state = add_member(rolling(), make_member(4, "x-3", "learner", caught_up=False))
     state = want(change_stateful_set(state, "x", replicas=4), replicas=5)
     state = add_pod(state, make_pod("x-3", make_node(4), revision="v2"))
@@ -170,21 +156,18 @@ def test_learner_stops_the_rollout() -> None:
     assert (plan.action, plan.reason) == (None, "LearnerCatchingUp")
 
 
-def test_pod_that_waits_to_be_added_does_not_stop_the_rollout() -> None:
-    """The pod has started, so its template works. It is not the template's fault that it is no member yet."""
+def test_pod_waiting_to_be_added_does_not_block_the_rollout() -> None:
     state = want(change_stateful_set(rolling(), "x", replicas=4), replicas=5, zones=())
     waiting = make_pod("x-3", make_waiting("life-1"), revision="v2", ready=False)
     assert decide(add_pod(state, waiting)).action == EvictPod("x-2", "uid-x-2")
 
 
 def test_disruption_check_applies_to_the_leader() -> None:
-    """The disruption check applies to the leader too."""
     state = change_ensemble(rolling("x-1", "x-2"), leader_since_ms=NOW - 1_000)
     assert (decide(state).action, decide(state).reason) == (None, "DisruptionBlocked")
 
 
-def test_unhealthy_leader_stays_without_a_successor() -> None:
-    """The others are a majority, but none of them is known to have all entries."""
+def test_unhealthy_leader_is_kept_without_a_successor() -> None:
     state = change_pod(rolling(), "x-0", ready=False, ready_since_ms=0)
     ensemble = state.ensemble
     assert ensemble is not None
@@ -193,18 +176,17 @@ def test_unhealthy_leader_stays_without_a_successor() -> None:
     assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
 
 
-# ---- broken ones -----------------------------------------------------------------------------------
+# ---- broken pods -----------------------------------------------------------------------------------
 
 
-def test_pod_that_does_not_run_is_replaced_first_without_a_check() -> None:
-    """It serves no clients."""
+def test_crashed_pod_is_deleted_first_without_checks() -> None:
     state = break_pod(rolling(), "x-0", "ImagePullBackOff")
     assert decide(state).action == DeletePod("x-0", "uid-x-0")
     assert "ImagePullBackOff" in decide(state).message
 
 
-def test_removed_member_is_one_until_its_removal_is_committed() -> None:
-    """Its vote may be needed to commit the removal. Without it the ensemble may never finish the change."""
+def test_removed_member_is_not_restarted_until_the_removal_commits() -> None:
+    """Its vote may be needed to commit the removal."""
     state = drop_member(rolling("x-0", "x-1"), 3)
     plan = roll_out(Facts(state))
     assert plan is not None
@@ -214,22 +196,19 @@ def test_removed_member_is_one_until_its_removal_is_committed() -> None:
     assert (plan.action, plan.reason, plan.target) == (None, "DisruptionBlocked", "x-2")
 
 
-def test_pod_that_the_leader_hears_is_not_broken() -> None:
-    """The report of the kubelet is older than that of the leader."""
+def test_pod_in_contact_with_the_leader_is_not_treated_as_broken() -> None:
     state = change_pod(rolling(), "x-1", running=False)
     assert decide(state).name != "DeletePod"
 
 
-def test_waiting_pod_is_replaced_without_a_check() -> None:
-    """It is no member yet."""
+def test_waiting_pod_is_deleted_without_checks() -> None:
     state = want(change_stateful_set(rolling(), "x", replicas=4), replicas=3)
     waiting = make_pod("x-3", make_waiting("life-4"), ready=False)
     state = change_stateful_set(add_pod(state, waiting), "x", deleting=True)
     assert decide(state).action == DeletePod("x-3", "uid-x-3")
 
 
-def test_running_but_unwell_pod_goes_before_the_healthy() -> None:
-    """This needs a majority of the other voters."""
+def test_unhealthy_pod_is_restarted_first_if_the_others_have_a_majority() -> None:
     state = change_pod(rolling(), "x-1", ready=False, ready_since_ms=0)
     assert decide(state).action == EvictPod("x-1", "uid-x-1")
     second = change_member(change_pod(state, "x-2", revision="v1"), 3, caught_up=False)
@@ -238,21 +217,18 @@ def test_running_but_unwell_pod_goes_before_the_healthy() -> None:
 
 
 def test_unhealthy_leader_transfers_leadership_first() -> None:
-    """Any healthy voter can take over."""
     state = change_pod(rolling(), "x-0", ready=False, ready_since_ms=0)
     assert decide(state).action == TransferLeadership(1, 2, 2)
 
 
-def test_unwell_pod_waits_for_a_change_under_way() -> None:
-    """Its vote may be needed for that change."""
+def test_unhealthy_pod_waits_for_a_change_in_progress() -> None:
     state = change_ensemble(
         change_pod(rolling(), "x-1", ready=False, ready_since_ms=0), is_joint=True
     )
     assert decide(state).reason == "DisruptionBlocked"
 
 
-def test_starting_pod_is_known_by_its_place() -> None:
-    """Before its node has answered, the member is found by the pod's name."""
+def test_starting_pod_is_matched_to_its_member_by_name() -> None:
     state = change_node(rolling("x-2"), "x-2", state="starting", member_id=0)
     assert decide(state).reason == "WaitingForPod"
 
@@ -261,14 +237,12 @@ def test_starting_pod_is_known_by_its_place() -> None:
 
 
 def test_broken_pods_are_replaced_without_a_leader() -> None:
-    """This corrects a mistake of the first start. No pod runs, so no data can be lost."""
     base = replace(leaderless(well()), bootstrap=BootstrapConfig(True, "rv", "1=x-0.s"))
     state = break_pod(rolling(base=base), "x-1", "ImagePullBackOff")
     assert decide(state).action == DeletePod("x-1", "uid-x-1")
 
 
-def test_one_broken_pod_after_the_other() -> None:
-    """The next pod waits until the first one has started with the new template, or has failed to."""
+def test_broken_pods_are_replaced_one_at_a_time() -> None:
     state = break_pod(break_pod(rolling(base=leaderless(well())), "x-1"), "x-2")
     started = change_pod(state, "x-2", revision="v2", created_ms=NOW - 1_000)
     assert decide(started).action is None
@@ -276,22 +250,21 @@ def test_one_broken_pod_after_the_other() -> None:
     assert decide(want(failed, progress_deadline_ms=60_000)).name in {"DeletePod", "RejectRevision"}
 
 
-def test_running_pods_stay_while_clients_may_be_served() -> None:
+def test_running_pods_are_kept_while_they_may_be_serving() -> None:
     """A pod may be ready although the operator cannot reach it, or an election may be in progress."""
     assert decide(rolling(base=leaderless(well()))).name != "DeletePod"
-    nobody_ready = rolling(base=leaderless(well(), NOW - 1_000))
+    none_ready = rolling(base=leaderless(well(), NOW - 1_000))
     for name in ("x-0", "x-1", "x-2"):
-        nobody_ready = change_pod(nobody_ready, name, ready=False, ready_since_ms=0)
-    assert decide(nobody_ready).name != "DeletePod"
-    for_long = replace(nobody_ready, previous=leaderless(well()).previous)
-    assert decide(for_long).action == DeletePod("x-0", "uid-x-0")
+        none_ready = change_pod(none_ready, name, ready=False, ready_since_ms=0)
+    assert decide(none_ready).name != "DeletePod"
+    timed_out = replace(none_ready, previous=leaderless(well()).previous)
+    assert decide(timed_out).action == DeletePod("x-0", "uid-x-0")
 
 
-# ---- by hand ---------------------------------------------------------------------------------------
+# ---- manual strategies -----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("strategy", [Strategy.ON_DELETE, Strategy.PAUSED])
-def test_strategy_keeps_pods_as_they_are(strategy: Strategy) -> None:
-    """With OnDelete a person restarts the pods. With Paused nobody does."""
+def test_manual_strategies_restart_no_pods(strategy: Strategy) -> None:
     plan = decide(want(rolling(), strategy=strategy))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")

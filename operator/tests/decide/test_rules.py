@@ -1,4 +1,4 @@
-"""The order of the rules: which ones are exclusive, and that a rule that waits does not stop the others."""
+"""Tests for rule priority and exclusivity."""
 
 from dataclasses import replace
 
@@ -15,19 +15,16 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import Certificate, DriftedObject
 
 
-def test_nothing_to_do_is_said_so() -> None:
-    """The cluster is as the spec has it."""
+def test_healthy_cluster_is_reconciled() -> None:
     plan = decide(well())
     assert (plan.action, plan.reason, plan.idle) == (None, "Reconciled", True)
 
 
-def test_settled_in_zones_too() -> None:
-    """The same holds with a StatefulSet for each zone."""
+def test_healthy_multi_zone_cluster_is_reconciled() -> None:
     assert decide(well(replicas=5, zones=("a", "b", "c"))).reason == "Reconciled"
 
 
 def test_shared_storage_stall_restarts_no_pod() -> None:
-    """All members run and none is ready, with a leader or without, even during a rollout."""
     state = well()
     for pod in state.pods:
         state = change_pod(state, pod.name, ready=False, unready_since_ms=1)
@@ -35,20 +32,17 @@ def test_shared_storage_stall_restarts_no_pod() -> None:
         assert decide(stalled).name not in {"DeletePod", "EvictPod"}
 
 
-def test_paused_cluster_is_not_touched() -> None:
-    """Whatever there is to do has to wait."""
+def test_paused_cluster_is_not_modified() -> None:
     plan = decide(want(well(), paused=True, replicas=5, revision="v2"))
     assert (plan.action, plan.reason) == (None, "Paused")
 
 
 def test_paused_cluster_can_be_deleted() -> None:
-    """The finalizer is removed even while spec.paused is set."""
     plan = decide(replace(want(well(), paused=True), deleting=True))
     assert plan.action == FinishDeletion()
 
 
-def test_resources_come_before_pods() -> None:
-    """Pods need their Services, Secrets and configuration."""
+def test_supporting_objects_are_created_before_pods() -> None:
     service = DriftedObject("Service", "x")
     state = replace(empty(), bootstrap=OPEN, drifted=(service,))
     assert decide(state).action == ApplyObject("Service", "x")
@@ -61,27 +55,23 @@ def test_resources_come_before_pods() -> None:
     assert decide(orphans).name == "CreateStatefulSet"
 
 
-def test_object_that_cannot_be_applied_keeps_no_member_from_repair() -> None:
-    """For instance, a ServiceMonitor of somebody else must not keep a lost voter from being replaced."""
+def test_drifted_objects_are_applied_after_scaling_and_before_rollout() -> None:
     state = replace(want(well(), replicas=5), drifted=(DriftedObject("ServiceMonitor", "x"),))
     assert decide(state).name == "ScaleStatefulSet"
     rolling = replace(want(well(), revision="v2"), drifted=(DriftedObject("ConfigMap", "x-v2"),))
     assert decide(rolling).name == "ApplyObject"
 
 
-def test_blocked_rule_does_not_block_the_next() -> None:
-    """A scale-up waits for a broken pod, and the template that repairs this pod is still rolled out."""
+def test_waiting_rule_does_not_block_later_rules() -> None:
     state = want(break_pod(well(replicas=5), "x-4", "ImagePullBackOff"), revision="v2")
     assert decide(state).name == "SetPodTemplate"
 
 
-def test_first_thing_that_waits_is_shown() -> None:
-    """If no action is possible, the plan is that of the first rule that waits."""
+def test_first_waiting_plan_is_reported() -> None:
     state = want(leaderless(well()), revision="v1")
     assert decide(change_pod(state, "x-1", ready=False)).reason == "NoLeader"
 
 
 def test_hibernation_is_exclusive() -> None:
-    """A hibernated cluster is not scaled, restarted or repaired."""
     plan = decide(want(well(), hibernate=True, replicas=5))
     assert plan.action == ScaleStatefulSet("x", 0, "rv-x")

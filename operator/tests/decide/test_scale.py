@@ -1,4 +1,4 @@
-"""Members are added and removed one at a time, in the zones of the spec."""
+"""Tests for scaling up, scaling down and moving members between zones."""
 
 from dataclasses import replace
 
@@ -62,7 +62,7 @@ SHRINKING = want(well(replicas=5), replicas=3)
 
 
 def newcomer(**changes: object) -> ObservedState:
-    """A fourth pod waits to be added."""
+    """Return a cluster in which a fourth pod is waiting to be added."""
     state = change_stateful_set(GROWING, "x", replicas=4)
     state = add_volume(state, make_volume("x-3", 0))
     state = add_pod(state, make_pod("x-3", make_waiting("life-4")))
@@ -71,7 +71,7 @@ def newcomer(**changes: object) -> ObservedState:
 
 
 def learner(**changes: object) -> ObservedState:
-    """The fourth pod has been added as a learner."""
+    """Return a cluster in which the fourth pod has been added as a learner."""
     return add_member(newcomer(), make_member(4, "x-3", "learner", **changes))
 
 
@@ -79,12 +79,10 @@ def learner(**changes: object) -> ObservedState:
 
 
 def test_one_pod_is_added_at_a_time() -> None:
-    """The second one has to wait."""
     assert decide(GROWING).action == ScaleStatefulSet("x", 4, "rv-x")
 
 
-def test_emptiest_zone_gets_the_next_member() -> None:
-    """So the zones stay balanced all the time."""
+def test_smallest_zone_gets_the_next_member() -> None:
     state = want(well(zones=("a", "b", "c")), replicas=7)
     assert decide(state).action == ScaleStatefulSet("x-a", 2, "rv-x-a")
     state = change_stateful_set(
@@ -93,8 +91,7 @@ def test_emptiest_zone_gets_the_next_member() -> None:
     assert decide(state).action == ScaleStatefulSet("x-c", 2, "rv-x-c")
 
 
-def test_volume_of_a_former_member_is_deleted_before_its_slot_is_used() -> None:
-    """The new member must not start with the data of the old one."""
+def test_old_volume_is_deleted_before_its_slot_is_reused() -> None:
     volume = make_volume("x-3", 4, retired_ms=NOW - 1)
     state = add_volume(GROWING, volume)
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
@@ -102,8 +99,7 @@ def test_volume_of_a_former_member_is_deleted_before_its_slot_is_used() -> None:
     assert (waiting.action, waiting.reason) == (None, "VolumeTerminating")
 
 
-def test_retained_volume_is_left_to_a_person() -> None:
-    """The plan says what it waits for. Other free slots are filled meanwhile."""
+def test_retained_volume_blocks_only_its_own_stateful_set() -> None:
     volume = make_volume("x-3", 4, retired_ms=LONG_AGO)
     state = want(add_volume(GROWING, volume), when_scaled=WhenScaled.RETAIN)
     plan = decide(state)
@@ -118,8 +114,7 @@ def test_retained_volume_is_left_to_a_person() -> None:
     assert decide(zones).action == ScaleStatefulSet("x-b", 2, "rv-x-b")
 
 
-def test_retained_volume_that_is_nobodys_is_used_as_it_is() -> None:
-    """It is left from a scale-up that was cancelled. Its pod will report what is on it."""
+def test_retained_volume_without_a_member_is_adopted() -> None:
     state = add_volume(GROWING, make_volume("x-3", 0, retired_ms=LONG_AGO))
     state = want(state, when_scaled=WhenScaled.RETAIN)
     assert decide(state).action == AdoptVolume("data-x-3", "uid-data-x-3"), "no longer retired"
@@ -127,27 +122,24 @@ def test_retained_volume_that_is_nobodys_is_used_as_it_is() -> None:
     assert decide(in_use).action == ScaleStatefulSet("x", 4, "rv-x")
 
 
-def test_volume_of_a_member_blocks_the_slot() -> None:
-    """If the label of a volume names a member, the volume stays, even if its name belongs to another slot."""
+def test_volume_labeled_with_a_current_member_blocks_the_slot() -> None:
     state = add_volume(GROWING, make_volume("x-3", 2))
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "VolumeInUse")
 
 
-def test_label_of_another_ensemble_protects_nobody() -> None:
-    """Each ensemble counts its member ids from the beginning."""
+def test_member_label_from_another_ensemble_does_not_protect_a_volume() -> None:
+    """Member IDs are unique only within an ensemble."""
     state = add_volume(GROWING, make_volume("x-3", 2, cluster_id="other"))
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
 
 
 def test_waiting_pod_becomes_a_learner() -> None:
-    """The action names its address and incarnation, and the config index."""
     action = decide(newcomer()).action
     assert action == AddLearner("x-3", "x-3" + SUFFIX, "life-4", "", 7)
 
 
-def test_pod_that_is_not_there_yet_is_waited_for() -> None:
-    """The plan says why the pod is not there."""
+def test_scale_up_reports_why_the_new_pod_is_not_ready() -> None:
     missing = change_stateful_set(GROWING, "x", replicas=4)
     assert decide(missing).reason == "PodMissing"
     assert decide(newcomer(terminating=True)).reason == "PodTerminating"
@@ -159,8 +151,7 @@ def test_pod_that_is_not_there_yet_is_waited_for() -> None:
     assert decide(stuck).reason == "PodUnschedulable"
 
 
-def test_learner_is_waited_for_and_then_promoted() -> None:
-    """It becomes a voter only when it has caught up."""
+def test_learner_is_promoted_once_caught_up_and_ready() -> None:
     waiting = decide(learner(caught_up=False, match_index=3))
     assert (waiting.action, waiting.reason) == (None, "LearnerCatchingUp")
     caught_up = change_pod(learner(), "x-3", node=make_node(4))
@@ -173,8 +164,8 @@ def test_learner_is_waited_for_and_then_promoted() -> None:
     assert decide(stopping).reason == "LearnerCatchingUp"
 
 
-def test_budget_is_raised_before_a_vote_is_given() -> None:
-    """Otherwise a drain could take one of two voters, and with it the majority."""
+def test_budget_is_raised_before_promotion() -> None:
+    """Otherwise a node drain could evict one of two voters and break quorum."""
     state = want(well(replicas=1), replicas=3)
     state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
     state = add_member(state, make_member(2, "x-1", "learner"))
@@ -184,12 +175,11 @@ def test_budget_is_raised_before_a_vote_is_given() -> None:
     assert decide(replace(state, budget=None)).action == SetDisruptionBudget(2)
     raised = replace(state, budget=DisruptionBudget(2, 0, "2"))
     assert decide(raised).action == PromoteLearner(2, 7)
-    theirs = (Backoff(key_of(SetDisruptionBudget(2)), "theirs"),)
-    assert decide(replace(state, budget=None, backed_off=theirs)).action == PromoteLearner(2, 7)
+    backoffs = (Backoff(key_of(SetDisruptionBudget(2)), "theirs"),)
+    assert decide(replace(state, budget=None, backed_off=backoffs)).action == PromoteLearner(2, 7)
 
 
-def test_learner_waits_for_its_vote_until_a_majority_can_bear_it() -> None:
-    """Two of three voters are down. A fourth voter would make the majority even larger."""
+def test_promotion_waits_for_a_healthy_majority() -> None:
     state = without_budget(change_pod(learner(), "x-3", node=make_node(4), ready=True))
     one_down = break_pod(state, "x-1")
     assert decide(one_down).action == PromoteLearner(4, 7)
@@ -197,22 +187,19 @@ def test_learner_waits_for_its_vote_until_a_majority_can_bear_it() -> None:
     assert (decide(two_down).action, decide(two_down).reason) == (None, "MemberDown")
 
 
-def test_learner_is_not_touched_during_a_change() -> None:
-    """Only one change of the membership may be in progress."""
+def test_learner_waits_for_an_uncommitted_change() -> None:
     plan = decide(change_ensemble(learner(), commit_index=6))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
 
-def test_learner_with_another_disk_is_given_up() -> None:
-    """The data that it had received are gone."""
+def test_learner_with_a_replaced_disk_is_removed() -> None:
     state = change_pod(learner(), "x-3", node=make_waiting("life-5"))
     assert decide(state).action == RemoveMember(4, 7)
     state = change_pod(learner(), "x-3", node=make_node(3, incarnation="life-4"))
     assert decide(state).action == RemoveMember(4, 7)
 
 
-def test_learner_without_a_pod_is_waited_for() -> None:
-    """A restarted pod comes back with its disk, also after its StatefulSet was scaled down by hand."""
+def test_learner_without_a_pod_is_kept() -> None:
     without = drop_pod(learner(caught_up=False), "x-3")
     assert decide(without).reason == "LearnerCatchingUp"
     assert decide(change_stateful_set(without, "x", replicas=3)).action == ScaleStatefulSet(
@@ -220,32 +207,28 @@ def test_learner_without_a_pod_is_waited_for() -> None:
     )
 
 
-def test_learner_that_is_not_wanted_any_more_is_given_up() -> None:
-    """The spec has changed before the learner had caught up."""
+def test_learner_beyond_spec_replicas_is_removed() -> None:
     assert decide(want(learner(caught_up=False), replicas=3)).action == RemoveMember(4, 7)
 
 
-def test_learner_whose_disk_is_damaged_is_given_up() -> None:
-    """It can never catch up. Its slot gets an empty disk."""
+def test_learner_with_a_corrupt_disk_is_removed() -> None:
     state = change_node(learner(caught_up=False), "x-3", corruption="the log is missing")
     assert decide(state).action == RemoveMember(4, 7)
 
 
-def test_learner_whose_node_is_gone_is_given_up_after_a_while() -> None:
-    """Its disk does not come back, and no other change can start while the operator waits for it."""
+def test_learner_on_a_deleted_node_is_removed_after_replace_after() -> None:
     gone = change_volume(learner(caught_up=False), "data-x-3", lost=True, lost_since_ms=LONG_AGO)
     gone = change_pod(gone, "x-3", node=None, running=False, unschedulable="no node")
     assert decide(gone).action == RemoveMember(4, 7)
-    for waits in (
+    for state in (
         change_volume(gone, "data-x-3", lost_since_ms=NOW - 60_000),
         change_volume(gone, "data-x-3", zone="a"),
         want(gone, replace_after_ms=None),
     ):
-        assert decide(waits).reason == "LearnerCatchingUp"
+        assert decide(state).reason == "LearnerCatchingUp"
 
 
-def test_nothing_else_begins_while_a_learner_is_on_its_way() -> None:
-    """A scale-down has to wait."""
+def test_scale_down_does_not_start_while_there_is_a_learner() -> None:
     state = learner(caught_up=False)
     state = want(state, zones=("a", "b", "c"))
     assert decide(state).reason in {"RemovingLearner", "CreatingStatefulSet"}
@@ -255,15 +238,16 @@ def test_nothing_else_begins_while_a_learner_is_on_its_way() -> None:
 
 
 def test_highest_follower_is_drained_then_removed() -> None:
-    """First the clients leave, then the member is removed, and at last its pod is deleted."""
     assert decide(SHRINKING).action == DrainMember("x-4", "uid-x-4", 5)
     behind = change_member(SHRINKING, 5, caught_up=False)
     assert decide(behind).action == DrainMember("x-4", "uid-x-4", 5), (
-        "it serves clients all the same"
+        "a lagging member still serves clients"
     )
     drained = change_node(SHRINKING, "x-4", draining=True)
     counted = decide(drained)
-    assert (counted.action, counted.reason) == (None, "DrainingClients"), "by the budget"
+    assert (counted.action, counted.reason) == (None, "DrainingClients"), (
+        "the budget still counts the pod"
+    )
     drained = change_pod(drained, "x-4", ready=False)
     assert decide(drained).action == RemoveMember(5, 7)
     removed = without_budget(drop_member(drained, 5))
@@ -272,8 +256,7 @@ def test_highest_follower_is_drained_then_removed() -> None:
     assert decide(removed).action == ScaleStatefulSet("x", 4, "rv-x")
 
 
-def test_clients_get_some_time_to_leave() -> None:
-    """After that time the member is removed. The remaining clients reconnect when the pod stops."""
+def test_draining_times_out() -> None:
     drained = change_node(SHRINKING, "x-4", draining=True, clients=7)
     assert decide(drained).reason == "DrainingClients"
     since = PreviousStatus(CLUSTER_ID, plan_reason="DrainingClients", plan_since_ms=NOW - 30_000)
@@ -282,15 +265,14 @@ def test_clients_get_some_time_to_leave() -> None:
     assert decide(replace(drained, previous=just_now)).action is None
 
 
-def test_leader_hands_over_before_it_goes() -> None:
-    """The new leader is a member that stays."""
+def test_leader_transfers_to_a_remaining_member_before_removal() -> None:
     state = change_ensemble(SHRINKING, leader_id=5)
     state = change_member(change_member(state, 5, role="leader"), 1, role="voter")
     state = change_member(state, 4, match_index=500)
     assert decide(state).action == TransferLeadership(5, 1, 2)
 
 
-def test_leader_hands_over_to_one_that_goes_if_nobody_stays() -> None:
+def test_leader_transfers_to_an_outgoing_member_if_none_remains() -> None:
     """This happens when all members move to other zones."""
     state = want(well(replicas=5), zones=("a", "b", "c"), replicas=1)
     state = change_ensemble(state, leader_id=5)
@@ -303,45 +285,39 @@ def test_leader_hands_over_to_one_that_goes_if_nobody_stays() -> None:
     assert decide(state).action == TransferLeadership(5, 1, 2)
 
 
-def test_nobody_to_hand_over_to_is_said() -> None:
-    """If no other voter is healthy, the leader is not removed now."""
+def test_leader_without_a_successor_is_not_removed() -> None:
     state = want(well(), replicas=1)
     state = change_ensemble(state, leader_id=3)
     state = change_member(change_member(state, 3, role="leader"), 1, role="voter")
     facts = Facts(state)
     assert state.ensemble is not None
-    nobody = replace(state.ensemble, members=state.ensemble.members[2:])
-    plan = remove_voter(facts, nobody, Slot("x", 2), state.ensemble.members[2], {Slot("x", 2)})
+    leader_only = replace(state.ensemble, members=state.ensemble.members[2:])
+    plan = remove_voter(facts, leader_only, Slot("x", 2), state.ensemble.members[2], {Slot("x", 2)})
     assert (plan.action, plan.reason) == (None, "NoEligibleLeader")
 
 
-def test_disk_that_is_a_member_elsewhere_is_not_added_again() -> None:
-    """Its incarnation is in the membership already, under another address."""
+def test_incarnation_already_in_the_membership_is_not_added_again() -> None:
     state = newcomer(node=make_waiting("life-2"))
     assert decide(state).name != "AddLearner"
 
 
-def test_most_crowded_zone_gives_up_first() -> None:
-    """The zones a and b have two members, and c has one."""
+def test_largest_zone_is_scaled_down_first() -> None:
     state = want(well(replicas=5, zones=("a", "b", "c")), replicas=3)
     assert decide(state).action == DrainMember("x-a-1", "uid-x-a-1", 4)
 
 
-def test_one_that_is_down_goes_first() -> None:
-    """It serves no clients, and the others are a majority."""
+def test_unhealthy_member_is_removed_first() -> None:
     state = want(well(replicas=5, zones=("a", "b", "c")), replicas=3)
     state = break_pod(state, "x-b-1")
     assert decide(state).action == RemoveMember(5, 7)
 
 
-def test_nobody_healthy_is_removed_while_another_is_down() -> None:
-    """An action of the operator must never be the second loss."""
+def test_healthy_member_is_not_removed_while_another_is_down() -> None:
     plan = decide(break_pod(SHRINKING, "x-1"))
     assert (plan.action, plan.reason) == (None, "MemberDown")
 
 
 def test_moving_to_another_zone_adds_before_it_removes() -> None:
-    """The number of voters is never below that of the spec."""
     state = want(well(zones=("a", "b", "c")), zones=("a", "b", "d"))
     assert decide(state).name == "CreateStatefulSet"
     stateful_set = replace(
@@ -356,29 +332,25 @@ def test_moving_to_another_zone_adds_before_it_removes() -> None:
     assert decide(moved).action == DrainMember("x-c-0", "uid-x-c-0", 3)
 
 
-def test_taken_back_scale_down_leaves_nobody_drained() -> None:
-    """The member accepts clients again."""
+def test_canceled_scale_down_undrains_the_member() -> None:
     state = change_node(well(), "x-2", draining=True)
     assert decide(state).action == UndrainMember("x-2", "uid-x-2", 3)
     assert decide(change_pod(state, "x-2", terminating=True)).name != "UndrainMember"
 
 
-def test_pod_without_a_member_goes() -> None:
-    """The scale-up was cancelled before the pod was added."""
+def test_canceled_scale_up_deletes_the_extra_pod() -> None:
     state = want(newcomer(), replicas=3)
     assert decide(state).action == ScaleStatefulSet("x", 3, "rv-x")
     assert decide(change_stateful_set(state, "x", deleting=True)).action is None
 
 
-def test_member_that_a_person_added_from_elsewhere_is_left_alone() -> None:
-    """Its address does not belong to this cluster, so it is neither extra nor missing."""
-    guest = make_member(9, "elsewhere-0")
-    state = add_member(well(), replace(guest, address="elsewhere-0.example.org:2888"))
+def test_externally_added_member_is_ignored() -> None:
+    external = make_member(9, "elsewhere-0")
+    state = add_member(well(), replace(external, address="elsewhere-0.example.org:2888"))
     assert decide(without_budget(state)).reason == "Reconciled"
 
 
-def test_stateful_set_of_a_left_zone_goes_when_it_is_empty() -> None:
-    """It must have neither pods nor members, and there must be a leader."""
+def test_empty_stateful_set_of_a_removed_zone_is_deleted() -> None:
     state = replace(well(), stateful_sets=(*well().stateful_sets, make_stateful_set("x-d", 0)))
     assert decide(state).action == DeleteStatefulSet("x-d", "uid-x-d", "rv-x-d")
     assert decide(leaderless(state, NOW - 1)).name != "DeleteStatefulSet"

@@ -1,6 +1,4 @@
-"""Releases that cannot work together: the version is checked before a change, the feature level at the first
-pod.
-"""
+"""Tests for version and feature level compatibility during upgrades."""
 
 from dataclasses import replace
 
@@ -33,7 +31,7 @@ from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 
 def running(version: str, level: int = 1) -> ObservedState:
-    """Three members of this release, and a spec that leads to the template v2."""
+    """Return three members on this version, with revision v2 desired."""
     revisions = Revisions("v1", "", ("v1", "v2"), good_level=level)
     state = replace(want(well(), revision="v2"), revisions=revisions)
     for pod in state.pods:
@@ -43,15 +41,15 @@ def running(version: str, level: int = 1) -> ObservedState:
     return state
 
 
-def tried(level: int, others: int = 1, **desired: object) -> ObservedState:
-    """The first pod has the new template and reports its feature level. It does not hear the other members."""
+def first_pod_updated(level: int, others: int = 1, **desired: object) -> ObservedState:
+    """Return a cluster whose first updated pod reports `level` and has not reached its peers."""
     state = change_stateful_set(want(running("1.1.0", others), **desired), "x", revision="v2")
     state = change_pod(state, "x-2", revision="v2")
     return change_node(state, "x-2", feature_level=level, ensemble_feature_level=0)
 
 
 @pytest.mark.parametrize(
-    ("here", "wanted", "refused"),
+    ("current", "wanted", "rejected"),
     [
         ("1.1.0", "1.2.0", False),
         ("1.1.0", "1.1.9", False),
@@ -64,21 +62,19 @@ def tried(level: int, others: int = 1, **desired: object) -> ObservedState:
         ("", "1.3.0", False),
     ],
 )
-def test_version_changes_one_minor_at_a_time(here: str, wanted: str, refused: bool) -> None:
-    """The version of the running members counts, not that of the old spec. An unknown version is accepted."""
-    state = want(running(here), version=wanted)
+def test_upgrade_is_limited_to_one_minor_version(current: str, wanted: str, rejected: bool) -> None:
+    state = want(running(current), version=wanted)
     plan = decide(state)
-    if not refused:
+    if not rejected:
         assert plan.action == SetPodTemplate("x", "v2", "rv-x")
         return
     assert (plan.action, plan.reason, plan.target) == (None, "VersionSkew", "x-0")
-    assert f"runs version {here}" in plan.message
+    assert f"runs version {current}" in plan.message
     plan = decide(change_stateful_set(state, "x", revision="v2"))
     assert (plan.action, plan.reason) == (None, "VersionSkew")
 
 
-def test_rollback_asks_for_no_version() -> None:
-    """The version in the spec does not belong to the good template."""
+def test_rollback_skips_the_version_check() -> None:
     state = want(running("1.1.0"), version="1.9.0")
     state = change_stateful_set(state, "x", revision="v2")
     state = replace(state, revisions=Revisions("v1", "v2", ("v1", "v2")))
@@ -88,86 +84,80 @@ def test_rollback_asks_for_no_version() -> None:
 @pytest.mark.parametrize(
     ("level", "others", "words"),
     [
-        (3, 1, "its feature level is 3, and that of x-0 is 1"),
-        (1, 2, "it reads feature level 1 only, and level 2 is in use"),
+        (3, 1, "its feature level is 3, but that of x-0 is 1"),
+        (1, 2, "it supports only feature level 1, but level 2 is active"),
     ],
 )
-def test_first_pod_of_a_foreign_level_is_taken_back_at_once(
+def test_incompatible_feature_level_rolls_back_immediately(
     level: int, others: int, words: str
 ) -> None:
-    """The rollback does not wait for the deadline, even if the pod is ready."""
-    plan = decide(tried(level, others))
+    plan = decide(first_pod_updated(level, others))
     assert plan.action == RejectRevision("v2")
     assert isinstance(plan.action, RejectRevision)
     assert words in plan.action.why
     assert words in plan.message
 
 
-def test_no_other_pod_follows_while_a_person_is_waited_for() -> None:
-    """With onFailure Pause the rollout stops, even if the first pod seems healthy."""
-    plan = decide(tried(1, 2, on_failure=OnFailure.PAUSE))
+def test_incompatible_feature_level_pauses_with_on_failure_pause() -> None:
+    plan = decide(first_pod_updated(1, 2, on_failure=OnFailure.PAUSE))
     assert (plan.action, plan.reason) == (None, "VersionSkew")
 
 
-def test_neighbouring_levels_work_together() -> None:
-    """A pod with the next level can join. The former level can come back until all members have the new one."""
-    assert decide(tried(2)).action == EvictPod("x-1", "uid-x-1")
-    assert decide(change_node(tried(1, 2), "x-1", feature_level=1)).name == "RejectRevision"
-    mixed = change_node(tried(1, 2), "x-1", feature_level=1)
+def test_adjacent_feature_levels_are_compatible() -> None:
+    assert decide(first_pod_updated(2)).action == EvictPod("x-1", "uid-x-1")
+    assert (
+        decide(change_node(first_pod_updated(1, 2), "x-1", feature_level=1)).name
+        == "RejectRevision"
+    )
+    mixed = change_node(first_pod_updated(1, 2), "x-1", feature_level=1)
     for pod in ("x-0", "x-1"):
         mixed = change_node(mixed, pod, ensemble_feature_level=1)
     assert decide(mixed).action == EvictPod("x-1", "uid-x-1")
 
 
-def test_level_is_in_use_by_the_word_of_any_node_and_is_remembered() -> None:
-    """A level is not in use just because most members support it."""
-    state = tried(1, 2)
-    assert level_in_use(Facts(state), but="x-2") == 2
-    assert level_in_use(Facts(change_pod(state, "x-1", node=None)), but="x-2") == 2
+def test_active_level_is_the_highest_reported_or_remembered() -> None:
+    state = first_pod_updated(1, 2)
+    assert level_in_use(Facts(state), excluding="x-2") == 2
+    assert level_in_use(Facts(change_pod(state, "x-1", node=None)), excluding="x-2") == 2
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=1)
     assert level_in_use(Facts(state)) == 1
-    away = change_pod(change_pod(state, "x-0", node=None), "x-1", node=None)
-    previous = replace(away.previous, feature_level=2)
-    assert level_in_use(Facts(replace(away, previous=previous)), but="x-2") == 2
+    unreachable = change_pod(change_pod(state, "x-0", node=None), "x-1", node=None)
+    previous = replace(unreachable.previous, feature_level=2)
+    assert level_in_use(Facts(replace(unreachable, previous=previous)), excluding="x-2") == 2
 
 
-def test_release_before_may_come_back_while_the_level_is_not_raised() -> None:
-    """The leader raises the level only when the last member supports it."""
-    state = tried(1, 2)
+def test_downgrade_is_allowed_until_the_level_is_raised() -> None:
+    state = first_pod_updated(1, 2)
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=1)
     assert decide(state).action == EvictPod("x-1", "uid-x-1")
 
 
-def test_good_revision_that_cannot_read_what_was_written_is_not_gone_back_to() -> None:
-    """All members already had the next level when the last pod failed."""
-    state = tried(2, 2)
+def test_no_rollback_to_a_revision_below_the_active_level() -> None:
+    state = first_pod_updated(2, 2)
     for pod in ("x-0", "x-1"):
         state = change_pod(state, pod, revision="v2")
     state = break_pod(state, "x-2")
     revisions = Revisions("v1", "", ("v1", "v2"), good_level=1)
     plan = decide(replace(state, revisions=revisions))
     assert (plan.action, plan.reason) == (None, "UpgradeStalled")
-    assert "it supports feature level 1, and level 2 is in use" in plan.message
+    assert "supports feature level 1 while level 2 is active" in plan.message
 
 
 def test_level_of_the_good_revision_is_recorded() -> None:
-    """It is still known when no pod of this revision runs any more."""
     state = replace(want(running("1.1.0", 2), revision="v1"), revisions=Revisions("v1"))
     assert decide(state).action == RecordGoodRevision("v1", "", 2)
 
 
-def test_rejected_revision_says_why() -> None:
-    """The reason is shown for as long as the revision is rejected."""
+def test_rollback_message_includes_the_reason() -> None:
     revisions = Revisions("v1", "v2", ("v1", "v2"), good_level=1, why_rejected="x-2: no such image")
     plan = decide(replace(running("1.1.0"), revisions=revisions))
     assert plan.reason == "RolledBack"
     assert "(x-2: no such image)" in plan.message
 
 
-def test_pod_of_a_foreign_level_is_not_added() -> None:
-    """Nobody would hear this learner, and all other changes would wait for it."""
+def test_incompatible_pod_is_not_added_as_a_learner() -> None:
     state = want(
         change_stateful_set(running("1.1.0", 2), "x", replicas=4), replicas=5, revision="v1"
     )
@@ -178,21 +168,19 @@ def test_pod_of_a_foreign_level_is_not_added() -> None:
     assert decide(change_node(state, "x-3", feature_level=2)).name == "AddLearner"
 
 
-def test_without_a_leader_only_the_level_in_use_counts() -> None:
-    """If two pods do not understand each other, only the level in use can tell which one is wrong."""
-    state = leaderless(tried(4))
+def test_compatibility_uses_the_active_level_without_a_leader() -> None:
+    state = leaderless(first_pod_updated(4))
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=0)
     assert decide(state).name != "RejectRevision"
     known = replace(state.previous, feature_level=1)
     plan = decide(replace(state, previous=known))
     assert plan.action == RejectRevision("v2")
-    assert "the level in use is 1" in plan.message
+    assert "the active level is 1" in plan.message
 
 
-def test_leader_of_the_new_release_is_the_measure_for_others() -> None:
-    """An old pod that the leader does not hear is no reason against the new release."""
-    state = change_pod(tried(1, 1), "x-0", revision="v2")
+def test_incompatible_old_pod_does_not_reject_the_new_revision() -> None:
+    state = change_pod(first_pod_updated(1, 1), "x-0", revision="v2")
     state = change_node(state, "x-1", feature_level=4, ensemble_feature_level=0)
     state = change_member(state, 2, active=False, caught_up=False)
     assert decide(state).name != "RejectRevision"

@@ -1,4 +1,4 @@
-"""Clusters for the tests of builders: the smallest one, and one that uses every field."""
+"""Cluster specs for the manifest tests."""
 
 from typing import Any
 
@@ -54,7 +54,7 @@ EVERYTHING: dict[str, Any] = {
 
 
 def make_cluster(spec: dict[str, Any] | None = None, **more: Any) -> ClusterContext:
-    """A cluster called `zoo` with this spec."""
+    """Return a cluster named `zoo` with this spec."""
     return ClusterContext(
         name="zoo",
         namespace="default",

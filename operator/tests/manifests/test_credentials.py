@@ -1,4 +1,4 @@
-"""cert-manager's Certificates: they are created where the spec names an issuer, instead of the operator's own."""
+"""Tests for cert-manager Certificates."""
 
 from typing import Any
 
@@ -28,8 +28,7 @@ def secrets_of(spec: dict[str, Any]) -> dict[str, str]:
     return {item["name"]: item["secret"]["secretName"] for item in volumes if "secret" in item}
 
 
-def test_issuer_signs_in_the_operators_place() -> None:
-    """The Certificates have the names of the members and the Service, and pods mount their Secrets."""
+def test_issuer_replaces_the_operators_ca() -> None:
     cluster = make_cluster(BOTH)
     made = certificates(wanted_objects(cluster))
     assert set(made) == {"zoo-tls-peer", "zoo-tls-client"}
@@ -48,8 +47,7 @@ def test_issuer_signs_in_the_operators_place() -> None:
     assert not cluster.issues_certificates
 
 
-def test_what_no_issuer_signs_stays_the_operators() -> None:
-    """Certificates that only an earlier spec asked for are deleted."""
+def test_operators_ca_is_used_where_no_issuer_is_set() -> None:
     assert certificates(wanted_objects(make_cluster())) == {}
     assert set(certificates(unwanted_objects(make_cluster()))) == {"zoo-tls-peer", "zoo-tls-client"}
     mixed = make_cluster({"tls": {**PEER["tls"], "client": {"mode": "Permissive"}}})

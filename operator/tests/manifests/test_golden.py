@@ -1,6 +1,6 @@
-"""Golden files: what is built for two clusters, whole and as YAML, for people to read in a diff.
+"""Golden-file tests for the generated manifests.
 
-`GOLDEN=write` writes them anew. Commit only differences that you can explain.
+Run with `GOLDEN=write` to regenerate the files, and review the diff.
 """
 
 import os
@@ -21,7 +21,7 @@ from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.manifests.stateful_set import build_stateful_set
 from raftkeeper_operator.manifests.supporting_objects import build_disruption_budget, wanted_objects
 
-FOLDER = Path(__file__).parent / "golden"
+GOLDEN_DIR = Path(__file__).parent / "golden"
 S3 = {"bucket": "backups", "prefix": "zoo/", "endpoint": "https://s3.test", "region": "eu-1"}
 
 
@@ -32,8 +32,8 @@ def stateful_set(cluster: ClusterContext, zone: str | None) -> Object:
     )
 
 
-def everything() -> dict[str, tuple[Object, ...]]:
-    """The objects that each file contains."""
+def golden_objects() -> dict[str, tuple[Object, ...]]:
+    """Return the objects for each golden file."""
     small, large = make_cluster(), make_cluster(EVERYTHING)
     restore = BackupSource.model_validate(
         {"s3": S3 | {"credentialsSecret": "s3"}, "file": "nightly-1.snap"}
@@ -44,7 +44,7 @@ def everything() -> dict[str, tuple[Object, ...]]:
     template = build_pod_template(small).template
     host = "zoo-0.zoo-members.default.svc.cluster.local:2888"
     return {
-        "raftkeepercluster.yaml": (*wanted_objects(small), stateful_set(small, None)),
+        "minimal.yaml": (*wanted_objects(small), stateful_set(small, None)),
         "everything.yaml": (*wanted_objects(large), stateful_set(large, "b")),
         "restore.yaml": (stateful_set(make_cluster(restore=restore), None),),
         "backup-job.yaml": (
@@ -58,11 +58,11 @@ def everything() -> dict[str, tuple[Object, ...]]:
     }
 
 
-class Readable(yaml.SafeDumper):
-    """Writes a string with several lines as lines."""
+class BlockStyleDumper(yaml.SafeDumper):
+    """YAML dumper that writes multi-line strings in block style."""
 
 
-Readable.add_representer(
+BlockStyleDumper.add_representer(
     str,
     lambda dumper, text: dumper.represent_scalar(
         "tag:yaml.org,2002:str", text, style="|" if "\n" in text else None
@@ -70,17 +70,17 @@ Readable.add_representer(
 )
 
 
-@pytest.mark.parametrize("name", sorted(everything()))
-def test_objects_are_as_the_golden_file_has_them(name: str) -> None:
-    """The built objects are the ones that were reviewed."""
-    text = yaml.dump_all(everything()[name], Dumper=Readable, sort_keys=False, width=100)
+@pytest.mark.parametrize("name", sorted(golden_objects()))
+def test_manifests_match_the_golden_file(name: str) -> None:
+    text = yaml.dump_all(
+        golden_objects()[name], Dumper=BlockStyleDumper, sort_keys=False, width=100
+    )
     text = f"# Written by GOLDEN=write; see test_golden.py.\n{text}"
-    path = FOLDER / name
+    path = GOLDEN_DIR / name
     if os.environ.get("GOLDEN") == "write":
         path.write_text(text, encoding="utf-8")
     assert path.read_text(encoding="utf-8") == text
 
 
-def test_no_golden_file_is_left_over() -> None:
-    """Each file in the folder is compared with something."""
-    assert {path.name for path in FOLDER.iterdir()} == set(everything())
+def test_no_golden_file_is_unused() -> None:
+    assert {path.name for path in GOLDEN_DIR.iterdir()} == set(golden_objects())

@@ -1,4 +1,4 @@
-"""The node's configuration: the node accepts it, and it contains what the spec asks for."""
+"""Tests for the generated node configuration."""
 
 import subprocess
 import sys
@@ -18,7 +18,7 @@ from raftkeeper_operator.manifests.node_config import (
 
 NODE_SOURCES = Path(__file__).parents[3] / "node" / "python"
 
-# The part of `raftkeeper config check` that needs no compiled engine.
+# The part of `raftkeeper config check` that does not need the compiled engine.
 CHECK = """
 import sys
 from pathlib import Path
@@ -31,8 +31,7 @@ except ConfigError as error:
 
 
 @pytest.mark.parametrize("spec", [{}, EVERYTHING], ids=["minimal", "everything"])
-def test_the_node_accepts_its_configuration(spec: dict[str, Any], tmp_path: Path) -> None:
-    """The node reads the file in a process of its own, and finds no error."""
+def test_node_accepts_the_generated_configuration(spec: dict[str, Any], tmp_path: Path) -> None:
     file = tmp_path / "raftkeeper.toml"
     file.write_text(write_toml(node_settings(make_cluster(spec))), encoding="utf-8")
     check = subprocess.run(
@@ -46,8 +45,7 @@ def test_the_node_accepts_its_configuration(spec: dict[str, Any], tmp_path: Path
     assert check.returncode == 0, check.stdout + check.stderr
 
 
-def test_extra_settings_come_last_and_outrank() -> None:
-    """keeper.extra adds settings in their sections, and may replace those that do not belong to the operator."""
+def test_extra_settings_take_precedence() -> None:
     settings = node_settings(
         make_cluster({"keeper": {"extra": {"log.level": "debug", "a.b": "1"}}})
     )
@@ -56,22 +54,19 @@ def test_extra_settings_come_last_and_outrank() -> None:
     assert read["a"] == {"b": "1"}
 
 
-def test_text_of_settings_is_quoted() -> None:
-    """A value with quotes and line ends stays one value."""
+def test_values_cannot_inject_toml() -> None:
     value = 'x"\n[admin]\ntoken_file = "/etc/passwd'
     settings = node_settings(make_cluster({"keeper": {"extra": {"log.level": value}}}))
     assert tomllib.loads(write_toml(settings))["log"]["level"] == value
 
 
-def test_another_configuration_has_another_name() -> None:
-    """A ConfigMap is never changed. Another configuration gets another name, and the same one keeps its name."""
+def test_config_map_name_changes_only_with_its_contents() -> None:
     assert node_config_name(make_cluster()) == node_config_name(make_cluster({"replicas": 5}))
     other = make_cluster({"logging": {"level": "debug"}})
     assert node_config_name(other) != node_config_name(make_cluster())
     assert build_node_config(other)["immutable"] is True
 
 
-def test_election_timeout_is_whole_heartbeats() -> None:
-    """The node counts the timeout in heartbeats, so it is rounded."""
+def test_election_timeout_is_rounded_to_whole_heartbeats() -> None:
     spec = {"raft": {"heartbeatInterval": "30ms", "electionTimeout": "1s"}}
     assert node_settings(make_cluster(spec))["ensemble"]["election_ticks"] == 33

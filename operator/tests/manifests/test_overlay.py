@@ -1,4 +1,4 @@
-"""spec.podTemplate: it is merged like a strategic merge patch, but fields of the operator stay."""
+"""Tests for merging spec.podTemplate into the generated pod template."""
 
 from typing import Any
 
@@ -11,15 +11,13 @@ def overlaid(overlay: dict[str, Any]) -> PodTemplate:
     return build_pod_template(make_cluster({"podTemplate": overlay}))
 
 
-def test_no_overlay_changes_nothing() -> None:
-    """An empty overlay leaves the template as it is, and no field is ignored."""
+def test_empty_overlay_changes_nothing() -> None:
     made = overlaid({"metadata": {}, "spec": {}})
     assert made == build_pod_template(make_cluster())
     assert made.ignored == ()
 
 
 def test_containers_are_merged_by_name() -> None:
-    """A variable is added to the node's container. Another container is added beside it."""
     made = overlaid(
         {
             "spec": {
@@ -37,8 +35,7 @@ def test_containers_are_merged_by_name() -> None:
     assert made.ignored == ()
 
 
-def test_what_is_the_operators_is_left_out_and_named() -> None:
-    """Image, probes, settings, the operator's volumes and labels stay, and the ignored fields are reported."""
+def test_operator_managed_fields_are_ignored_and_reported() -> None:
     made = overlaid(
         {
             "metadata": {"labels": {"raftkeeper.io/cluster": "other", "team": "a"}},
@@ -83,8 +80,7 @@ def test_what_is_the_operators_is_left_out_and_named() -> None:
     assert made.template["spec"]["volumes"][-1] == {"name": "mine", "emptyDir": {}}
 
 
-def test_other_fields_are_replaced_or_merged() -> None:
-    """Maps are merged, and plain lists are replaced as a whole."""
+def test_maps_are_merged_and_plain_lists_are_replaced() -> None:
     made = overlaid(
         {
             "spec": {
@@ -101,8 +97,7 @@ def test_other_fields_are_replaced_or_merged() -> None:
     assert spec["priorityClassName"] == "high"
 
 
-def test_odd_items_do_not_raise() -> None:
-    """A value that should be a list is ignored and reported. Wrong items are left to the API server."""
+def test_malformed_overlay_does_not_raise() -> None:
     container = {"name": "raftkeeper", "env": "x", "volumeMounts": [7, {}]}
     made = overlaid({"spec": {"containers": [container]}})
     assert made.ignored == ("spec.containers[raftkeeper].env",)

@@ -1,4 +1,4 @@
-"""The members' pods: one revision for all StatefulSets, bound to their zones, with few permissions."""
+"""Tests for the members' pod template."""
 
 import copy
 from typing import Any
@@ -21,16 +21,14 @@ def pods(spec: dict[str, Any], zone: str | None = None, **more: Any) -> Object:
     return for_stateful_set(cluster, made.template, made.revision, zone)
 
 
-def test_all_stateful_sets_have_one_revision() -> None:
-    """The zone of a pod is not part of the revision."""
+def test_all_zones_share_one_revision() -> None:
     one, other = pods(EVERYTHING, "a"), pods(EVERYTHING, "b")
     revisions = [each["metadata"]["annotations"][labels.REVISION] for each in (one, other)]
     assert revisions[0] == revisions[1]
     assert one != other
 
 
-def test_for_stateful_set_leaves_the_template_alone() -> None:
-    """All StatefulSets share one recorded template, so it must not be changed."""
+def test_for_stateful_set_does_not_mutate_the_template() -> None:
     cluster = make_cluster(EVERYTHING)
     made = build_pod_template(cluster)
     before = copy.deepcopy(made.template)
@@ -51,13 +49,13 @@ def test_for_stateful_set_leaves_the_template_alone() -> None:
         ({"tls": {"client": {"mode": "Permissive"}}}, True),
     ],
 )
-def test_only_what_pods_see_makes_a_revision(spec: dict[str, Any], *, changes: bool) -> None:
-    """A new image or configuration starts a rollout. Other changes of the spec do not."""
+def test_only_changes_that_affect_pods_create_a_revision(
+    spec: dict[str, Any], *, changes: bool
+) -> None:
     assert (build_pod_template(make_cluster(spec)) != build_pod_template(make_cluster())) is changes
 
 
-def test_log_volume_lies_where_the_node_has_its_log() -> None:
-    """It is mounted below the data folder, also in the container that restores a backup."""
+def test_log_volume_is_mounted_inside_the_data_directory() -> None:
     made = pods({"storage": {"log": {}}}, restore=RESTORE)["spec"]
     (node,), (restore,) = made["containers"], made["initContainers"]
     expected = [
@@ -67,14 +65,12 @@ def test_log_volume_lies_where_the_node_has_its_log() -> None:
     assert node["volumeMounts"][:2] == restore["volumeMounts"][:2] == expected
 
 
-def test_a_restart_is_a_revision() -> None:
-    """A new value of the restart annotation restarts the members one at a time."""
+def test_restart_annotation_creates_a_revision() -> None:
     again = build_pod_template(make_cluster(restart="2"))
     assert again.revision != build_pod_template(make_cluster(restart="1")).revision
 
 
-def test_zone_is_required_in_every_term() -> None:
-    """The terms of a node affinity are alternatives, so each of them needs the zone."""
+def test_zone_is_required_in_every_node_selector_term() -> None:
     terms = [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}, {}]
     affinity = {
         "nodeAffinity": {
@@ -99,24 +95,21 @@ def test_zone_is_required_in_every_term() -> None:
     assert made["spec"]["affinity"]["podAntiAffinity"]
 
 
-def test_zone_reaches_the_node() -> None:
-    """If the spec lists zones, each member knows its own. The choice of the leader needs that."""
+def test_zone_is_passed_to_the_node() -> None:
     made = pods({"placement": {"zones": ["a", "b", "c"]}}, "c")
     environment = {item["name"]: item.get("value") for item in made["spec"]["containers"][0]["env"]}
     assert environment["RAFTKEEPER__ENSEMBLE__ZONE"] == "c"
     assert made["metadata"]["labels"][labels.ZONE] == "c"
 
 
-def test_preferred_zones_never_block() -> None:
-    """With Preferred a pod can run in another zone."""
+def test_preferred_zone_policy_uses_soft_affinity() -> None:
     made = pods({"placement": {"zones": ["a", "b", "c"], "zonePolicy": "Preferred"}}, "a")
     assert list(made["spec"]["affinity"]["nodeAffinity"]) == [
         "preferredDuringSchedulingIgnoredDuringExecution"
     ]
 
 
-def test_spreading_is_as_strict_as_asked() -> None:
-    """Without listed zones the scheduler spreads the pods. It does so strictly only if the spec says Required."""
+def test_topology_spread_follows_the_zone_policy() -> None:
     for policy, word in ((None, "ScheduleAnyway"), ("Required", "DoNotSchedule")):
         placement = {"zonePolicy": policy} if policy else {}
         (spread,) = pods({"placement": placement})["spec"]["topologySpreadConstraints"]
@@ -124,12 +117,10 @@ def test_spreading_is_as_strict_as_asked() -> None:
 
 
 def test_anti_affinity_can_be_disabled() -> None:
-    """This allows a cluster on a single node, for tests."""
     assert "affinity" not in pods({"placement": {"nodeAntiAffinity": "Disabled"}})["spec"]
 
 
-def test_every_pod_is_restricted() -> None:
-    """Pods have no root user, no privileges, no writable image and no API token."""
+def test_pods_meet_the_restricted_security_standard() -> None:
     for spec in (pods({}), pods(EVERYTHING, "a"), pods({}, restore=RESTORE)):
         pod = spec["spec"]
         assert pod["automountServiceAccountToken"] is False
@@ -143,17 +134,14 @@ def test_every_pod_is_restricted() -> None:
             }
 
 
-def test_restore_is_no_part_of_the_revision() -> None:
-    """After the bootstrap the init container is removed, and that restarts no pod."""
+def test_restore_container_does_not_change_the_revision() -> None:
     with_it, without = pods({}, restore=RESTORE), pods({})
     assert [item["name"] for item in with_it["spec"]["initContainers"]] == ["restore"]
     assert with_it["metadata"] == without["metadata"]
     assert "initContainers" not in without["spec"]
 
 
-def test_stateful_set_digest_tells_what_else_can_be_changed_in_place() -> None:
-    """It depends on retention, restore and zone, and not on replicas or the template."""
-
+def test_stateful_set_digest_covers_retention_restore_and_zone_policy() -> None:
     def digest(spec: dict[str, Any], replicas: int = 1, **more: Any) -> str:
         cluster = make_cluster(spec, **more)
         made = build_pod_template(cluster)
@@ -172,20 +160,21 @@ def test_stateful_set_digest_tells_what_else_can_be_changed_in_place() -> None:
     assert digest({}) == digest({"placement": {"zonePolicy": "Required"}})
 
 
-def test_plain_port_is_closed_when_tls_is_required() -> None:
-    """With Required, 2281 is the only client port."""
+def test_plaintext_port_is_closed_when_tls_is_required() -> None:
     ports = pods({"tls": {"client": {"mode": "Required"}}})["spec"]["containers"][0]["ports"]
     names = [port["name"] for port in ports]
     assert "client-tls" in names
     assert "client" not in names
 
 
-def test_secrets_of_the_spec_are_mounted() -> None:
-    """Certificates of the user replace those of the operator."""
-    tls = {"peer": {"secretName": "peers"}, "client": {"mode": "Permissive", "secretName": "door"}}
+def test_user_provided_tls_secrets_are_mounted() -> None:
+    tls = {
+        "peer": {"secretName": "peers"},
+        "client": {"mode": "Permissive", "secretName": "clients"},
+    }
     volumes = {item["name"]: item for item in pods({"tls": tls})["spec"]["volumes"]}
     assert volumes["peer-tls"]["secret"]["secretName"] == "peers"
-    assert volumes["client-tls"]["secret"]["secretName"] == "door"
+    assert volumes["client-tls"]["secret"]["secretName"] == "clients"
 
 
 @pytest.mark.parametrize(
@@ -204,9 +193,8 @@ def test_secrets_of_the_spec_are_mounted() -> None:
         ),
     ],
 )
-def test_image_is_what_the_spec_leads_to(
+def test_image_and_target_version_are_derived_from_the_spec(
     spec: dict[str, Any], image: str, target: str | None
 ) -> None:
-    """A digest counts more than a tag, and a tag counts more than the version."""
     cluster = make_cluster(spec)
     assert (cluster.image, cluster.target_version) == (image, target)

@@ -1,4 +1,4 @@
-"""What a template requires from Kubernetes before its containers can run."""
+"""Tests for the digest of a template's scheduling requirements."""
 
 import copy
 from collections.abc import Callable
@@ -30,8 +30,7 @@ def changed(change: Change) -> str:
         lambda spec: spec.update(nodeSelector={}),
     ],
 )
-def test_what_no_node_looks_at_is_no_demand(change: Change) -> None:
-    """Another image or setting changes no requirement."""
+def test_change_unrelated_to_scheduling_keeps_the_digest(change: Change) -> None:
     assert changed(change) == requirements_of(TEMPLATE)
 
 
@@ -48,6 +47,5 @@ def test_what_no_node_looks_at_is_no_demand(change: Change) -> None:
         lambda spec: spec.update(initContainers=[{"resources": {"limits": {"cpu": "9"}}}]),
     ],
 )
-def test_what_decides_where_a_pod_can_run_is_a_demand(change: Change) -> None:
-    """Volumes are requirements too: a pod cannot start without them."""
+def test_change_that_affects_scheduling_changes_the_digest(change: Change) -> None:
     assert changed(change) != requirements_of(TEMPLATE)

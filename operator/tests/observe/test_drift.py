@@ -1,4 +1,4 @@
-"""Drift: when an object is as the spec has it, and when it is applied again."""
+"""Tests for drift detection."""
 
 from copy import deepcopy
 from typing import Any
@@ -14,20 +14,18 @@ DESIRED: dict[str, Any] = {
 
 
 def as_listed() -> dict[str, Any]:
-    """An object after our apply, as a list of the API server contains it: without its kind."""
+    """Return the applied object as it appears in a list response, without its kind."""
     actual = deepcopy(with_digest(DESIRED))
     del actual["apiVersion"], actual["kind"]
     actual["metadata"] |= {"uid": "u1", "resourceVersion": "7", "namespace": "spaces"}
     return actual
 
 
-def test_applied_object_is_not_applied_again_by_the_next_process() -> None:
-    """A new process remembers nothing. If it applied all objects again, each crash would cause events."""
+def test_applied_object_is_up_to_date_after_an_operator_restart() -> None:
     assert is_up_to_date(DESIRED, as_listed(), Applied())
 
 
-def test_object_that_somebody_changed_is_applied_again() -> None:
-    """One of our fields has another value, or is missing."""
+def test_externally_modified_object_has_drifted() -> None:
     changed = as_listed() | {"automountServiceAccountToken": True}
     assert not is_up_to_date(DESIRED, changed, Applied())
     stripped = as_listed()
@@ -35,13 +33,11 @@ def test_object_that_somebody_changed_is_applied_again() -> None:
     assert not is_up_to_date(DESIRED, stripped, Applied())
 
 
-def test_object_of_another_apply_is_applied_again() -> None:
-    """The earlier object may have had fields that are not wanted any more."""
+def test_object_with_a_different_digest_has_drifted() -> None:
     other = as_listed()
     other["metadata"]["annotations"] = dict.fromkeys(other["metadata"]["annotations"], "other")
     assert not is_up_to_date(DESIRED, other, Applied())
 
 
-def test_missing_object_is_applied() -> None:
-    """A missing object counts as drift."""
+def test_missing_object_has_drifted() -> None:
     assert not is_up_to_date(DESIRED, None, Applied())

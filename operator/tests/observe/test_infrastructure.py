@@ -1,4 +1,4 @@
-"""Nodes and storage are read once for all clusters, page by page, and little of them is kept."""
+"""Tests for the cache of nodes and storage classes."""
 
 import asyncio
 import tracemalloc
@@ -22,7 +22,7 @@ IMAGE = {"names": ["example.test/image@sha256:0123456789abcdef"], "sizeBytes": 1
 
 
 def node(number: int) -> dict[str, Any]:
-    """A Node object of about 13 KB, as a kubelet with fifty images writes it."""
+    """Return a realistic Node object of about 13 KB."""
     labels = {
         "topology.kubernetes.io/zone": f"zone-{number % 3}",
         "kubernetes.io/hostname": f"n{number}",
@@ -40,58 +40,54 @@ def node(number: int) -> dict[str, Any]:
     }
 
 
-def asked(api: FakeApi, path: str) -> int:
+def request_count(api: FakeApi, path: str) -> int:
     return sum(1 for _, each in api.requests if each == path)
 
 
-async def test_all_clusters_share_one_reading(api: FakeApi, kube: Kube) -> None:
-    """Several clusters use the same result, which is read again after a while."""
+async def test_concurrent_callers_share_one_request(api: FakeApi, kube: Kube) -> None:
     api.put(node(1))
     now = [0.0]
     kube_nodes = Infrastructure(kube, lambda: now[0])
     found = await asyncio.gather(*(kube_nodes.kube_nodes() for _ in range(8)))
-    assert asked(api, NODES_PATH) == 1
+    assert request_count(api, NODES_PATH) == 1
     assert {each.zones("topology.kubernetes.io/zone")["n1"] for each in found} == {"zone-1"}
     now[0] += CACHE_TTL_S
     await asyncio.gather(kube_nodes.kube_nodes(), kube_nodes.storage([]))
-    assert asked(api, NODES_PATH) == 2
+    assert request_count(api, NODES_PATH) == 2
 
 
-async def test_those_that_wait_for_a_reading_fail_with_it(api: FakeApi, kube: Kube) -> None:
-    """They do not try one after the other, each with its own deadline. Soon there is a new attempt."""
+async def test_concurrent_callers_share_one_failure(api: FakeApi, kube: Kube) -> None:
     now = [0.0]
     kube_nodes = Infrastructure(kube, lambda: now[0])
     api.faults.append(
-        lambda _method, path: Refusal(503, "Down", "etcd is away") if path == NODES_PATH else None
+        lambda _method, path: Refusal(503, "Down", "etcd is down") if path == NODES_PATH else None
     )
     found = await asyncio.gather(
         *(kube_nodes.kube_nodes() for _ in range(8)), return_exceptions=True
     )
-    assert all("etcd is away" in str(error) for error in found)
-    assert asked(api, NODES_PATH) == 1
+    assert all("etcd is down" in str(error) for error in found)
+    assert request_count(api, NODES_PATH) == 1
     api.faults.clear()
     now[0] += RETRY_S
     assert (await kube_nodes.kube_nodes()).known
 
 
-async def test_nodes_are_read_page_by_page(
+async def test_nodes_are_listed_in_pages(
     api: FakeApi, kube: Kube, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The memory never holds more complete objects than one page."""
     monkeypatch.setattr(infrastructure_module, "NODES_PAGE", 2)
     for number in range(5):
         api.put(node(number))
     found = await Infrastructure(kube).kube_nodes()
-    assert asked(api, NODES_PATH) == 3
+    assert request_count(api, NODES_PATH) == 3
     assert found.hosts() == {f"n{number}" for number in range(5)}
 
 
-async def test_a_thousand_nodes_are_a_few_megabytes() -> None:
-    """The operator's container has a memory limit."""
+async def test_thousand_nodes_use_less_than_four_megabytes() -> None:
     page = infrastructure_module.NODES_PAGE
 
     class Pages:
-        """A client that creates each page when it is requested."""
+        """Fake client that generates each page on demand."""
 
         async def pages(self, _resource: Any, *, objects: int) -> Any:
             for first in range(0, 1000, objects):
@@ -114,8 +110,7 @@ async def test_a_thousand_nodes_are_a_few_megabytes() -> None:
     assert peak < kept + page * (80 << 10), peak
 
 
-async def test_what_may_not_be_read_is_not_known(api: FakeApi, kube: Kube) -> None:
-    """Without a ClusterRole the operator knows no nodes, and must not take them for gone."""
+async def test_forbidden_nodes_are_unknown_rather_than_deleted(api: FakeApi, kube: Kube) -> None:
     api.faults.append(
         lambda _method, path: Refusal(403, "Forbidden", "no") if path == NODES_PATH else None
     )

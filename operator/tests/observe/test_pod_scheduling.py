@@ -1,4 +1,4 @@
-"""A pod before its containers run: what is missing, and since when the containers have had everything."""
+"""Tests for detecting what blocks a pod from starting."""
 
 from typing import Any
 
@@ -22,9 +22,9 @@ def condition(kind: str, status: str, **more: Any) -> dict[str, Any]:
 
 
 def pod(
-    *conditions: dict[str, Any], place: str = "node1", phase: str = "Pending"
+    *conditions: dict[str, Any], node_name: str = "node1", phase: str = "Pending"
 ) -> dict[str, Any]:
-    return {"spec": {"nodeName": place}, "status": {"phase": phase, "conditions": conditions}}
+    return {"spec": {"nodeName": node_name}, "status": {"phase": phase, "conditions": conditions}}
 
 
 @pytest.mark.parametrize(
@@ -35,37 +35,34 @@ def pod(
         (condition("PodScheduled", "True"), ""),
     ],
 )
-def test_scheduler_says_why(found: dict[str, Any], words: str) -> None:
-    """The scheduler's message is used, or else its reason."""
-    assert why_unschedulable(pod(found, place="")) == words
+def test_unschedulable_message_falls_back_to_the_reason(found: dict[str, Any], words: str) -> None:
+    assert why_unschedulable(pod(found, node_name="")) == words
 
 
 @pytest.mark.parametrize(
     ("body", "hosts", "words"),
     [
-        (pod(place=""), UP, "it has no node yet"),
-        (pod(place="node9"), UP, "its node node9 is gone"),
-        (pod(place="node9"), None, ""),
+        (pod(node_name=""), UP, "it is not scheduled yet"),
+        (pod(node_name="node9"), UP, "its node node9 has been deleted"),
+        (pod(node_name="node9"), None, ""),
         (pod(), {"node1": NodeReadiness(ready=False, since_ms=0)}, "its node node1 is not ready"),
         (
             pod(condition("PodReadyToStartContainers", "False")),
             UP,
-            "its node node1 has not brought up its volumes and network",
+            "its node node1 has not set up its volumes and network",
         ),
         (pod(condition("PodReadyToStartContainers", "True")), UP, ""),
         (pod(), UP, ""),
-        (pod(place="", phase="Failed"), UP, ""),
+        (pod(node_name="", phase="Failed"), UP, ""),
     ],
 )
-def test_missing_thing_is_named(
+def test_start_blocker_names_what_is_missing(
     body: dict[str, Any], hosts: dict[str, NodeReadiness] | None, words: str
 ) -> None:
-    """If something is not known, it is no reason."""
     assert start_blocker_of(body, hosts) == words
 
 
-def test_time_counts_from_the_last_thing_that_was_missing() -> None:
-    """The pod needs a node, volumes and network, and the node must be ready."""
+def test_pod_is_runnable_since_its_last_blocker_cleared() -> None:
     body = pod(
         condition("PodScheduled", "True", lastTransitionTime=T1),
         condition("PodReadyToStartContainers", "True", lastTransitionTime=T2),
@@ -78,8 +75,7 @@ def test_time_counts_from_the_last_thing_that_was_missing() -> None:
     assert runnable_since_ms(body, {}) == 0
 
 
-def test_nodes_that_may_not_be_read_are_unknown() -> None:
-    """They do not count as gone."""
+def test_unlisted_nodes_have_unknown_readiness() -> None:
     ready = condition("Ready", "True", lastTransitionTime=T1)
     node = {"metadata": {"name": "node1"}, "status": {"conditions": [ready]}}
     assert KubernetesNodes((read_node(node),), known=True).states() == UP

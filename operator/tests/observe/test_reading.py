@@ -1,4 +1,4 @@
-"""Kubernetes' objects become values, also when fields are missing or wrong."""
+"""Tests for parsing Kubernetes objects and node status, including missing and malformed fields."""
 
 from typing import Any
 
@@ -28,12 +28,11 @@ def container(**states: Any) -> dict[str, Any]:
     return {"name": "raftkeeper", **states}
 
 
-def test_a_pod_is_matched_by_its_name() -> None:
-    """The name contains the StatefulSet and the ordinal. The zone is that of the pod's node."""
-    seen = read_pod(pod(), {"node1": "zone-1"}, None)
-    assert (seen.stateful_set, seen.ordinal, seen.zone) == ("zoo-a", 2, "zone-1")
-    assert not seen.ready
-    assert seen.unready_since_ms == seen.created_ms == milliseconds("2026-01-01T00:00:00Z")
+def test_pod_slot_is_parsed_from_its_name() -> None:
+    parsed = read_pod(pod(), {"node1": "zone-1"}, None)
+    assert (parsed.stateful_set, parsed.ordinal, parsed.zone) == ("zoo-a", 2, "zone-1")
+    assert not parsed.ready
+    assert parsed.unready_since_ms == parsed.created_ms == milliseconds("2026-01-01T00:00:00Z")
 
 
 @pytest.mark.parametrize(
@@ -72,13 +71,11 @@ def test_a_pod_is_matched_by_its_name() -> None:
         ),
     ],
 )
-def test_trouble_is_said_in_the_kubelets_words(status: dict[str, Any], problem: str) -> None:
-    """A state that ends by itself, such as ContainerCreating, is no trouble."""
+def test_container_error_is_taken_from_the_kubelet(status: dict[str, Any], problem: str) -> None:
     assert read_pod(pod(**status), {}, None).problem == problem
 
 
-def test_a_pod_that_no_node_takes_says_why() -> None:
-    """The text is the scheduler's message."""
+def test_unschedulable_pod_has_the_scheduler_message() -> None:
     found = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no"}
     assert read_pod(pod(conditions=[found]), {}, None).unschedulable == "no"
 
@@ -93,8 +90,7 @@ def claim(**spec: Any) -> dict[str, Any]:
     return {"metadata": meta, "spec": {"volumeName": "pv", **spec}, "status": {"phase": "Bound"}}
 
 
-def test_a_local_volume_is_lost_with_its_node() -> None:
-    """This holds only if the nodes are known and the volume's node is not one of them."""
+def test_local_volume_is_lost_when_its_node_is_deleted() -> None:
     pinned = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [pinned]}]}
     topology = read_volume_topology({"spec": {"nodeAffinity": {"required": terms}}})
@@ -108,8 +104,7 @@ def test_a_local_volume_is_lost_with_its_node() -> None:
     assert not anywhere.lost
 
 
-def test_a_volumes_zone_is_by_the_label_that_names_nodes_zones() -> None:
-    """With another label the volume would be in a zone that has no nodes."""
+def test_volume_zone_uses_the_clusters_topology_key() -> None:
     rack = {"key": "example.test/rack", "operator": "In", "values": ["r1"]}
     zone = {"key": "failure-domain.beta.kubernetes.io/zone", "operator": "In", "values": ["z1"]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [zone, rack]}]}
@@ -121,8 +116,7 @@ def test_a_volumes_zone_is_by_the_label_that_names_nodes_zones() -> None:
     assert read_volume(claim(), "uid", storage, "example.test/other").zone == ""
 
 
-def test_a_claim_says_whose_it_is() -> None:
-    """The labels name the member, the cluster and the start of the quarantine."""
+def test_claim_labels_identify_the_member_and_owner() -> None:
     storage = Storage({}, None, {"fast": True})
     volume = read_volume(claim(storageClassName="fast"), "uid", storage)
     assert (volume.stateful_set, volume.ordinal, volume.member_id) == ("zoo-a", 0, 7)
@@ -130,8 +124,7 @@ def test_a_claim_says_whose_it_is() -> None:
     assert not read_volume(claim(), "another", storage).owned
 
 
-def test_a_log_claim_is_its_members_as_well() -> None:
-    """It is known by its name. Other claims with the cluster's label belong to no member."""
+def test_only_data_and_log_claims_are_member_claims() -> None:
     body = claim()
     assert is_member_claim(body)
     body["metadata"]["name"] = "log-zoo-a-0"
@@ -141,9 +134,7 @@ def test_a_log_claim_is_its_members_as_well() -> None:
         assert not is_member_claim({"metadata": {"name": name}})
 
 
-def test_a_stateful_set_says_the_size_of_each_of_its_volumes() -> None:
-    """The sizes are found by the names of the claim templates."""
-
+def test_stateful_set_volume_sizes_come_from_its_claim_templates() -> None:
     def template(name: str, size: str) -> dict[str, Any]:
         spec = {"resources": {"requests": {"storage": size}}}
         return {"metadata": {"name": name}, "spec": spec}
@@ -153,8 +144,7 @@ def test_a_stateful_set_says_the_size_of_each_of_its_volumes() -> None:
     assert (stateful_set.storage_bytes, stateful_set.log_bytes) == (2048, 1024)
 
 
-def test_what_kubernetes_would_delete_with_a_stateful_set_is_seen() -> None:
-    """The StatefulSet's policy says it, and the owners of the claims."""
+def test_retention_policy_and_owner_references_are_parsed() -> None:
     meta = {"name": "zoo", "generation": 2}
     spec = {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}
     stateful_set = read_stateful_set({"metadata": meta, "spec": spec}, current=True)
@@ -168,16 +158,13 @@ def test_what_kubernetes_would_delete_with_a_stateful_set_is_seen() -> None:
         assert read_volume(body, "uid", Storage({}, None, {})).owner_uids == owner_uids
 
 
-def test_a_failed_growth_is_seen() -> None:
-    """The text is the storage's own message."""
+def test_failed_expansion_is_detected() -> None:
     body = claim()
     body["status"]["allocatedResourceStatuses"] = {"storage": "NodeResizeInfeasible"}
     assert read_volume(body, "uid", Storage({}, None, {})).resize_error == "NodeResizeInfeasible"
 
 
-def test_only_nodes_that_take_pods_make_a_zone_live() -> None:
-    """Pods cannot come back on nodes that are not ready, cordoned or being deleted."""
-
+def test_zone_is_live_only_with_a_ready_schedulable_node() -> None:
     def node(name: str, zone: str, ready: str = "True", **spec: Any) -> KubernetesNode:
         return read_node(
             {
@@ -197,8 +184,7 @@ def test_only_nodes_that_take_pods_make_a_zone_live() -> None:
     assert KubernetesNodes().hosts() is None
 
 
-def test_a_node_that_says_little_is_understood() -> None:
-    """The node is starting, or has another version."""
+def test_status_with_missing_fields_uses_defaults() -> None:
     status = read_status({})
     assert (status.state, status.member_id, status.free_bytes) == ("starting", 0, -1)
     assert read_status({"disk": {"free_bytes": 0}}).free_bytes == 0
@@ -206,15 +192,13 @@ def test_a_node_that_says_little_is_understood() -> None:
 
 
 @pytest.mark.parametrize(("text", "value"), [("", 0), (None, 0), ("nonsense", 0), ("1Gi", 1 << 30)])
-def test_sizes_that_cannot_be_read_are_none(text: object, value: int) -> None:
-    """The same holds for times and ordinals."""
+def test_unparsable_values_use_fallbacks(text: object, value: int) -> None:
     assert size(text) == value
     assert milliseconds("nonsense") == 0
     assert ordinal_of("zoo") == -1
 
 
-def test_foreign_fields_are_no_difference() -> None:
-    """Defaults of the server and fields of others are no difference. A changed field of ours is one."""
+def test_extra_fields_are_not_drift() -> None:
     desired = {"metadata": {"name": "x"}, "spec": {"ports": [{"port": 1}], "none": {}}}
     actual = {"metadata": {"name": "x"}, "spec": {"ports": [{"port": 1, "nodePort": 5}], "more": 1}}
     assert contains(actual, desired)

@@ -1,4 +1,4 @@
-"""Secrets that the spec names: they may be missing, lack a key, or have a bad certificate."""
+"""Tests for validating the Secrets that the spec references."""
 
 import base64
 from typing import Any
@@ -36,53 +36,51 @@ def put_secret(api: FakeApi, name: str, *keys: str, **files: str) -> None:
     api.put(body)
 
 
-async def test_what_a_spec_names_must_be_there(api: FakeApi, kube: Kube) -> None:
-    """The message names the Secret and the field of the spec."""
+async def test_missing_secret_or_key_is_reported(api: FakeApi, kube: Kube) -> None:
     cluster = make_cluster(EVERYTHING)
     assert (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing == (
-        "Secret client-cert (spec.tls.client.secretName) is not there",
-        "Secret super (spec.auth.superDigest) is not there",
+        "Secret client-cert (spec.tls.client.secretName) does not exist",
+        "Secret super (spec.auth.superDigest) does not exist",
     )
     put_secret(api, "client-cert", "tls.crt", "tls.key")
     put_secret(api, "super", "digest")
     assert (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing == (
-        "Secret client-cert (spec.tls.client.secretName) lacks ca.crt",
+        "Secret client-cert (spec.tls.client.secretName) is missing ca.crt",
     )
 
 
-async def test_a_spec_that_names_none_asks_for_none(api: FakeApi, kube: Kube) -> None:
-    """The operator's own Secrets are not checked here, and there is no request."""
+async def test_no_request_is_made_without_referenced_secrets(api: FakeApi, kube: Kube) -> None:
     assert await inspect_referenced_secrets(kube, make_cluster(), NOW_MS) == ReferencedSecrets()
     assert api.requests == []
 
 
-async def test_a_certificate_of_somebody_else_is_looked_at(api: FakeApi, kube: Kube) -> None:
-    """It must be readable, valid for the names of the members, and not expired."""
+async def test_user_provided_certificate_is_validated(api: FakeApi, kube: Kube) -> None:
     cluster = make_cluster({"tls": {"peer": {"secretName": "theirs"}}})
     put_secret(api, "theirs", "tls.crt", "tls.key", "ca.crt")
-    seen = await inspect_referenced_secrets(kube, cluster, NOW_MS)
-    assert seen.missing == (
+    result = await inspect_referenced_secrets(kube, cluster, NOW_MS)
+    assert result.missing == (
         "Secret theirs (spec.tls.peer.secretName): tls.crt is not a certificate",
     )
     put_certificate(api, "theirs", *MEMBERS)
-    seen = await inspect_referenced_secrets(kube, cluster, NOW_MS)
-    (sentence,) = seen.missing
-    assert sentence.endswith("is not valid for zoo-0.zoo-members.default.svc.cluster.local")
+    result = await inspect_referenced_secrets(kube, cluster, NOW_MS)
+    (message,) = result.missing
+    assert message.endswith("is not valid for zoo-0.zoo-members.default.svc.cluster.local")
     put_certificate(api, "theirs", *MEMBERS, "*.zoo-members.default.svc.cluster.local")
     assert await inspect_referenced_secrets(kube, cluster, NOW_MS) == ReferencedSecrets()
     later_ms = NOW_MS + (LEAF_DAYS + 1) * DAY_MS
-    seen = await inspect_referenced_secrets(kube, cluster, later_ms)
-    assert seen.expired == (
+    result = await inspect_referenced_secrets(kube, cluster, later_ms)
+    assert result.expired == (
         "Secret theirs (spec.tls.peer.secretName): its certificate has expired",
     )
 
 
-async def test_an_issuers_secret_is_waited_for_with_the_reason(api: FakeApi, kube: Kube) -> None:
-    """cert-manager needs a moment. Without cert-manager the Secret will never be created."""
+async def test_missing_issuer_secret_mentions_cert_manager_if_not_installed(
+    api: FakeApi, kube: Kube
+) -> None:
     cluster = make_cluster({"tls": {"peer": {"issuerRef": {"name": "ours"}}}})
-    (sentence,) = (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing
-    assert sentence == "Secret zoo-tls-peer (spec.tls.peer.issuerRef) is not there"
-    seen = await inspect_referenced_secrets(kube, cluster, NOW_MS, issuers=False)
-    assert "this Kubernetes has no cert-manager" in seen.missing[0]
+    (message,) = (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing
+    assert message == "Secret zoo-tls-peer (spec.tls.peer.issuerRef) does not exist"
+    result = await inspect_referenced_secrets(kube, cluster, NOW_MS, issuers=False)
+    assert "cert-manager is not installed" in result.missing[0]
     put_certificate(api, "zoo-tls-peer", *MEMBERS, "*.zoo-members.default.svc.cluster.local")
     assert await inspect_referenced_secrets(kube, cluster, NOW_MS) == ReferencedSecrets()

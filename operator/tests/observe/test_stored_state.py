@@ -1,4 +1,4 @@
-"""What the operator reads from its ConfigMap of revisions, and which templates are in use."""
+"""Tests for parsing the revisions ConfigMap."""
 
 import json
 from typing import Any
@@ -29,22 +29,19 @@ def record(good: str, **templates: dict[str, Any]) -> dict[str, Any]:
     return {"data": {"good": good, **data}}
 
 
-def test_revision_that_asks_more_of_nodes_is_known_as_such() -> None:
-    """This covers recorded templates, and the template of the spec."""
+def test_revisions_with_different_scheduling_requirements_are_flagged() -> None:
     body = record("v1", v1=template("1Gi"), v2=template("1Gi", "two"), v3=template("2Gi"))
     found = read_revisions(body, PodTemplate("v4", template("9Gi"), ()))
     assert found.known == ("v1", "v2", "v3")
     assert found.other_requirements == {"v3", "v4"}
 
 
-def test_without_a_good_one_there_is_nothing_to_compare_with() -> None:
-    """The same holds if the template of the good revision is lost."""
+def test_no_revision_is_flagged_without_a_good_template() -> None:
     assert read_revisions(record("", v2=template("2Gi"))).other_requirements == frozenset()
     assert read_revisions(record("v1", v2=template("2Gi"))).other_requirements == frozenset()
 
 
-def test_damaged_template_is_not_kept() -> None:
-    """So a rollback never uses it."""
+def test_malformed_template_is_skipped() -> None:
     assert templates_of({"data": {"template-v1": "{", "template-v2": "[]"}}) == {}
 
 
@@ -53,8 +50,7 @@ def kept(*templates: PodTemplate, **data: str) -> dict[str, Any]:
     return {"metadata": {"resourceVersion": "1"}, "data": {**found, **data}}
 
 
-def test_ports_are_those_of_pods_and_of_what_they_become() -> None:
-    """During a rollout both client ports are open, and at its end only the new one."""
+def test_client_ports_cover_current_pods_and_the_target_template() -> None:
     assert client_ports_of(TLS.template, {}) == {2281}
     assert client_ports_of(TLS.template, {"zoo-0": PLAIN.template, "zoo-1": TLS.template}) == {
         2181,
@@ -63,8 +59,7 @@ def test_ports_are_those_of_pods_and_of_what_they_become() -> None:
     assert client_ports_of(PLAIN.template, {"zoo-0": {"spec": {}}}) == {2181}
 
 
-def test_a_rejected_template_is_not_what_pods_become() -> None:
-    """Pods get the good template, and backups use it too."""
+def test_target_is_the_good_template_after_a_rejection() -> None:
     body = kept(PLAIN, TLS, good=PLAIN.revision, rejected=TLS.revision)
     revisions = read_revisions(body, TLS)
     assert target_template(TLS, revisions, body) == PLAIN.template
@@ -76,8 +71,7 @@ def test_a_rejected_template_is_not_what_pods_become() -> None:
     assert last_good_template(read_revisions(None, TLS), None) is None
 
 
-def test_a_service_without_pods_follows_the_spec() -> None:
-    """There are no pods whose ports could count."""
+def test_service_ports_follow_the_spec_when_there_are_no_pods() -> None:
     spec = {"tls": {"client": {"mode": "Permissive"}}}
     ports = build_client_service(make_cluster(spec))["spec"]["ports"]
     assert [port["name"] for port in ports] == ["client", "client-tls"]

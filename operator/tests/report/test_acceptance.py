@@ -1,4 +1,4 @@
-"""The condition SpecAccepted: it reports fields without effect. A missing Secret belongs to the certificates."""
+"""Tests for the SpecAccepted condition."""
 
 from dataclasses import replace
 from typing import Any
@@ -16,31 +16,29 @@ from raftkeeper_operator.observe.referenced_objects import ReferencedSecrets
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
 from raftkeeper_operator.report.verdict import Verdict
 
-VALID: Verdict = ("CertificatesValid", "True", "CertificatesCurrent", "good for a while")
+VALID: Verdict = ("CertificatesValid", "True", "CertificatesCurrent", "all valid")
 
 
-def seen(**overlay: object) -> Observation:
-    return seen_of({"podTemplate": {"spec": overlay}})
+def observe_overlay(**overlay: object) -> Observation:
+    return observe_spec({"podTemplate": {"spec": overlay}})
 
 
-def seen_of(spec: dict[str, Any]) -> Observation:
+def observe_spec(spec: dict[str, Any]) -> Observation:
     cluster = make_cluster(spec)
     template = build_pod_template(cluster)
     return Observation(well(), {"metadata": {}}, cluster, template, Objects())
 
 
-def test_a_spec_in_use_is_accepted() -> None:
-    """All fields of the spec have an effect."""
-    found = with_acceptance_conditions([VALID], seen(), None)
+def test_valid_spec_is_accepted() -> None:
+    found = with_acceptance_conditions([VALID], observe_overlay(), None)
     assert [verdict[:3] for verdict in found] == [
         VALID[:3],
         ("SpecAccepted", "True", "SpecValid"),
     ]
 
 
-def test_ignored_fields_are_named() -> None:
-    """The message contains their paths."""
-    (verdict,) = with_acceptance_conditions([], seen(hostNetwork=True), None)
+def test_ignored_overlay_fields_are_listed() -> None:
+    (verdict,) = with_acceptance_conditions([], observe_overlay(hostNetwork=True), None)
     assert verdict[1:3] == ("False", "FieldsIgnored")
     assert "spec.hostNetwork" in verdict[3]
 
@@ -50,13 +48,13 @@ def test_ignored_fields_are_named() -> None:
     [
         (
             {"services": {"client": {"loadBalancerSourceRanges": ["192.0.2.0/24"]}}},
-            "nobody is kept out of this ClusterIP",
+            "does not restrict this ClusterIP",
         ),
         ({"networkPolicy": {"clients": [{"podSelector": {}}]}}, "networkPolicy.clients"),
         ({"networkPolicy": {"monitoring": [{"podSelector": {}}]}}, "networkPolicy.monitoring"),
         (
             {"raft": {"snapshotsRetained": 9}, "keeper": {"extra": {"snapshot.retain": "5"}}},
-            "snapshot.retain outranks",
+            "snapshot.retain overrides",
         ),
         (
             {
@@ -65,13 +63,12 @@ def test_ignored_fields_are_named() -> None:
                     "extra": {"client.linearizable_reads": "false"},
                 }
             },
-            "client.linearizable_reads outranks",
+            "client.linearizable_reads overrides",
         ),
     ],
 )
-def test_fields_that_do_nothing_are_named(spec: dict[str, Any], words: str) -> None:
-    """The user believes that they have an effect."""
-    (verdict,) = with_acceptance_conditions([], seen_of(spec), None)
+def test_ineffective_fields_are_reported(spec: dict[str, Any], words: str) -> None:
+    (verdict,) = with_acceptance_conditions([], observe_spec(spec), None)
     assert verdict[1:3] == ("False", "FieldsIgnored")
     assert words in verdict[3]
 
@@ -81,73 +78,68 @@ def test_fields_that_do_nothing_are_named(spec: dict[str, Any], words: str) -> N
     [
         {"services": {"client": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["::/0"]}}},
         {"networkPolicy": {"enabled": True, "clients": [{"podSelector": {}}]}},
-        # The field of the spec is not set, or has the same value.
+        # The corresponding spec field is unset or has the same value.
         {"keeper": {"extra": {"snapshot.retain": "5", "client.outstanding_max": "9"}}},
         {"raft": {"snapshotsRetained": 9}, "keeper": {"extra": {"snapshot.retain": "9"}}},
         {"logging": {"level": "debug"}, "keeper": {"extra": {"log.level": "debug"}}},
     ],
 )
-def test_fields_that_hold_are_accepted(spec: dict[str, Any]) -> None:
-    """Fields that have an effect are not reported."""
-    (verdict,) = with_acceptance_conditions([], seen_of(spec), None)
+def test_effective_fields_are_not_reported(spec: dict[str, Any]) -> None:
+    (verdict,) = with_acceptance_conditions([], observe_spec(spec), None)
     assert verdict[1] == "True"
 
 
-def test_a_label_that_no_node_bears_is_told() -> None:
-    """Members cannot be spread over zones. If the spec names no label, this is accepted."""
-    custom = seen_of({"placement": {"topologyKey": "example.test/rack"}})
+def test_topology_key_missing_from_all_nodes_is_reported() -> None:
+    custom = observe_spec({"placement": {"topologyKey": "example.test/rack"}})
     (verdict,) = with_acceptance_conditions([], replace(custom, without_zones=True), None)
     assert "no node has the label example.test/rack" in verdict[3]
-    for accepted in (custom, replace(seen(), without_zones=True)):
+    for accepted in (custom, replace(observe_overlay(), without_zones=True)):
         (verdict,) = with_acceptance_conditions([], accepted, None)
         assert verdict[1] == "True"
 
 
-def test_objects_that_cannot_be_read_are_told_where_they_are_wanted() -> None:
-    """The message contains the API server's error."""
+def test_unreadable_kind_is_reported_only_if_required() -> None:
     broken = Objects(unreadable={"ServiceMonitor": "no", "Certificate": "no"})
-    monitored = seen_of({"monitoring": {"serviceMonitor": True}})
+    monitored = observe_spec({"monitoring": {"serviceMonitor": True}})
     (verdict,) = with_acceptance_conditions([], replace(monitored, objects=broken), None)
-    assert verdict[3] == "ServiceMonitor: cannot be read, so it is neither created nor changed: no"
-    (verdict,) = with_acceptance_conditions([], replace(seen(), objects=broken), None)
+    assert verdict[3] == "ServiceMonitor: cannot be read, so it is not created or updated: no"
+    (verdict,) = with_acceptance_conditions([], replace(observe_overlay(), objects=broken), None)
     assert verdict[1] == "True"
 
 
 def test_name_conflict_is_reported() -> None:
-    """The message is the one of the executor."""
-    report = Report(Result.REJECTED, "Service zoo is there", foreign=True)
-    (verdict,) = with_acceptance_conditions([], seen(), report)
-    assert verdict[2:] == ("NameConflict", "Service zoo is there")
+    report = Report(Result.REJECTED, "Service zoo already exists", foreign=True)
+    (verdict,) = with_acceptance_conditions([], observe_overlay(), report)
+    assert verdict[2:] == ("NameConflict", "Service zoo already exists")
 
 
-def test_name_conflict_is_reported_during_back_off() -> None:
-    """While the action is in back-off, the conflict still exists."""
-    refused = (Backoff("one", "no"), Backoff("two", "StatefulSet zoo-b is there", foreign=True))
-    tried = seen()
-    tried = replace(tried, state=replace(tried.state, backed_off=refused))
-    (verdict,) = with_acceptance_conditions([], tried, None)
-    assert verdict[2:] == ("NameConflict", "StatefulSet zoo-b is there")
+def test_name_conflict_is_reported_during_backoff() -> None:
+    backoffs = (Backoff("one", "no"), Backoff("two", "StatefulSet zoo-b already exists", foreign=True))
+    observation = observe_overlay()
+    observation = replace(observation, state=replace(observation.state, backed_off=backoffs))
+    (verdict,) = with_acceptance_conditions([], observation, None)
+    assert verdict[2:] == ("NameConflict", "StatefulSet zoo-b already exists")
 
 
-def test_a_missing_secret_makes_certificates_invalid() -> None:
-    """The operator's own certificates do not matter."""
-    secrets = ReferencedSecrets(missing=("Secret door is not there",))
-    missing = replace(seen(), referenced_secrets=secrets)
+def test_missing_or_expired_secret_makes_certificates_invalid() -> None:
+    secrets = ReferencedSecrets(missing=("Secret clients does not exist",))
+    missing = replace(observe_overlay(), referenced_secrets=secrets)
     found = with_acceptance_conditions([VALID], missing, None)
-    assert ("CertificatesValid", "False", "CertificateMissing", "Secret door is not there") in found
+    assert ("CertificatesValid", "False", "CertificateMissing", "Secret clients does not exist") in found
     assert VALID not in found
-    old = replace(seen(), referenced_secrets=replace(secrets, expired=("Secret gate has expired",)))
+    old = replace(
+        observe_overlay(), referenced_secrets=replace(secrets, expired=("Secret gate has expired",))
+    )
     found = with_acceptance_conditions([VALID], old, None)
     assert ("CertificatesValid", "False", "CertificateExpired", "Secret gate has expired") in found
 
 
-def test_what_volumes_cannot_follow_is_told() -> None:
-    """A storage class applies to new volumes only. A log volume was added too late, just before the bootstrap."""
-    found = seen_of({})
+def test_storage_changes_that_cannot_be_applied_are_reported() -> None:
+    found = observe_spec({})
     desired = replace(found.state.desired, data_class="fast")
     state = replace(found.state, desired=desired)
     late = replace(found, state=state, body={"metadata": {}, "spec": {"storage": {"log": {}}}})
     (verdict,) = with_acceptance_conditions([], late, None)
     assert verdict[1:3] == ("False", "FieldsIgnored")
     assert "data-x-0, data-x-1, data-x-2 keep their class" in verdict[3]
-    assert "storage.log: the ensemble was bootstrapped before" in verdict[3]
+    assert "storage.log: changed after bootstrap" in verdict[3]

@@ -1,4 +1,4 @@
-"""Conditions and phase: they describe what was observed, and each reason has its page in the runbook."""
+"""Tests for the cluster's conditions and phase."""
 
 from dataclasses import replace
 
@@ -248,18 +248,16 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     CASES,
     ids=[f"{kind}-{reason}-{at}" for at, (kind, _, _, reason) in enumerate(CASES)],
 )
-def test_condition_says_what_is_there(
+def test_condition_reflects_the_observed_state(
     kind: str, state: ObservedState, status: str, reason: str
 ) -> None:
-    """For each reason of each condition there is a state that causes it."""
     _, verdicts = evaluate_cluster(state, decide(state))
     found = {verdict[0]: verdict[1:] for verdict in verdicts}
     assert found[kind][:2] == (status, reason)
     assert found[kind][2], "a condition has a message"
 
 
-def test_reasons_are_those_with_a_page() -> None:
-    """A condition uses only its own reasons, or one that says why its value is not known."""
+def test_conditions_use_only_their_declared_reasons() -> None:
     why_unknown = {
         Reason.NO_LEADER,
         Reason.BOOTSTRAPPING,
@@ -292,13 +290,11 @@ PHASES = [
 
 
 @pytest.mark.parametrize(("state", "phase"), PHASES, ids=[phase for _, phase in PHASES])
-def test_phase_is_one_word_for_it(state: ObservedState, phase: str) -> None:
-    """The phase is a column of `kubectl get`."""
+def test_phase_reflects_the_observed_state(state: ObservedState, phase: str) -> None:
     assert evaluate_cluster(state, decide(state))[0] == phase
 
 
-def test_a_certificate_that_waits_for_the_end_of_a_pause_says_so() -> None:
-    """While the cluster is paused, nobody renews the certificate, and it may expire."""
+def test_renewal_message_mentions_a_pause() -> None:
     due = with_certificate(renew_ms=NOW)
     for state, words in (
         (due, "is being renewed"),
@@ -310,16 +306,14 @@ def test_a_certificate_that_waits_for_the_end_of_a_pause_says_so() -> None:
         assert "expire" in verdicts["CertificatesValid"][3]
 
 
-def test_skewed_message_names_zone_and_numbers() -> None:
-    """The reader learns which zone must not fail, and why."""
+def test_unbalanced_message_names_the_zone_and_voter_counts() -> None:
     state = change_member(well(zones=("a", "b", "c")), 3, zone="a")
     state = drop_member(add_member(state, make_member(4, "x-d-0", zone="d")), 9)
     verdicts = {v[0]: v for v in evaluate_cluster(state, decide(state))[1]}
     assert "a (2 of 4 voters)" in verdicts["ZoneFaultTolerant"][3]
 
 
-def test_transition_time_moves_with_the_status_only() -> None:
-    """A new reason does not change the time of the last transition."""
+def test_transition_time_changes_only_with_the_status() -> None:
     first = merge_conditions([], [("Ready", "False", "NoLeader", "m")], 1, 0)
     second = merge_conditions(first, [("Ready", "False", "QuorumLost", "n")], 2, 60_000)
     third = merge_conditions(second, [("Ready", "True", "QuorumAvailable", "o")], 2, 120_000)
@@ -328,15 +322,13 @@ def test_transition_time_moves_with_the_status_only() -> None:
     assert second[0]["observedGeneration"] == 2
 
 
-def test_waking_is_a_transition() -> None:
-    """Otherwise a cluster that was hibernated for a week would seem to be without a leader for a week."""
+def test_waking_from_hibernation_is_a_transition() -> None:
     asleep = merge_conditions([], [("Ready", "False", "Hibernated", "m")], 1, 0)
     woken = merge_conditions(asleep, [("Ready", "False", "NoLeader", "n")], 1, 60_000)
     assert woken[0]["lastTransitionTime"] == "1970-01-01T00:01:00Z"
 
 
 def test_memory_alarm_names_the_field_to_change() -> None:
-    """The message combines the reason from the leader's status with the remedy."""
     node = read_status(
         {"identity": {"member_id": 1}, "memory": {"level": "alarm", "reason": "it is full"}}
     )

@@ -1,4 +1,4 @@
-"""What the reporter writes and counts for a spec that cannot be used, and for a hibernated cluster."""
+"""Tests for the status, events and metrics of invalid and hibernated clusters."""
 
 from dataclasses import replace
 from typing import Any
@@ -19,12 +19,12 @@ from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.events import EventRecorder
 from raftkeeper_operator.report.reporter import Reporter
 
-NAME, SPACE = well().name, well().namespace
-OF_BACKUPS = {ConditionType.COMPLETE, ConditionType.SCHEDULED}
+NAME, NAMESPACE = well().name, well().namespace
+BACKUP_CONDITIONS = {ConditionType.COMPLETE, ConditionType.SCHEDULED}
 
 
-class Office:
-    """A reporter, its cluster, and what it has written."""
+class Harness:
+    """A reporter and one cluster on the fake API server."""
 
     def __init__(self, api: FakeApi, kube: Kube) -> None:
         self.api = api
@@ -32,71 +32,70 @@ class Office:
         self.now = 100.0
         self.reporter = Reporter(kube, EventRecorder(kube, "test"), self.metrics, lambda: self.now)
         kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
-        self.api.put({**kind, "metadata": {"namespace": SPACE, "name": NAME}, "spec": {}})
+        self.api.put({**kind, "metadata": {"namespace": NAMESPACE, "name": NAME}, "spec": {}})
 
     def body(self) -> Object:
-        return self.api.objects.get(("raftkeeperclusters", SPACE, NAME))
+        return self.api.objects.get(("raftkeeperclusters", NAMESPACE, NAME))
 
     async def report(self, state: ObservedState) -> None:
         cluster = make_cluster()
         template = build_pod_template(cluster)
-        seen = Observation(state, self.body(), cluster, template, Objects())
-        await self.reporter.report(seen, decide(state), None)
+        observation = Observation(state, self.body(), cluster, template, Objects())
+        await self.reporter.report(observation, decide(state), None)
 
     def conditions(self) -> dict[str, Any]:
         return {each["type"]: each for each in self.body()["status"]["conditions"]}
 
 
-async def test_a_spec_that_cannot_be_used_is_all_that_is_known(api: FakeApi, kube: Kube) -> None:
-    """The conditions become Unknown, the members stay as last observed, and phase and plan name the error."""
-    office = Office(api, kube)
-    await office.report(well())
-    before = office.body()["status"]
+async def test_invalid_spec_makes_conditions_unknown_and_keeps_members(
+    api: FakeApi, kube: Kube
+) -> None:
+    harness = Harness(api, kube)
+    await harness.report(well())
+    before = harness.body()["status"]
     assert (before["phase"], before["plan"]["reason"]) == ("Running", "Reconciled")
-    await office.reporter.report_invalid_spec(office.body(), "spec.replicas: is no number")
-    status, conditions = office.body()["status"], office.conditions()
-    assert set(conditions) == set(ConditionType) - OF_BACKUPS
+    await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
+    status, conditions = harness.body()["status"], harness.conditions()
+    assert set(conditions) == set(ConditionType) - BACKUP_CONDITIONS
     assert conditions["SpecAccepted"]["status"] == "False"
     assert conditions["Progressing"]["reason"] == "Blocked"
     assert {conditions[kind]["status"] for kind in ("Ready", "StorageHealthy")} == {"Unknown"}
     assert status["phase"] == "Blocked"
     assert status["plan"]["reason"] == "SpecInvalid"
-    assert "is no number" in status["plan"]["message"]
+    assert "is not a number" in status["plan"]["message"]
     assert status["members"] == before["members"]
 
 
-async def test_a_spec_that_cannot_be_used_is_counted_and_told_once(
+async def test_invalid_spec_is_reported_once_and_counted_as_blocked(
     api: FakeApi, kube: Kube
 ) -> None:
-    """Old metrics are removed, an alert can see how long the error exists, and the status is written only once."""
-    office = Office(api, kube)
-    await office.report(well())
-    await office.reporter.report_invalid_spec(office.body(), "spec.replicas: is no number")
-    version = office.body()["metadata"]["resourceVersion"]
-    office.now += 1800
-    await office.reporter.report_invalid_spec(office.body(), "spec.replicas: is no number")
-    assert office.body()["metadata"]["resourceVersion"] == version
-    page = office.metrics.page().decode()
+    harness = Harness(api, kube)
+    await harness.report(well())
+    await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
+    version = harness.body()["metadata"]["resourceVersion"]
+    harness.now += 1800
+    await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
+    assert harness.body()["metadata"]["resourceVersion"] == version
+    page = harness.metrics.page().decode()
     assert "cluster_ready{" not in page
-    assert f'cluster="{NAME}",namespace="{SPACE}",reason="SpecInvalid"}} 1800.0' in page
+    assert f'cluster="{NAME}",namespace="{NAMESPACE}",reason="SpecInvalid"}} 1800.0' in page
     events = [each for each in api.objects.of("events") if each["reason"] == "SpecInvalid"]
     assert [each["type"] for each in events] == ["Warning"]
 
 
-async def test_hibernated_cluster_is_not_counted_as_failed(api: FakeApi, kube: Kube) -> None:
-    """Neither has a leader, but only one of them needs an alert."""
-    office = Office(api, kube)
-    asleep = want(leaderless(well()), hibernate=True)
+async def test_hibernated_cluster_is_not_counted_as_blocked(api: FakeApi, kube: Kube) -> None:
+    harness = Harness(api, kube)
+    hibernated = want(leaderless(well()), hibernate=True)
     stateful_sets = tuple(
-        replace(stateful_set, replicas=0) for stateful_set in asleep.stateful_sets
+        replace(stateful_set, replicas=0) for stateful_set in hibernated.stateful_sets
     )
-    await office.report(replace(asleep, pods=(), stateful_sets=stateful_sets))
-    assert office.body()["status"]["plan"]["reason"] == "Hibernated"
-    series = f'{{cluster="{NAME}",namespace="{SPACE}"}}'
-    page = office.metrics.page().decode()
+    await harness.report(replace(hibernated, pods=(), stateful_sets=stateful_sets))
+    assert harness.body()["status"]["plan"]["reason"] == "Hibernated"
+    series = f'{{cluster="{NAME}",namespace="{NAMESPACE}"}}'
+    page = harness.metrics.page().decode()
     assert f"cluster_ready{series} 0.0" in page
     assert f"cluster_hibernated{series} 1.0" in page
-    assert "plan_blocked_seconds{" not in page, "it waits for nothing"
-    await office.report(leaderless(well()))
-    assert "plan_blocked_seconds{" in office.metrics.page().decode()
-    assert f"cluster_hibernated{series} 0.0" in office.metrics.page().decode()
+    assert "plan_blocked_seconds{" not in page, "hibernation is not a blocked state"
+    await harness.report(leaderless(well()))
+    assert "plan_blocked_seconds{" in harness.metrics.page().decode()
+    assert f"cluster_hibernated{series} 0.0" in harness.metrics.page().decode()

@@ -130,7 +130,7 @@ class KubeAccess:
                 _parse_response(call, response.status, response.read())
             return response.response
 
-        watcher: Any = watch.Watch()
+        watcher: Any = watch.Watch()  # type: ignore[no-untyped-call]
         try:
             # Passing timeout_seconds disables the library's own reconnection. The caller retries with backoff.
             for event in watcher.stream(send, timeout_seconds=None):
