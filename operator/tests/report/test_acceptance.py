@@ -114,7 +114,10 @@ def test_name_conflict_is_reported() -> None:
 
 
 def test_name_conflict_is_reported_during_backoff() -> None:
-    backoffs = (Backoff("one", "no"), Backoff("two", "StatefulSet zoo-b already exists", foreign=True))
+    backoffs = (
+        Backoff("one", "no"),
+        Backoff("two", "StatefulSet zoo-b already exists", foreign=True),
+    )
     observation = observe_overlay()
     observation = replace(observation, state=replace(observation.state, backed_off=backoffs))
     (verdict,) = with_acceptance_conditions([], observation, None)
@@ -125,7 +128,12 @@ def test_missing_or_expired_secret_makes_certificates_invalid() -> None:
     secrets = ReferencedSecrets(missing=("Secret clients does not exist",))
     missing = replace(observe_overlay(), referenced_secrets=secrets)
     found = with_acceptance_conditions([VALID], missing, None)
-    assert ("CertificatesValid", "False", "CertificateMissing", "Secret clients does not exist") in found
+    assert (
+        "CertificatesValid",
+        "False",
+        "CertificateMissing",
+        "Secret clients does not exist",
+    ) in found
     assert VALID not in found
     old = replace(
         observe_overlay(), referenced_secrets=replace(secrets, expired=("Secret gate has expired",))

@@ -21,17 +21,17 @@
   kind: RaftKeeperCluster
   name: 3zoo
   spec: {}
-  message: must begin with a letter
+  message: must start with a letter
 - case: name collides with the headless Service
   kind: RaftKeeperCluster
   name: zoo-members
   spec: {}
-  message: cannot end in -members
+  message: must not end in -members
 - case: cluster and zone name too long together
   kind: RaftKeeperCluster
   name: a-name-of-thirty-characters-ok
   spec: {placement: {zones: [a-zone-of-many-characters]}}
-  message: at most 51 characters together
+  message: must not exceed 51 characters combined
 - case: duplicate zone
   kind: RaftKeeperCluster
   spec: {placement: {zones: [a, b, a]}}
@@ -39,11 +39,11 @@
 - case: zone named default
   kind: RaftKeeperCluster
   spec: {placement: {zones: [default]}}
-  message: cannot be called default
+  message: zone name default is reserved
 - case: leader zone without members
   kind: RaftKeeperCluster
   spec: {placement: {zones: [a, b, c], leaderZones: [d]}}
-  message: must be among placement.zones
+  message: must be a subset of placement.zones
 - case: data volume shrinks
   kind: RaftKeeperCluster
   bootstrapped: true
@@ -53,7 +53,7 @@
 - case: certificate with two sources
   kind: RaftKeeperCluster
   spec: {tls: {peer: {secretName: cert, issuerRef: {name: ours}}}}
-  message: give secretName or issuerRef, not both
+  message: secretName and issuerRef are mutually exclusive
 - case: issuer while TLS is disabled
   kind: RaftKeeperCluster
   spec: {tls: {client: {issuerRef: {name: ours}}}}
@@ -93,13 +93,13 @@
   bootstrapped: true
   from: {storage: {data: {size: 1Gi}}}
   spec: {storage: {data: {size: 1Gi}, log: {size: 1Gi}}}
-  message: a log does not move between volumes
+  message: the log cannot be moved between volumes
 - case: log volume removed
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {storage: {data: {size: 1Gi}, log: {size: 1Gi}}}
   spec: {storage: {data: {size: 1Gi}, log: null}}
-  message: a log does not move between volumes
+  message: the log cannot be moved between volumes
 - case: log volume shrinks
   kind: RaftKeeperCluster
   bootstrapped: true
@@ -109,7 +109,7 @@
 - case: log volume too small
   kind: RaftKeeperCluster
   spec: {storage: {log: {size: 100Mi}}}
-  message: the log keeps several segments
+  message: to hold several log segments
 - case: data volume too small
   kind: RaftKeeperCluster
   spec: {storage: {data: {size: 100Mi}}}
@@ -133,7 +133,7 @@
 - case: minimum session timeout above the maximum
   kind: RaftKeeperCluster
   spec: {keeper: {minSessionTimeout: 1m, maxSessionTimeout: 30s}}
-  message: must not be above maxSessionTimeout
+  message: must not exceed maxSessionTimeout
 - case: session timeout too long
   kind: RaftKeeperCluster
   spec: {keeper: {maxSessionTimeout: 168h}}
@@ -145,15 +145,15 @@
 - case: operator-managed setting
   kind: RaftKeeperCluster
   spec: {keeper: {extra: {ensemble.bootstrap: "true"}}}
-  message: belongs to the operator
+  message: is managed by the operator
 - case: operator-managed port
   kind: RaftKeeperCluster
   spec: {keeper: {extra: {client.port: "3000"}}}
-  message: belongs to the operator
+  message: is managed by the operator
 - case: setting without a section
   kind: RaftKeeperCluster
   spec: {keeper: {extra: {outstanding_max: "10"}}}
-  message: keys have the form section.key
+  message: keys must have the form section.key
 - case: required client certificates with a plaintext port
   kind: RaftKeeperCluster
   spec: {tls: {client: {mode: Permissive, clientAuth: Need}}}
@@ -161,11 +161,11 @@
 - case: required client certificates without a client CA
   kind: RaftKeeperCluster
   spec: {tls: {client: {mode: Required, clientAuth: Need}}}
-  message: signs members only
+  message: does not issue client certificates
 - case: optional client certificates without a client CA
   kind: RaftKeeperCluster
   spec: {tls: {client: {mode: Permissive, clientAuth: Want}}}
-  message: signs members only
+  message: does not issue client certificates
 - case: certificate while TLS is disabled
   kind: RaftKeeperCluster
   spec: {tls: {client: {secretName: cert}}}
@@ -176,7 +176,7 @@
     image:
       tag: "1.0"
       digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-  message: give either tag or digest
+  message: tag and digest are mutually exclusive
 - case: traffic policy without a load balancer
   kind: RaftKeeperCluster
   spec: {services: {client: {externalTrafficPolicy: Local}}}
@@ -216,7 +216,7 @@
       restore:
         backupName: nightly
         source: {volume: {claimName: backups}, file: nightly}
-  message: give either backupName or source
+  message: exactly one of backupName and source must be set
 - case: forced recovery without acknowledgment
   kind: RaftKeeperCluster
   spec: {recovery: {forceQuorum: {epoch: 1}}}
@@ -229,7 +229,7 @@
 - case: host network
   kind: RaftKeeperCluster
   spec: {podTemplate: {spec: {hostNetwork: true}}}
-  message: hostNetwork belongs to the operator
+  message: hostNetwork is managed by the operator
 - case: container without a name
   kind: RaftKeeperCluster
   spec: {podTemplate: {spec: {containers: [{image: x}]}}}
@@ -245,7 +245,7 @@
 - case: backup with two destinations
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups}, s3: {bucket: backups, credentialsSecret: s3}}}
-  message: give exactly one of volume and s3
+  message: exactly one of volume and s3 must be set
 - case: backup path outside its volume
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups, path: ../etc}}}
@@ -254,7 +254,7 @@
   kind: RaftKeeperBackup
   from: {cluster: zoo, destination: {volume: {claimName: backups}}}
   spec: {cluster: zoo, destination: {volume: {claimName: other}}}
-  message: a backup cannot be changed
+  message: the spec of a backup is immutable
 - case: invalid cron expression
   kind: RaftKeeperBackupSchedule
   spec: {cluster: zoo, schedule: every night, destination: {volume: {claimName: backups}}}
