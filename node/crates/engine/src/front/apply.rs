@@ -316,7 +316,7 @@ impl Front {
 
     /// Counts the current event against its write's limit. Above the limit, closes the recipients that have received
     /// many events from this write.
-    pub(super) fn limit_fan_out(&mut self, zxid: i64) {
+    fn limit_fan_out(&mut self, zxid: i64) {
         if !self.watches.count_events(zxid, self.watches.recipients().len()) {
             return;
         }
@@ -332,7 +332,7 @@ impl Front {
     }
 
     /// Frees enough memory to send an event of `bytes` to every recipient, before any copy is made.
-    pub(super) fn make_space_for_event(&mut self, bytes: usize) {
+    fn make_space_for_event(&mut self, bytes: usize) {
         if self.watches.recipients().len().saturating_mul(bytes) <= self.admission().free_bytes() {
             return;
         }
@@ -349,7 +349,7 @@ impl Front {
         }
     }
 
-    pub(super) fn respond_to_write(
+    fn respond_to_write(
         &mut self,
         request: &Request<'_>,
         effects: &Effects,
@@ -420,7 +420,7 @@ impl Front {
     }
 
     /// Closes the connections of sessions that have ended.
-    pub(super) fn end_sessions(&mut self, request: &Request<'_>, effects: &Effects) {
+    fn end_sessions(&mut self, request: &Request<'_>, effects: &Effects) {
         for &session in &effects.sessions_closed {
             if let Some(conn) = self.sessions.close(session) {
                 self.close(conn, Action::Close, "session expired");
@@ -436,7 +436,7 @@ impl Front {
     ///
     /// At the limit, the turn goes to the oldest read instead, so that writes do not starve it. A connection that
     /// delays writes for too long is closed, so that it does not starve them.
-    pub(super) fn limit_history(&mut self) -> bool {
+    fn limit_history(&mut self) -> bool {
         let has_pruned = self.machine.prune_history();
         if self.machine.history_bytes() <= self.config.memory_bytes_max / HISTORY_SHARE {
             self.applying.overdue_steps = 0;
@@ -473,7 +473,7 @@ impl Front {
 
     /// Handles a batch that the state machine skipped. A duplicate needs no action, since its clients already have
     /// their responses.
-    pub(super) fn skip(&mut self, id: BatchId, verdict: Verdict) {
+    fn skip(&mut self, id: BatchId, verdict: Verdict) {
         self.metrics.batches_skipped += 1;
         if !self.proposals.is_current(id, &self.config) {
             return;
@@ -492,7 +492,7 @@ impl Front {
         !self.machine.is_unfinished() && self.machine.compact(COMPACTION_STEPS_MAX)
     }
 
-    pub(super) fn compact_after_entry(&mut self, entry_bytes: usize) {
+    fn compact_after_entry(&mut self, entry_bytes: usize) {
         self.machine.compact((entry_bytes / ENTRY_BYTES_PER_STEP).min(COMPACTION_STEPS_MAX));
     }
 

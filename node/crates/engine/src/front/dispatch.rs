@@ -75,7 +75,7 @@ impl Front {
     }
 
     /// Opens a read-only session if the client accepts one. Returns whether the handshake was handled.
-    pub(super) fn serve_read_only(&mut self, id: u64, request: &ConnectRequest<'_>) -> bool {
+    fn serve_read_only(&mut self, id: u64, request: &ConnectRequest<'_>) -> bool {
         if !(self.config.read_only_mode && request.read_only && self.read_only()) {
             return false;
         }
@@ -115,7 +115,7 @@ impl Front {
 
     /// Returns whether the password matches the session. Does not check that the session exists: this node may be
     /// lagging, so the log decides that.
-    pub(super) fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
+    fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
         let ours = self.machine.password(request.session);
         let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
         passwords_match(ours, request.password)
@@ -123,7 +123,7 @@ impl Front {
     }
 
     /// Returns the negotiated session timeout. It is renegotiated on every reconnect.
-    pub(super) fn granted_timeout_ms(&self, request: &ConnectRequest<'_>) -> i32 {
+    fn granted_timeout_ms(&self, request: &ConnectRequest<'_>) -> i32 {
         let Config { min_session_timeout_ms, max_session_timeout_ms, .. } = self.config;
         request.timeout_ms.clamp(min_session_timeout_ms, max_session_timeout_ms)
     }
@@ -242,13 +242,7 @@ impl Front {
     }
 
     /// Queues a request behind the next read barrier.
-    pub(super) fn wait_for_barrier(
-        &mut self,
-        id: u64,
-        (xid, op): (i32, i32),
-        body: &[u8],
-        now_us: i64,
-    ) {
+    fn wait_for_barrier(&mut self, id: u64, (xid, op): (i32, i32), body: &[u8], now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let response_bytes = self.machine.estimate_response(
             connection.session,
@@ -316,7 +310,7 @@ impl Front {
     }
 
     /// Returns the error for an import by this connection, or `None` if it may enter the log.
-    pub(super) fn check_import(&mut self, id: u64) -> Option<ErrorCode> {
+    fn check_import(&mut self, id: u64) -> Option<ErrorCode> {
         let ids = self.auth.ids(self.connections.get(id)?.auth);
         if is_superuser(&self.config, ids) {
             return None;
@@ -359,7 +353,7 @@ impl Front {
 
     /// Passes a SASL token to the driver. As in ZooKeeper, the client gets a null token if SASL is disabled, and is
     /// disconnected if its token is malformed.
-    pub(super) fn on_sasl(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
+    fn on_sasl(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         let Ok(Some(token)) = Reader::new(body).buf() else {
             return self.close(id, Action::Close, "SASL request has no token");
         };
@@ -394,7 +388,7 @@ impl Front {
     ///
     /// Membership changes have their own log entries and bypass the state machine. The connection accepts no further
     /// requests until `complete_reconfig`.
-    pub(super) fn on_reconfig(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
+    fn on_reconfig(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let mut kind = PendingKind::Driver;
         if self.machine.may_reconfigure(self.auth.ids(connection.auth)) {
@@ -426,7 +420,7 @@ impl Front {
     }
 
     /// Replaces the queued request `op` that the driver has completed with `response`, and resumes the connection.
-    pub(super) fn complete_driver_request(
+    fn complete_driver_request(
         &mut self,
         id: u64,
         op: i32,
@@ -460,7 +454,7 @@ impl Front {
     }
 
     /// Responds immediately if the connection's queue is empty, and otherwise queues the response.
-    pub(super) fn respond_in_order(&mut self, id: u64, pending: PendingRequest) {
+    fn respond_in_order(&mut self, id: u64, pending: PendingRequest) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.queue.is_empty() {
             self.serve(id, &pending, pending.start_us);

@@ -164,7 +164,7 @@ impl Front {
     }
 
     /// Writes a header-only response.
-    pub(super) fn write_status(&mut self, id: u64, xid: i32, response: StatusResponse) {
+    fn write_status(&mut self, id: u64, xid: i32, response: StatusResponse) {
         let zxid = if response.without_zxid { 0 } else { self.machine.last_zxid() };
         if let Some(connection) = self.connections.open_output(id) {
             let at = begin_reply(&mut connection.out, xid, zxid);
@@ -267,13 +267,7 @@ impl Front {
     }
 
     /// Counts a complete response, and closes the connection if it has hit a limit.
-    pub(super) fn after_response(
-        &mut self,
-        id: u64,
-        header: Header,
-        error: ErrorCode,
-        now_us: i64,
-    ) {
+    fn after_response(&mut self, id: u64, header: Header, error: ErrorCode, now_us: i64) {
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
             self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
         } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
@@ -367,7 +361,7 @@ impl Front {
     }
 
     /// Closes a connection in state `Closing` whose responses are all written.
-    pub(super) fn close_if_drained(&mut self, id: u64) {
+    fn close_if_drained(&mut self, id: u64) {
         let Some(connection) = self.connections.get(id) else { return };
         if connection.state == State::Closing && connection.suspended.is_empty() {
             let has_closed_session = self.machine.session(connection.session).is_none();

@@ -106,7 +106,7 @@ pub fn has_extension(body: &[u8]) -> Result<bool, Malformed> {
 
 impl Config {
     /// Returns the length of the longest frame that a ClickHouse client may send. It is at least `frame_bytes_max`.
-    pub const fn clickhouse_frame_bytes_max(&self) -> usize {
+    pub(crate) const fn clickhouse_frame_bytes_max(&self) -> usize {
         let bytes = self.memory_bytes_max / BUDGET_FRAMES_MIN;
         if bytes < i32::MAX as usize { bytes } else { i32::MAX as usize }
     }

@@ -187,7 +187,9 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn incremental_counts_match_a_full_recount(steps in prop::collection::vec((0..5, 1_u64..4, 0..4, 1_u8..16), 0..60)) {
+    fn incremental_counts_match_a_full_recount(
+        steps in prop::collection::vec((0..5, 1_u64..4, 0..4, 1_u8..16), 0..60),
+    ) {
         let mut watches = watches();
         for (kind, conn, path, kinds) in steps {
             let path = format!("/{path}");
