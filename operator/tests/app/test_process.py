@@ -38,7 +38,7 @@ class Operator:
     """An operator subprocess."""
 
     def __init__(
-        self, directory: Path, api: FakeApi, *flags: str, program: tuple[str, str]
+        self, directory: Path, api: FakeApi, *flags: str, program: tuple[str, str] = AS_INSTALLED
     ) -> None:
         user = {"name": "test", "user": {}}
         cluster = {"name": "test", "cluster": {"server": api.url}}

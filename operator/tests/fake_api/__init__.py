@@ -1,1 +1,1 @@
-"""An API server in memory, for tests: objects, applies, preconditions and watches, but no controllers."""
+"""An in-memory Kubernetes API server with apply, preconditions and watches, but no controllers."""

@@ -1,7 +1,7 @@
-"""The objects of the fake API server, and what the real one promises about changing them.
+"""The object store of the fake API server.
 
-Resource versions, generations, preconditions, server-side apply with removal of what is not applied any
-more, status as a part of its own, finalizers, owner references. Lists are replaced whole.
+It implements resource versions, generations, preconditions, server-side apply, the status
+subresource, finalizers and owner references. Lists are replaced atomically.
 """
 
 import copy
@@ -14,11 +14,11 @@ import jsonpatch
 
 Object = dict[str, Any]
 Key = tuple[str, str, str]
-"""(plural, namespace, name)"""
+"""An object's (plural, namespace, name)."""
 
 
 class Refusal(Exception):
-    """An error that the API server answers with."""
+    """An error response from the API server."""
 
     def __init__(self, status: int, reason: str, message: str) -> None:
         super().__init__(message)
@@ -28,11 +28,11 @@ class Refusal(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One event for watches."""
+    """A watch event."""
 
     version: int
     kind: str
-    """ADDED, MODIFIED, DELETED"""
+    """ADDED, MODIFIED or DELETED."""
     key: Key
     body: Object
 
@@ -45,19 +45,18 @@ class Objects:
     history: list[Change] = field(default_factory=list)
     version: int = 0
     applied: dict[tuple[Key, bool], Object] = field(default_factory=dict)
-    """The last apply of each object, or of its status."""
+    """The last applied configuration, by (key, whether it was the status)."""
     _uids: "itertools.count[int]" = field(default_factory=lambda: itertools.count(1))
     on_change: list[Callable[[], None]] = field(default_factory=list)
 
     def get(self, key: Key) -> Object:
-        """The object itself. A test may change it, and then has to call `touch`."""
+        """Return the stored object. A test that modifies it must call `touch`."""
         try:
             return self.by_key[key]
         except KeyError:
             raise Refusal(404, "NotFound", f'{key[0]} "{key[2]}" not found') from None
 
     def create(self, key: Key, body: Object) -> Object:
-        """Creates an object."""
         if key in self.by_key:
             raise Refusal(409, "AlreadyExists", f'{key[0]} "{key[2]}" already exists')
         body = copy.deepcopy(body)
@@ -75,7 +74,7 @@ class Objects:
         return body
 
     def apply(self, key: Key, desired: Object, *, status: bool = False) -> Object:
-        """Server-side apply by the only field manager. The status can be applied only to an existing object."""
+        """Perform a server-side apply with a single field manager. Applying a status requires the object to exist."""
         if key not in self.by_key:
             if status:
                 self.get(key)
@@ -94,21 +93,21 @@ class Objects:
         return self._store(key, body, status=status or None)
 
     def put(self, key: Key, body: Object, *, status: bool) -> Object:
-        """Replaces the whole object, or only its status, if its resource version is the newest."""
-        now = self.get(key)
-        self._check_version(now, str(body.get("metadata", {}).get("resourceVersion", "")))
+        """Replace an object or its status, if the resource version matches."""
+        current = self.get(key)
+        self._check_version(current, str(body.get("metadata", {}).get("resourceVersion", "")))
         return self._store(key, copy.deepcopy(body), status=status)
 
     def merge(self, key: Key, patch: Object, *, status: bool) -> Object:
-        """Applies a merge patch."""
-        now = self.get(key)
-        self._check_version(now, str(patch.get("metadata", {}).get("resourceVersion", "")))
-        body = copy.deepcopy(now)
+        """Apply a JSON merge patch."""
+        current = self.get(key)
+        self._check_version(current, str(patch.get("metadata", {}).get("resourceVersion", "")))
+        body = copy.deepcopy(current)
         _merge(body, patch, remove_null=True)
         return self._store(key, body, status=status)
 
     def change(self, key: Key, patch: list[Object], *, status: bool) -> Object:
-        """Applies a JSON patch. If its test fails, it is refused as the real server does it."""
+        """Apply a JSON patch. A failed `test` operation returns 422, as on a real server."""
         try:
             body = jsonpatch.apply_patch(self.get(key), patch)
         except jsonpatch.JsonPatchException as error:
@@ -116,46 +115,46 @@ class Objects:
         return self._store(key, body, status=status)
 
     def delete(self, key: Key, options: Object) -> Object:
-        """Deletes an object if the preconditions hold. A finalizer keeps it."""
-        now = self.get(key)
+        """Delete an object if the preconditions hold, or mark it for deletion if it has finalizers."""
+        current = self.get(key)
         wanted = options.get("preconditions") or {}
-        meta = now["metadata"]
+        meta = current["metadata"]
         for name, value in wanted.items():
             if meta[name] != value:
                 raise Refusal(409, "Conflict", f"the {name} is {meta[name]}, not {value}")
         if meta.get("finalizers"):
             meta.setdefault("deletionTimestamp", "2026-01-01T00:00:00Z")
             self._changed("MODIFIED", key)
-            return now
+            return current
         self._remove(key, orphan=options.get("propagationPolicy") == "Orphan")
-        return now
+        return current
 
     def touch(self, key: Key) -> None:
-        """Gives an object that a test has changed a new resource version."""
+        """Increment the resource version of an object that a test modified, and notify watches."""
         self._changed("MODIFIED", key)
 
     def of(self, plural: str, namespace: str = "") -> list[Object]:
-        """All objects of a kind, by name."""
+        """Return all objects of a kind, sorted by name."""
         return [
             body
-            for (kind, space, _), body in sorted(self.by_key.items())
-            if kind == plural and namespace in {"", space}
+            for (kind, object_namespace, _), body in sorted(self.by_key.items())
+            if kind == plural and namespace in {"", object_namespace}
         ]
 
     def _store(self, key: Key, body: Object, *, status: bool | None = None) -> Object:
-        now = self.by_key[key]
+        current = self.by_key[key]
         if status is True:
-            body = {**copy.deepcopy(now), "status": body.get("status", {})}
-        elif "status" in now:
-            body["status"] = copy.deepcopy(now["status"])
+            body = {**copy.deepcopy(current), "status": body.get("status", {})}
+        elif "status" in current:
+            body["status"] = copy.deepcopy(current["status"])
         else:
             body.pop("status", None)
         meta = body["metadata"]
         for name in ("uid", "creationTimestamp", "resourceVersion", "generation"):
-            meta[name] = now["metadata"][name]
-        if body == now:
-            return now
-        if body.get("spec") != now.get("spec"):
+            meta[name] = current["metadata"][name]
+        if body == current:
+            return current
+        if body.get("spec") != current.get("spec"):
             meta["generation"] += 1
         self.by_key[key] = body
         if meta.get("deletionTimestamp") and not meta.get("finalizers"):
@@ -170,7 +169,7 @@ class Objects:
         self.applied.pop((key, True), None)
         self.version += 1
         body["metadata"]["resourceVersion"] = str(self.version)
-        self._tell(Change(self.version, "DELETED", key, copy.deepcopy(body)))
+        self._publish(Change(self.version, "DELETED", key, copy.deepcopy(body)))
         uid = body["metadata"]["uid"]
         for other, owned in list(self.by_key.items()):
             owners = owned["metadata"].get("ownerReferences") or []
@@ -187,16 +186,16 @@ class Objects:
         self.version += 1
         body = self.by_key[key]
         body["metadata"]["resourceVersion"] = str(self.version)
-        self._tell(Change(self.version, kind, key, copy.deepcopy(body)))
+        self._publish(Change(self.version, kind, key, copy.deepcopy(body)))
 
-    def _tell(self, change: Change) -> None:
+    def _publish(self, change: Change) -> None:
         self.history.append(change)
         for listener in self.on_change:
             listener()
 
     @staticmethod
-    def _check_version(now: Object, wanted: str) -> None:
-        version = now["metadata"]["resourceVersion"]
+    def _check_version(current: Object, wanted: str) -> None:
+        version = current["metadata"]["resourceVersion"]
         if wanted and wanted != version:
             raise Refusal(409, "Conflict", f"the object has been modified: {version}, not {wanted}")
 
@@ -211,11 +210,11 @@ def _merge(body: Object, patch: Object, *, remove_null: bool = False) -> None:
             body[name] = copy.deepcopy(value)
 
 
-def _remove_unapplied(body: Object, before: Object, now: Object) -> None:
+def _remove_unapplied(body: Object, before: Object, current: Object) -> None:
     for name, value in before.items():
-        if name not in now:
+        if name not in current:
             body.pop(name, None)
-        elif isinstance(value, dict) and isinstance(now[name], dict):
+        elif isinstance(value, dict) and isinstance(current[name], dict):
             inner = body.get(name)
             if isinstance(inner, dict):
-                _remove_unapplied(inner, value, now[name])
+                _remove_unapplied(inner, value, current[name])

@@ -1,4 +1,4 @@
-"""The operator's roles from its chart, and the permission that a request needs."""
+"""Parse the chart's RBAC rules, and compute the permissions that a request needs."""
 
 import re
 from pathlib import Path
@@ -14,11 +14,11 @@ VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"
 _GROUPS = {resource.plural: resource.group for resource in resources.ALL}
 
 Right: TypeAlias = tuple[str, str]
-"""group/resource or group/resource/subresource, and a verb."""
+"""A permission, as (`group/resource[/subresource]`, verb)."""
 
 
 def granted(name: str) -> dict[str, set[str]]:
-    """The allowed verbs for each group/resource, from a list of rules in the chart's templates."""
+    """Return the allowed verbs by group/resource, from a named rule list in the chart."""
     text = TEMPLATE.read_text(encoding="utf-8")
     block = re.search(rf'define "{name}" -}}}}\n(.*?)\n{{{{- end', text, re.DOTALL)
     assert block
@@ -31,7 +31,7 @@ def granted(name: str) -> dict[str, set[str]]:
 
 
 def all_granted() -> frozenset[Right]:
-    """The permissions in the clusters' namespaces, and those for objects without a namespace."""
+    """Return all namespaced and cluster-scoped permissions of the operator."""
     lists = [granted("operator.rules"), granted("operator.clusterRules")]
     return frozenset(
         (resource, verb) for rules in lists for resource, verbs in rules.items() for verb in verbs
@@ -39,7 +39,7 @@ def all_granted() -> frozenset[Right]:
 
 
 def needed(method: str, key: Key, part: str, *, watch: bool, applies_new: bool) -> set[Right]:
-    """The permission that the real server would require."""
+    """Return the permissions that a real API server would require for a request."""
     plural, _, name = key
     resource = f"{_GROUPS[plural]}/{plural}" + (f"/{part}" if part else "")
     if method == "GET":

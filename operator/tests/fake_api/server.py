@@ -1,7 +1,7 @@
-"""The HTTP part of the fake API server: paths, verbs, lists, watches, discovery.
+"""The HTTP layer of the fake API server.
 
-It runs on an event loop in its own thread, because the operator's client blocks threads. Tests read `objects`
-directly. `requests` contains all requests, and `faults` decides which of them are refused.
+It runs its own event loop in a thread, because the operator's client is blocking. Tests read
+`objects` directly, inspect `requests`, and inject errors through `faults`.
 """
 
 import asyncio
@@ -19,20 +19,20 @@ from raftkeeper_operator.clients import resources
 from raftkeeper_operator.clients.kube_access import KubeAccess
 
 Fault = Callable[[str, str], Refusal | None]
-"""From method and path to the error with which the request is refused."""
+"""A function from (method, path) to the error to return, or None to let the request through."""
 
 _BY_PLURAL = {resource.plural: resource for resource in resources.ALL}
 
 
 class FakeApi:
-    """A server on a loopback port, as a context manager."""
+    """A fake API server on a loopback port. Use it as a context manager."""
 
     def __init__(self) -> None:
         self.objects = Objects()
         self.requests: list[tuple[str, str]] = []
         self.faults: list[Fault] = []
         self.rights: frozenset[Right] | None = None
-        """The permissions of all requests; None for all permissions."""
+        """The permissions granted to the client, or None to allow everything."""
         self.used: set[Right] = set()
         self.url = ""
         self._dropping = False
@@ -45,7 +45,7 @@ class FakeApi:
         return KubeAccess.to_address(self.url)
 
     def put(self, body: Object, *, status: Object | None = None) -> Object:
-        """Creates or replaces an object, as somebody else would."""
+        """Create or replace an object directly, bypassing authorization."""
         key = key_of(body)
         if key in self.objects.by_key:
             self.objects.by_key[key] |= {k: v for k, v in body.items() if k != "metadata"}
@@ -57,12 +57,12 @@ class FakeApi:
         return self.objects.by_key[key]
 
     def drop_watches(self) -> None:
-        """Ends every watch, as a restart of the server does."""
+        """Close all watches, as a server restart would."""
         self._dropping = True
         self._wake()
 
     def writes(self) -> list[tuple[str, str]]:
-        """Every request that tries to change something."""
+        """Return all requests other than GET."""
         return [(method, path) for method, path in self.requests if method != "GET"]
 
     def __enter__(self) -> Self:
@@ -100,7 +100,7 @@ class FakeApi:
         await asyncio.gather(*others, return_exceptions=True)
 
     def _wake(self) -> None:
-        """Can be called from the thread of a test."""
+        """Wake all watches. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._swap)
 
     def _swap(self) -> None:
@@ -112,22 +112,22 @@ class FakeApi:
         self.requests.append((request.method, request.path))
         try:
             for fault in self.faults:
-                if (refusal := fault(request.method, request.path)) is not None:
-                    raise refusal
+                if (error := fault(request.method, request.path)) is not None:
+                    raise error
             known = _discover(request.path)
             if known is not None:
                 return web.json_response(known)
             return await self._serve(request)
-        except Refusal as refusal:
+        except Refusal as error:
             body = {
                 "kind": "Status",
                 "apiVersion": "v1",
                 "status": "Failure",
-                "code": refusal.status,
-                "reason": refusal.reason,
-                "message": str(refusal),
+                "code": error.status,
+                "reason": error.reason,
+                "message": str(error),
             }
-            return web.json_response(body, status=refusal.status)
+            return web.json_response(body, status=error.status)
 
     async def _serve(self, request: web.Request) -> web.StreamResponse:
         plural, namespace, name, part = _parse(request.path)
@@ -177,7 +177,7 @@ class FakeApi:
         raise Refusal(415, "UnsupportedMediaType", f"{request.method} {request.content_type}")
 
     def _evict(self, key: Key, body: Object) -> Object:
-        """Refuses the eviction while a budget of the namespace allows no disruption."""
+        """Evict a pod, unless a disruption budget in its namespace allows no disruptions."""
         for budget in self.objects.of("poddisruptionbudgets", key[1]):
             if not budget.get("status", {}).get("disruptionsAllowed", 1):
                 raise Refusal(429, "TooManyRequests", "the disruption budget forbids it")
@@ -214,15 +214,17 @@ class FakeApi:
                 while True:
                     changed = self._changed
                     assert changed is not None
-                    after = await self._tell(request, response, after)
+                    after = await self._send_changes(request, response, after)
                     await changed.wait()
                     if self._dropping:
                         return response
         except TimeoutError:
             return response
 
-    async def _tell(self, request: web.Request, response: web.StreamResponse, after: int) -> int:
-        """Writes all changes after a version to a watch. Returns the version that was reached."""
+    async def _send_changes(
+        self, request: web.Request, response: web.StreamResponse, after: int
+    ) -> int:
+        """Send a watch all changes after a resource version, and return the last version sent."""
         plural, namespace, _, _ = _parse(request.path)
         selector = request.query.get("labelSelector", "")
         for change in [c for c in self.objects.history if c.version > after]:
@@ -235,13 +237,12 @@ class FakeApi:
 
 
 def key_of(body: Object) -> Key:
-    """The key of an object in the store."""
     meta = body["metadata"]
     return resources.resource_of(body["kind"]).plural, meta.get("namespace", ""), meta["name"]
 
 
 def _parse(path: str) -> tuple[str, str, str, str]:
-    """(plural, namespace, name, subresource)"""
+    """Split a path into (plural, namespace, name, subresource)."""
     parts = path.strip("/").split("/")
     rest = parts[2:] if parts[0] == "api" else parts[3:]
     namespace = ""
@@ -249,7 +250,7 @@ def _parse(path: str) -> tuple[str, str, str, str]:
         namespace, rest = rest[1], rest[2:]
     plural, name, part = (*rest, "", "")[:3]
     if plural not in _BY_PLURAL:
-        raise Refusal(404, "NotFound", f"there is no {path}")
+        raise Refusal(404, "NotFound", f"{path} not found")
     return plural, namespace, name, part
 
 
@@ -263,7 +264,7 @@ def _matches(body: Object, selector: str) -> bool:
 
 
 def _discover(path: str) -> Object | None:
-    """The answer for clients that ask which kinds there are."""
+    """Return the API discovery document for a path, or None if it is not a discovery path."""
     groups = sorted({(r.group, r.version) for r in resources.ALL if r.group})
     match path.strip("/").split("/"):
         case ["version"]:
@@ -296,7 +297,7 @@ def _kinds(group: str, version: str) -> Object:
     ]
     status = [{**item, "name": f"{item['name']}/status"} for item in found]
     if not group:
-        # Nobody requests one, but kopf checks that this kind exists.
+        # The operator never requests namespaces, but kopf checks that the kind exists.
         spaces = {"name": "namespaces", "singularName": "namespace", "kind": "Namespace"}
         found.append({**spaces, "namespaced": False, "verbs": verbs})
     where = f"{group}/{version}" if group else version

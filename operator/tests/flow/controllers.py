@@ -1,6 +1,6 @@
-"""The part of Kubernetes' controllers that the operator needs: StatefulSets, kubelets, claims, budgets.
+"""Fake Kubernetes controllers for StatefulSets, kubelets, claims and disruption budgets.
 
-One `tick` does everything that is due, and nothing happens between two ticks. The test decides about the time.
+The controllers run only when the test calls `tick`, which also advances the clock.
 """
 
 import base64
@@ -18,7 +18,7 @@ from tests.flow.keepers import Disk, KeeperServers, Node
 from raftkeeper_operator.api import labels
 
 SPACE = "ns"
-# Each process has its own part of the loopback network, so that two runs do not use the same addresses.
+# Use a loopback subnet per process, so that parallel test runs do not conflict.
 NETWORK = f"127.{10 + os.getpid() % 200}.{os.getpid() // 200 % 250}"
 
 
@@ -28,17 +28,17 @@ class Controllers:
     def __init__(self, api: FakeApi, servers: KeeperServers) -> None:
         self.api = api
         self.servers = servers
-        # The clock starts now, because OpenSSL uses the real time. After that it is as fast as the test needs.
+        # Start at the real time, which OpenSSL uses to validate certificates.
         self.now_ms = time.time_ns() // 1_000_000
         self._uids: dict[str, str] = {}
         self.disks: dict[str, Disk] = {}
         self.bad_images: set[str] = set()
         self._addresses: Iterator[int] = itertools.cycle(range(2, 250))
-        self._lives = itertools.count(1)
+        self._incarnations = itertools.count(1)
         for number in (1, 2, 3):
             self._add_node(f"node{number}", f"zone-{number}")
 
-    # ---- looking ---------------------------------------------------------------------------------
+    # ---- queries
 
     def of(self, plural: str) -> dict[str, Object]:
         return {body["metadata"]["name"]: body for body in self.api.objects.of(plural, SPACE)}
@@ -47,14 +47,14 @@ class Controllers:
         moment = datetime.fromtimestamp(self.now_ms / 1000, UTC)
         return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
 
-    # ---- one turn --------------------------------------------------------------------------------
+    # ---- ticks and faults
 
     async def tick(self, seconds: float = 20.0) -> None:
-        """Time passes, and each controller does what is due."""
+        """Advance the clock and run each controller once."""
         self.now_ms += round(seconds * 1000)
         await self._stop_leftovers()
         for name, stateful_set in self.of("statefulsets").items():
-            await self._keep_stateful_set(name, stateful_set)
+            await self._reconcile_stateful_set(name, stateful_set)
         await self._run_pods()
         self.servers.keepers.tick()
         self._probe()
@@ -62,24 +62,24 @@ class Controllers:
         self._count_budgets()
 
     async def lose_disk(self, pod: str) -> None:
-        """Somebody deletes the volume and the pod."""
+        """Delete a pod and its volume."""
         self.api.objects.delete(("persistentvolumeclaims", SPACE, f"data-{pod}"), {})
         await self.kill(pod)
 
     async def kill(self, pod: str) -> None:
-        """Somebody deletes the pod."""
+        """Delete a pod."""
         self.api.objects.delete(("pods", SPACE, pod), {})
 
     # ---- StatefulSets ----------------------------------------------------------------------------
 
-    async def _keep_stateful_set(self, name: str, stateful_set: Object) -> None:
+    async def _reconcile_stateful_set(self, name: str, stateful_set: Object) -> None:
         pods = self.of("pods")
         wanted = [f"{name}-{at}" for at in range(stateful_set["spec"]["replicas"])]
         for pod in [p for p in pods if p.rpartition("-")[0] == name and p not in wanted]:
             await self.kill(pod)
-        seen = {"observedGeneration": stateful_set["metadata"]["generation"]}
-        if stateful_set.get("status") != seen:
-            stateful_set["status"] = seen
+        status = {"observedGeneration": stateful_set["metadata"]["generation"]}
+        if stateful_set.get("status") != status:
+            stateful_set["status"] = status
             self.api.objects.touch(("statefulsets", SPACE, name))
         self._own_claims(stateful_set, [p for p in wanted if p in pods])
         for pod in [p for p in wanted if p not in pods]:
@@ -91,10 +91,10 @@ class Controllers:
             self._make_pod(pod, stateful_set)
 
     def _own_claims(self, stateful_set: Object, pods: list[str]) -> None:
-        """Adds the owner that the retention policy asks for, but only to claims whose pods exist."""
+        """Set the owner that the retention policy requires on the claims of existing pods."""
         policy = stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"]
-        tie = {"kind": "StatefulSet", "uid": stateful_set["metadata"]["uid"]}
-        owners = [tie] if policy == "Delete" else []
+        owner = {"kind": "StatefulSet", "uid": stateful_set["metadata"]["uid"]}
+        owners = [owner] if policy == "Delete" else []
         for pod in pods:
             claim = self.of("persistentvolumeclaims").get(f"data-{pod}")
             if claim and (claim["metadata"].get("ownerReferences") or []) != owners:
@@ -107,7 +107,7 @@ class Controllers:
         known = {body["metadata"]["name"] for body in self.api.objects.of("storageclasses", "")}
         is_bound = template["spec"].get("storageClassName") in {None, *known}
         bound = {"phase": "Bound", "capacity": {"storage": size}}
-        made = self.api.put(
+        created = self.api.put(
             {
                 "kind": "PersistentVolumeClaim",
                 "metadata": {
@@ -120,7 +120,7 @@ class Controllers:
             },
             status=bound if is_bound else {"phase": "Pending"},
         )
-        self.disks[made["metadata"]["uid"]] = Disk(f"{next(self._lives):032x}")
+        self.disks[created["metadata"]["uid"]] = Disk(f"{next(self._incarnations):032x}")
 
     def _make_pod(self, pod: str, stateful_set: Object) -> None:
         template = stateful_set["spec"]["template"]
@@ -131,7 +131,7 @@ class Controllers:
             "labels": dict(template["metadata"]["labels"]),
             "annotations": dict(template["metadata"]["annotations"]),
         }
-        made = self.api.put(
+        created = self.api.put(
             {
                 "kind": "Pod",
                 "metadata": meta,
@@ -139,7 +139,7 @@ class Controllers:
             },
             status={"phase": "Pending", "conditions": []},
         )
-        made["metadata"]["creationTimestamp"] = self.timestamp()
+        created["metadata"]["creationTimestamp"] = self.timestamp()
 
     # ---- kubelets --------------------------------------------------------------------------------
 
@@ -183,14 +183,14 @@ class Controllers:
             self.api.objects.touch(("pods", SPACE, name))
 
     def _has_storage(self, name: str, pod: Object) -> bool:
-        """Whether the pod's claims can get storage. Without it the pod gets no node."""
+        """Return whether the pod's claim is bound. If not, mark the pod as unschedulable."""
         claim = self.of("persistentvolumeclaims").get(f"data-{name}", {})
         if claim.get("status", {}).get("phase") == "Bound":
             return True
-        words = "pod has unbound immediate PersistentVolumeClaims"
-        why = {"type": "PodScheduled", "status": "False", "message": words}
+        message = "pod has unbound immediate PersistentVolumeClaims"
+        condition = {"type": "PodScheduled", "status": "False", "message": message}
         pod["spec"].pop("nodeName", None)
-        pod["status"] = {"phase": "Pending", "conditions": [why]}
+        pod["status"] = {"phase": "Pending", "conditions": [condition]}
         self.api.objects.touch(("pods", SPACE, name))
         return False
 
@@ -206,11 +206,11 @@ class Controllers:
                 self.api.objects.touch(("pods", SPACE, name))
 
     def _release_claims(self) -> None:
-        """Removes a claim that is being deleted when no pod uses it."""
+        """Remove terminating claims that no pod uses."""
         pods = self.of("pods")
         for name, claim in self.of("persistentvolumeclaims").items():
-            going = claim["metadata"].get("deletionTimestamp")
-            if going and name.removeprefix("data-") not in pods:
+            deleting = claim["metadata"].get("deletionTimestamp")
+            if deleting and name.removeprefix("data-") not in pods:
                 key: Key = ("persistentvolumeclaims", SPACE, name)
                 claim["metadata"]["finalizers"] = []
                 self.api.objects.delete(key, {})

@@ -1,7 +1,8 @@
-"""The members' admin APIs in one process: a membership with compare-and-swap, and a server for each pod.
+"""A fake ensemble: a shared membership, and an admin API server for each pod.
 
-There is no Raft: a member leads as long as a majority of the voters runs. The operator relies on config
-indexes, operation ids, incarnations, and on ids that are never used again, so these are real.
+There is no Raft, and a leader exists whenever a majority of the voters is running. Config indexes,
+operation IDs, incarnations and member IDs behave as in a real ensemble, because the operator
+depends on them.
 """
 
 import json
@@ -18,7 +19,7 @@ ADMIN_PORT = 8081
 
 @dataclass
 class Disk:
-    """The content of a volume."""
+    """The identity stored on a volume."""
 
     incarnation: str
     member_id: int = 0
@@ -39,7 +40,7 @@ class Node:
 
 @dataclass
 class Row:
-    """A member."""
+    """An entry in the membership."""
 
     id: int
     address: str
@@ -49,7 +50,7 @@ class Row:
 
 
 class Rejected(Exception):
-    """An error of the admin API."""
+    """An error response from the admin API."""
 
     def __init__(self, status: int, code: str) -> None:
         super().__init__(code)
@@ -59,7 +60,7 @@ class Rejected(Exception):
 
 @dataclass
 class Keepers:
-    """The ensemble, and the running nodes."""
+    """The state of the ensemble and its running nodes."""
 
     token: str = ""
     rows: list[Row] = field(default_factory=list)
@@ -83,8 +84,8 @@ class Keepers:
         return [row for row in self.rows if row.role == "voter"]
 
     def tick(self) -> None:
-        """Creates the ensemble, lets learners catch up, and elects a leader."""
-        self._found()
+        """Bootstrap the ensemble if possible, and elect a leader if there is a quorum."""
+        self._bootstrap()
         voters = self.voters()
         alive = [row for row in voters if self.running(row)]
         if len(alive) * 2 <= len(voters):
@@ -92,12 +93,14 @@ class Keepers:
         elif self.leader_id not in {row.id for row in alive}:
             self.leader_id, self.term = alive[0].id, self.term + 1
 
-    def _found(self) -> None:
-        openers = [n for n in self.nodes.values() if n.bootstrap.get("bootstrap") == "true"]
-        if self.rows or not openers:
+    def _bootstrap(self) -> None:
+        bootstrapping = [n for n in self.nodes.values() if n.bootstrap.get("bootstrap") == "true"]
+        if self.rows or not bootstrapping:
             return
-        listed = dict(item.split("=", 1) for item in openers[0].bootstrap["members"].split(","))
-        by_address = {node.address: node for node in openers}
+        listed = dict(
+            item.split("=", 1) for item in bootstrapping[0].bootstrap["members"].split(",")
+        )
+        by_address = {node.address: node for node in bootstrapping}
         if all(a in by_address and not by_address[a].disk.member_id for a in listed.values()):
             self.bootstrapped += 1
             assert self.bootstrapped == 1, "bootstrapped twice"
@@ -107,8 +110,8 @@ class Keepers:
                 self.rows.append(Row(int(number), address, node.disk.incarnation, "voter"))
             self.next_id, self.config_index = len(self.rows) + 1, 1
 
-    def obey(self, node: Node) -> None:
-        """Carries out `ensemble.recovery`, as a node does before it connects to anybody."""
+    def apply_recovery(self, node: Node) -> None:
+        """Apply `ensemble.recovery` to a starting node, before it contacts any peer."""
         epoch, _, survivor = node.bootstrap.get("recovery", "").partition("@")
         disk = node.disk
         if not epoch or disk.recovery_epoch >= int(epoch):
@@ -196,9 +199,9 @@ class Keepers:
         }
 
     def change(self, what: str, index: int, operation: str, body: dict[str, Any]) -> None:
-        """Changes the membership, if the config index is the current one."""
-        asked = f"{what} {json.dumps(body, sort_keys=True)}"
-        if self.operations.setdefault(operation, asked) != asked:
+        """Change the membership if the config index matches. Repeating an operation ID has no effect."""
+        request_key = f"{what} {json.dumps(body, sort_keys=True)}"
+        if self.operations.setdefault(operation, request_key) != request_key:
             raise Rejected(409, "OPERATION_ID_REUSED")
         if operation in self.done:
             return
@@ -242,7 +245,7 @@ class Keepers:
 
 
 class KeeperServers:
-    """HTTP servers for the running nodes, with the certificate that the operator has issued."""
+    """HTTPS servers for the running nodes, using the certificate that the operator issued."""
 
     def __init__(self, keepers: Keepers, directory: Path) -> None:
         self.keepers = keepers
@@ -252,8 +255,8 @@ class KeeperServers:
     async def start(
         self, ip: str, node: Node, certificate: dict[str, str], port: int = ADMIN_PORT
     ) -> None:
-        """Starts a container."""
-        self.keepers.obey(node)
+        """Start a node's admin API server."""
+        self.keepers.apply_recovery(node)
         pair = self._directory / "pair.pem"
         pair.write_text(certificate["tls.crt"] + certificate["tls.key"])
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
@@ -271,7 +274,7 @@ class KeeperServers:
         return f"{host}:{port}"
 
     async def stop(self, pod: str) -> None:
-        """Stops it."""
+        """Stop a node's admin API server, if it is running."""
         self.keepers.nodes.pop(pod, None)
         runner = self._runners.pop(pod, None)
         if runner is not None:
@@ -289,14 +292,14 @@ class KeeperServers:
             try:
                 if request.headers.get("Authorization") != f"Bearer {self.keepers.token}":
                     raise Rejected(401, "UNAUTHENTICATED")
-                return web.json_response(self._answer(request, node, body))
-            except Rejected as refusal:
-                error = {"code": refusal.code, "message": refusal.code, "hint": ""}
-                return web.json_response({"error": error}, status=refusal.status)
+                return web.json_response(self._respond(request, node, body))
+            except Rejected as rejection:
+                error = {"code": rejection.code, "message": rejection.code, "hint": ""}
+                return web.json_response({"error": error}, status=rejection.status)
 
         return handle
 
-    def _answer(self, request: web.Request, node: Node, body: dict[str, Any]) -> dict[str, Any]:
+    def _respond(self, request: web.Request, node: Node, body: dict[str, Any]) -> dict[str, Any]:
         keepers = self.keepers
         index = int(request.headers.get("If-Config-Index", 0))
         operation = request.headers.get("Op-Id", "")

@@ -1,7 +1,7 @@
-"""How much memory and CPU the operator takes: `python -m tests.flow.measure` from the folder operator.
+"""Measure the operator's idle memory and CPU use. Run `python -m tests.flow.measure` in the operator directory.
 
-The real process, against the fake API server: one cluster that runs, and more that hibernate. What is
-printed is the process alone, at rest after everything is as it should be, over a window of a minute.
+A real operator process manages one running cluster and several hibernated ones on the fake API
+server, and is measured for a minute after they are reconciled.
 """
 
 import argparse
@@ -18,10 +18,10 @@ from tests.flow.keepers import Keepers, KeeperServers
 
 WINDOW_S = 60.0
 SETTLE_S = 180.0
-TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 
-def ask_for(api: FakeApi, name: str, *, hibernate: bool) -> None:
+def create_cluster(api: FakeApi, name: str, *, hibernate: bool) -> None:
     meta = {"namespace": SPACE, "name": name}
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
     api.put({**kind, "metadata": meta, "spec": {"replicas": 3, "hibernate": hibernate}})
@@ -36,7 +36,7 @@ def memory_mib(pid: int, field: str) -> float:
 
 def cpu_s(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS_A_SECOND
+    return (int(fields[11]) + int(fields[12])) / TICKS_PER_SECOND
 
 
 def settled(api: FakeApi) -> bool:
@@ -48,7 +48,7 @@ def settled(api: FakeApi) -> bool:
 
 
 async def run(clusters: int, directory: Path) -> str:
-    """Prints one line with the results."""
+    """Measure an operator with this many clusters, and return a Markdown table row."""
     with FakeApi() as api:
         servers = KeeperServers(Keepers(), directory)
         controllers = Controllers(api, servers)
@@ -56,17 +56,21 @@ async def run(clusters: int, directory: Path) -> str:
         try:
             operator.wait_for(lambda: holder(api) == "measured")
             for number in range(clusters):
-                ask_for(api, f"zoo{number}", hibernate=number > 0)
+                create_cluster(api, f"zoo{number}", hibernate=number > 0)
             deadline = time.monotonic() + SETTLE_S
             while not settled(api):
                 if time.monotonic() > deadline:
                     raise AssertionError(operator.log.read_text())
                 await _tick(controllers)
             pid = operator.process.pid
-            before, asked, until = cpu_s(pid), len(api.requests), time.monotonic() + WINDOW_S
+            before, request_count, until = (
+                cpu_s(pid),
+                len(api.requests),
+                time.monotonic() + WINDOW_S,
+            )
             while time.monotonic() < until:
                 await _tick(controllers)
-            used, requests = cpu_s(pid) - before, len(api.requests) - asked
+            used, requests = cpu_s(pid) - before, len(api.requests) - request_count
             return (
                 f"| {clusters} | {memory_mib(pid, 'VmRSS'):.0f} MiB | {memory_mib(pid, 'VmHWM'):.0f} MiB "
                 f"| {used / WINDOW_S * 1000:.1f} ms/s | {requests / WINDOW_S:.1f}/s |"

@@ -1,7 +1,7 @@
-"""The whole life of a cluster against a fake Kubernetes, with an operator that stops after every action.
+"""Cluster lifecycle tests against a fake Kubernetes, with an operator that crashes after every action.
 
-Each new operator starts with an empty memory, does one action and stops. The next ones must finish what it has
-begun, and must never do what is forbidden.
+Each new operator starts without in-memory state. It must finish its predecessor's work without
+violating any invariant.
 """
 
 import asyncio
@@ -33,21 +33,21 @@ from raftkeeper_operator.report.reporter import Reporter
 
 KEY = (SPACE, "zoo")
 STEPS_MAX = 250
-"""A whole upgrade of five members takes some eighty."""
+"""The maximum number of reconciles per operation. Upgrading five members takes about 80."""
 
 
-class Died(BaseException):
-    """The operator process has ended. This is no Exception, so the operator's code cannot catch it."""
+class Crashed(BaseException):
+    """A simulated operator crash. It derives from BaseException so that the operator cannot catch it."""
 
 
 class World:
-    """The cluster, its Kubernetes, and an operator that runs until its failpoint."""
+    """A fake cluster, its Kubernetes, and an operator that is restarted after each failpoint."""
 
     def __init__(self, controllers: Controllers, kube: Kube, keeper: KeeperClient) -> None:
         self.controllers = controllers
         self.api = controllers.api
         self.keepers = controllers.servers.keepers
-        self.lives = 0
+        self.starts = 0
         self._kube = kube
         self._keeper = keeper
         self._step: ClusterReconciler | None = None
@@ -55,7 +55,7 @@ class World:
     # ---- the operator ----------------------------------------------------------------------------
 
     def _start(self, failpoint: str) -> ClusterReconciler:
-        self.lives += 1
+        self.starts += 1
         clock_ms: Callable[[], int] = lambda: self.controllers.now_ms  # noqa: E731
         seconds: Callable[[], float] = lambda: self.controllers.now_ms / 1000  # noqa: E731
         applied = Applied()
@@ -68,19 +68,19 @@ class World:
             clock_ms=clock_ms,
         )
         clients = Clients(self._kube, self._keeper, applied, clock_ms)
-        executor = Executor(clients, Failpoints(failpoint, die, honor_annotations=True))
+        executor = Executor(clients, Failpoints(failpoint, crash, honor_annotations=True))
         reporter = Reporter(
             self._kube, EventRecorder(self._kube, "test", seconds), Metrics("1.0.0"), seconds
         )
         return ClusterReconciler(self._kube, observer, executor, reporter)
 
     async def settle(self, failpoint: str = "after:*") -> None:
-        """Runs one operator after the other, until there is nothing left to do."""
+        """Reconcile until the cluster is stable, restarting the operator after each crash."""
         for _ in range(STEPS_MAX):
             step = self._step = self._step or self._start(failpoint)
             try:
                 await step(KEY)
-            except Died:
+            except Crashed:
                 self._step = None
             else:
                 if self.plan().get("reason") in {"Reconciled", "RolledBack"}:
@@ -89,28 +89,28 @@ class World:
             self.check()
         raise AssertionError(f"not settled: {self.plan()}, {self.keepers.rows}")
 
-    # ---- what must never happen ------------------------------------------------------------------
+    # ---- invariants
 
     def check(self) -> None:
-        """Checks after each step what must always be true."""
+        """Assert the invariants that must hold after every reconcile."""
         keepers = self.keepers
         ids = [row.id for row in keepers.rows]
         assert len(ids) == len(set(ids))
         assert keepers.bootstrapped <= 1
         for row in keepers.rows:
-            if row.role == "voter" and self.voters_down_by_accident == 0:
+            if row.role == "voter" and self.failed_voters == 0:
                 claim = f"data-{row.address.partition('.')[0]}"
                 assert claim in self.controllers.of("persistentvolumeclaims"), row
         voters = keepers.voters()
         down = [row for row in voters if keepers.running(row) is None]
-        assert len(down) <= 1 + self.voters_down_by_accident, (down, self.plan())
+        assert len(down) <= 1 + self.failed_voters, (down, self.plan())
         service = self.service_ports()
         for pod in self.controllers.of("pods").values() if service else ():
             assert client_ports(pod["spec"]["containers"][0]["ports"]) <= service, self.plan()
 
-    voters_down_by_accident = 0
+    failed_voters = 0
 
-    # ---- looking and wanting ---------------------------------------------------------------------
+    # ---- reading and changing the cluster
 
     def cluster(self) -> Object:
         return self.api.objects.get(("raftkeeperclusters", *KEY))
@@ -120,12 +120,12 @@ class World:
         return dict(found)
 
     def service_ports(self) -> set[int]:
-        """The ports by which clients reach the cluster. There are none before the Service exists."""
+        """Return the ports of the client Service, or none if it does not exist yet."""
         service = self.controllers.of("services").get("zoo")
         return {port["port"] for port in service["spec"]["ports"]} if service else set()
 
     def want(self, **spec: object) -> None:
-        """Changes the spec."""
+        """Update the cluster's spec."""
         body = self.cluster()
         body["spec"] = {**body["spec"], **spec}
         body["metadata"]["generation"] += 1
@@ -136,15 +136,13 @@ def client_ports(ports: list[Object]) -> set[int]:
     return {port["containerPort"] for port in ports if port["name"].startswith("client")}
 
 
-def die() -> None:
-    raise Died
+def crash() -> None:
+    raise Crashed
 
 
 @pytest.fixture
 async def world(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[World]:
-    """A cluster of three members has been requested, and nothing has been done yet. The operator has the
-    permissions of its chart.
-    """
+    """Provide a new three-member RaftKeeperCluster, with the operator restricted to its chart's permissions."""
     api.rights = all_granted()
     servers = KeeperServers(Keepers(), tmp_path)
     controllers = Controllers(api, servers)
@@ -161,12 +159,11 @@ async def world(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[World
         await servers.stop_all()
 
 
-async def test_bootstraps_once_whenever_it_dies(world: World) -> None:
-    """Three members are created, with one action for each operator."""
+async def test_bootstraps_exactly_once_despite_crashes(world: World) -> None:
     await world.settle()
     assert [row.role for row in world.keepers.rows] == ["voter"] * 3
     assert world.keepers.bootstrapped == 1
-    assert world.lives > 10
+    assert world.starts > 10
     status = world.cluster()["status"]
     assert status["ready"] == "3/3"
     assert status["clusterId"] == "c" * 32
@@ -180,12 +177,12 @@ FST, FAST = (
 )
 
 
-async def hang_on_a_class(world: World) -> None:
-    """The storage class has a typing error, and the status reports it."""
+async def apply_missing_storage_class(world: World) -> None:
+    """Apply a spec with a misspelled storage class, and check that the status reports it."""
     world.api.put({"kind": "StorageClass", "metadata": {"name": "fast"}})
     world.want(storage=FST)
     for _ in range(STEPS_MAX):
-        with contextlib.suppress(Died):
+        with contextlib.suppress(Crashed):
             await world._start("after:*")(KEY)
         await world.controllers.tick()
         if world.plan().get("reason") == "Bootstrapping":
@@ -195,7 +192,7 @@ async def hang_on_a_class(world: World) -> None:
     assert conditions["StorageHealthy"]["reason"] == "VolumePending"
     for text in (conditions["StorageHealthy"]["message"], conditions["Ready"]["message"]):
         assert "there is no StorageClass fst (storage.data.storageClassName)" in text
-    assert "clusterId" not in status, "the API server would refuse the right class"
+    assert "clusterId" not in status, "the API server would reject a corrected class"
 
 
 def classes_of(world: World) -> list[str]:
@@ -204,9 +201,8 @@ def classes_of(world: World) -> list[str]:
 
 
 @pytest.mark.slow
-async def test_a_mistyped_storage_class_is_put_right_whenever_it_dies(world: World) -> None:
-    """Applying the right class is enough, because nothing is stored yet."""
-    await hang_on_a_class(world)
+async def test_storage_class_can_be_corrected_before_bootstrap(world: World) -> None:
+    await apply_missing_storage_class(world)
     world.want(storage=FAST)
     await world.settle()
     assert classes_of(world) == ["fast"] * 3
@@ -214,14 +210,13 @@ async def test_a_mistyped_storage_class_is_put_right_whenever_it_dies(world: Wor
 
 
 @pytest.mark.slow
-async def test_a_cluster_that_is_applied_again_does_not_hang_on_the_old_class(world: World) -> None:
-    """The claims of the first cluster are empty, so they are deleted."""
-    await hang_on_a_class(world)
+async def test_recreated_cluster_deletes_unbound_claims_of_the_old_class(world: World) -> None:
+    await apply_missing_storage_class(world)
     body = world.cluster()
     world.api.objects.delete(("raftkeeperclusters", *KEY), {})
     for pod in world.controllers.of("pods"):
         await world.controllers.kill(pod)
-    assert classes_of(world) == ["fst"] * 3, "Kubernetes leaves them"
+    assert classes_of(world) == ["fst"] * 3, "Kubernetes keeps the claims"
     meta = {"namespace": SPACE, "name": "zoo", "annotations": {}}
     again = {"apiVersion": body["apiVersion"], "kind": body["kind"], "metadata": meta}
     world.api.put({**again, "spec": {"replicas": 3, "storage": FAST}})
@@ -231,8 +226,7 @@ async def test_a_cluster_that_is_applied_again_does_not_hang_on_the_old_class(wo
 
 
 @pytest.mark.slow
-async def test_grows_and_shrinks_whenever_it_dies(world: World) -> None:
-    """The cluster has 3, 5, 3 and 1 members. Members are removed before their pods."""
+async def test_scales_up_and_down_despite_crashes(world: World) -> None:
     await world.settle("")
     world.want(replicas=5)
     await world.settle()
@@ -251,8 +245,7 @@ async def test_grows_and_shrinks_whenever_it_dies(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_rolls_out_whenever_it_dies(world: World) -> None:
-    """All pods get the new version within the disruption budget, the leader last."""
+async def test_rolls_out_a_new_version_despite_crashes(world: World) -> None:
     await world.settle("")
     before = {name: pod["metadata"]["uid"] for name, pod in world.controllers.of("pods").items()}
     world.want(version="1.0.1")
@@ -264,8 +257,7 @@ async def test_rolls_out_whenever_it_dies(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_a_rollout_restart_is_answered_with_what_to_do_instead(world: World) -> None:
-    """The event belongs to the StatefulSet, where people look for it. The next request gets an answer too."""
+async def test_kubectl_rollout_restart_is_reverted_with_an_explanatory_event(world: World) -> None:
     await world.settle("")
     key = ("statefulsets", *KEY)
     for moment in ("2026-01-01T00:00:00Z", "2026-01-01T00:01:00Z"):
@@ -281,8 +273,7 @@ async def test_a_rollout_restart_is_answered_with_what_to_do_instead(world: Worl
 
 
 @pytest.mark.slow
-async def test_rolls_back_whenever_it_dies(world: World) -> None:
-    """An image that does not exist stops the rollout at the first pod, and the good image is used again."""
+async def test_rolls_back_a_missing_image_despite_crashes(world: World) -> None:
     await world.settle("")
     image = world.controllers.of("pods")["zoo-0"]["spec"]["containers"][0]["image"]
     world.controllers.bad_images.add(image.replace("1.0.0", "1.0.9"))
@@ -296,8 +287,7 @@ async def test_rolls_back_whenever_it_dies(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_a_label_of_zones_that_no_node_bears_is_told(world: World) -> None:
-    """The members run, but are not spread over zones, and the status reports that the field has no effect."""
+async def test_unused_topology_key_is_reported(world: World) -> None:
     world.want(placement={"topologyKey": "example.test/rack"})
     await world.settle("")
     conditions = {c["type"]: c for c in world.cluster()["status"]["conditions"]}
@@ -306,8 +296,8 @@ async def test_a_label_of_zones_that_no_node_bears_is_told(world: World) -> None
 
 
 @pytest.mark.slow
-async def test_clients_ports_follow_what_pods_run(world: World) -> None:
-    """The plain port stays open as long as a pod serves it (`check` tests this)."""
+async def test_service_ports_follow_the_running_pods(world: World) -> None:
+    """`World.check` verifies that the plaintext port stays open while any pod serves it."""
     await world.settle("")
     assert world.service_ports() == {2181}
     world.want(tls={"client": {"mode": "Required"}}, networkPolicy={"enabled": True})
@@ -319,8 +309,7 @@ async def test_clients_ports_follow_what_pods_run(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_clients_ports_go_back_with_a_rollback(world: World) -> None:
-    """Pods that serve plain connections again need a Service with the plain port."""
+async def test_rollback_restores_the_service_ports(world: World) -> None:
     await world.settle("")
     image = world.controllers.of("pods")["zoo-0"]["spec"]["containers"][0]["image"]
     world.controllers.bad_images.add(image.replace("1.0.0", "1.0.9"))
@@ -334,10 +323,9 @@ async def test_clients_ports_go_back_with_a_rollback(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_replaces_a_lost_volume_whenever_it_dies(world: World) -> None:
-    """The new disk joins as a learner, which then replaces the old member. The old id is never used again."""
+async def test_replaces_a_lost_volume_despite_crashes(world: World) -> None:
     await world.settle("")
-    world.voters_down_by_accident = 1
+    world.failed_voters = 1
     await world.controllers.lose_disk("zoo-0")
     for _ in range(2):
         await world.controllers.tick()
@@ -347,8 +335,7 @@ async def test_replaces_a_lost_volume_whenever_it_dies(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_names_that_are_taken_keep_no_lost_volume_from_being_replaced(world: World) -> None:
-    """Both refused objects are reported, and the repair goes on."""
+async def test_rejected_objects_do_not_block_volume_replacement(world: World) -> None:
     await world.settle("")
     theirs = {labels.CLUSTER: "other", labels.CLUSTER_UID: "another"}
     budget = world.api.objects.get(("poddisruptionbudgets", *KEY))
@@ -362,7 +349,7 @@ async def test_names_that_are_taken_keep_no_lost_volume_from_being_replaced(worl
         )
     )
     world.want(networkPolicy={"enabled": True})
-    world.voters_down_by_accident = 1
+    world.failed_voters = 1
     await world.controllers.lose_disk("zoo-0")
     step = world._start("")
     for _ in range(60):
@@ -373,9 +360,9 @@ async def test_names_that_are_taken_keep_no_lost_volume_from_being_replaced(worl
     assert {row.role for row in world.keepers.rows} == {"voter"}
     plan = world.plan()
     assert plan["reason"] == "ActionBackOff"
-    told = " ".join(plan["blockedBy"])
-    assert "PodDisruptionBudget zoo exists and does not belong" in told
-    assert "a bad peer" in told
+    blockers = " ".join(plan["blockedBy"])
+    assert "PodDisruptionBudget zoo exists and does not belong" in blockers
+    assert "a bad peer" in blockers
     conditions = {c["type"]: c for c in world.cluster()["status"]["conditions"]}
     assert conditions["SpecAccepted"]["reason"] == "NameConflict"
     assert conditions["Progressing"]["reason"] == "Blocked"
@@ -383,16 +370,15 @@ async def test_names_that_are_taken_keep_no_lost_volume_from_being_replaced(worl
 
 
 @pytest.mark.slow
-async def test_sleeps_and_wakes_whenever_it_dies(world: World) -> None:
-    """Hibernation leaves no pods and all volumes. Afterwards there are the same members."""
+async def test_hibernates_and_resumes_with_the_same_members(world: World) -> None:
     await world.settle("")
-    world.voters_down_by_accident = 3
+    world.failed_voters = 3
     world.want(hibernate=True)
     for _ in range(10):
         await world.controllers.tick()
         try:
             await world._start("")(KEY)
-        except Died:
+        except Crashed:
             continue
     assert world.controllers.of("pods") == {}
     assert world.plan()["reason"] == "Hibernated"
@@ -404,18 +390,17 @@ async def test_sleeps_and_wakes_whenever_it_dies(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_volumes_that_are_retained_after_all_outlive_the_cluster(world: World) -> None:
-    """The spec changes from Delete to Retain while the cluster is hibernated."""
+async def test_switching_to_retain_while_hibernated_preserves_volumes(world: World) -> None:
     await world.settle("")
     world.want(storage={"retention": {"whenDeleted": "Delete"}})
     await world.settle()
     await world.controllers.tick()
     claims = world.controllers.of("persistentvolumeclaims")
     assert all(claim["metadata"]["ownerReferences"] for claim in claims.values())
-    world.voters_down_by_accident = 3
+    world.failed_voters = 3
     world.want(hibernate=True)
     for _ in range(STEPS_MAX):
-        with contextlib.suppress(Died):
+        with contextlib.suppress(Crashed):
             await world._start("after:*")(KEY)
         await world.controllers.tick()
         if not world.controllers.of("pods"):
@@ -424,7 +409,7 @@ async def test_volumes_that_are_retained_after_all_outlive_the_cluster(world: Wo
     world.cluster()["metadata"]["finalizers"] = ["raftkeeper.io/finalizer"]
     world.api.objects.delete(("raftkeeperclusters", *KEY), {})
     for _ in range(STEPS_MAX):
-        with contextlib.suppress(Died):
+        with contextlib.suppress(Crashed):
             if (await world._start("after:RemoveVolumeOwner")(KEY)).finished:
                 break
         await world.controllers.tick()
@@ -436,10 +421,9 @@ async def test_volumes_that_are_retained_after_all_outlive_the_cluster(world: Wo
 
 
 @pytest.mark.slow
-async def test_recovers_a_survivor_whenever_it_dies(world: World) -> None:
-    """Two of three volumes are lost. The recovery is refused until the loss is acknowledged."""
+async def test_forced_recovery_completes_despite_crashes(world: World) -> None:
     await world.settle("")
-    world.voters_down_by_accident = 3
+    world.failed_voters = 3
     survivor = f"zoo-2.zoo-members.{SPACE}.svc.cluster.local:2888"
     await world.controllers.lose_disk("zoo-0")
     await world.controllers.lose_disk("zoo-1")
@@ -469,8 +453,7 @@ async def test_recovers_a_survivor_whenever_it_dies(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_two_operators_do_it_once(world: World) -> None:
-    """Both observe, decide and act at the same time. Preconditions let only one of them succeed."""
+async def test_concurrent_operators_apply_each_change_once(world: World) -> None:
     await world.settle("")
     world.want(replicas=5)
     one, two = world._start(""), world._start("")
@@ -483,10 +466,9 @@ async def test_two_operators_do_it_once(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_an_annotation_ends_the_operator_for_its_cluster(world: World) -> None:
-    """The end-to-end stories use this annotation on a running operator."""
+async def test_failpoint_annotation_crashes_the_operator(world: World) -> None:
     world.cluster()["metadata"]["annotations"][ANNOTATION] = "after:CreateBootstrapConfig"
     world.api.objects.touch(("raftkeeperclusters", *KEY))
-    with pytest.raises(Died):
+    with pytest.raises(Crashed):
         await world._start("")(KEY)
     assert "zoo-bootstrap" in world.controllers.of("configmaps")

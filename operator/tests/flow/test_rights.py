@@ -1,7 +1,6 @@
-"""The operator uses every permission of its role: the test uses all features of a spec.
+"""Test that the operator's role grants no unused permissions.
 
-The other tests of this folder run with the same permissions, so they fail if one is missing. This test fails if
-there is one too many.
+The other tests in this package run with the same role, so they fail if a permission is missing.
 """
 
 import pytest
@@ -32,16 +31,16 @@ WATCHED = (
     ),
 )
 ELSEWHERE: dict[Right, str] = {
-    (CLUSTERS, "list"): "the supervisor's look at all of them, and kopf",
+    (CLUSTERS, "list"): "the supervisor's periodic list, and kopf",
     (CLUSTERS, "watch"): "kopf",
     (CLUSTERS, "patch"): "kopf, for the finalizer",
     (BACKUPS, "watch"): "kopf",
     (SCHEDULES, "watch"): "kopf",
     **{(kind, "watch"): "app.wakeups" for kind in WATCHED},
     (f"{CLUSTERS}/finalizers", "update"): "admission, for owner references that block deletion",
-    (f"{BACKUPS}/finalizers", "update"): "the same, for Jobs",
+    (f"{BACKUPS}/finalizers", "update"): "admission, for the owner references of Jobs",
 }
-"""Permissions that steps do not need, and who needs them."""
+"""Permissions that reconciles do not use, mapped to the component that needs them."""
 
 EVERYTHING: Object = {
     "networkPolicy": {"enabled": True},
@@ -57,8 +56,7 @@ NOTHING: Object = {
 }
 
 
-async def test_every_right_is_used(world: World) -> None:
-    """All features are used once: sizes, zones, certificates, backups, a restore, and a bad image."""
+async def test_every_granted_permission_is_used(world: World) -> None:
     api = world.api
     put_schedule(world)
     world.want(**EVERYTHING)
@@ -79,17 +77,17 @@ async def test_every_right_is_used(world: World) -> None:
     world.controllers.bad_images.add(image.replace("1.0.0", "1.0.9"))
     world.want(version="1.0.9")
     await world.settle("")
-    # This is late, because the clock of this world is ahead of OpenSSL's.
+    # Do this last, because the simulated clock is now ahead of the real one that OpenSSL uses.
     lose_certificate(world)
     await world._start("")((SPACE, "zoo"))
     await restore_another(world)
     used = api.used | set(ELSEWHERE)
-    assert all_granted() - used == set(), "granted, and used by nobody"
-    assert api.used & set(ELSEWHERE) == set(), "used by steps as well"
+    assert all_granted() - used == set(), "granted but unused"
+    assert api.used & set(ELSEWHERE) == set(), "listed in ELSEWHERE but used by a reconcile"
 
 
 def put_schedule(world: World) -> None:
-    """A schedule that makes a backup every minute and keeps one, so backups are also deleted."""
+    """Create a schedule that runs every minute and keeps one backup, so that old backups are deleted."""
     world.api.put(
         {
             "apiVersion": "raftkeeper.io/v1",
@@ -106,7 +104,7 @@ def put_schedule(world: World) -> None:
 
 
 def fail_jobs(world: World) -> None:
-    """Lets the next backups fail. The schedule keeps one of them."""
+    """Mark all backup Jobs as failed."""
     failed = {"type": "Failed", "status": "True", "message": "no such bucket"}
     for name, job in world.controllers.of("jobs").items():
         job["status"] = {"conditions": [failed]}
@@ -114,20 +112,20 @@ def fail_jobs(world: World) -> None:
 
 
 def lose_certificate(world: World) -> None:
-    """The certificate is issued again, in the existing Secret."""
+    """Remove the certificate from its Secret, so that the operator updates the Secret."""
     key = ("secrets", SPACE, "zoo-tls")
     world.api.objects.get(key)["data"].pop("tls.crt")
     world.api.objects.touch(key)
 
 
 def bind_volumes(world: World) -> None:
-    """The claims get PersistentVolumes, and the operator reads where these can be mounted."""
+    """Bind the claims to PersistentVolumes, so that the operator reads their node affinity."""
     for name, claim in world.controllers.of("persistentvolumeclaims").items():
         claim["spec"]["volumeName"] = f"pv-{name}"
 
 
 async def restore_another(world: World) -> None:
-    """A new cluster that starts from a backup reads this backup."""
+    """Recreate the cluster with a restore, so that the operator reads a backup."""
     spec = {"bootstrap": {"restore": {"backupName": "none"}}}
     meta = {"namespace": SPACE, "name": "zoo"}
     world.api.objects.by_key.pop(("raftkeeperclusters", SPACE, "zoo"))

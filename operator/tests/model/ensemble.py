@@ -1,7 +1,7 @@
-"""A model of the nodes: disks with identities, voters, learners, a leader, and changes that take some time.
+"""A model of the ensemble: disks, voters, learners, a leader, and membership changes that take time to commit.
 
-It keeps the promises of the real nodes, such as compare-and-swap and ids from a counter. It checks that there
-is only one bootstrap, and that no id is used twice.
+Like real nodes, it enforces compare-and-swap and assigns IDs from a counter. It also checks that
+the ensemble is bootstrapped only once and that no ID is reused.
 """
 
 from dataclasses import dataclass, replace
@@ -10,20 +10,20 @@ from raftkeeper_operator.decide.facts import quorum
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 
 CATCH_UP_TICKS = 2
-"""How long a learner takes to catch up while there is a leader."""
+"""The number of ticks that a learner needs to catch up while there is a leader."""
 
 
 class Broken(AssertionError):
-    """The operator has broken a promise."""
+    """The operator violated an invariant."""
 
 
 class Rejected(Exception):
-    """The node refused the request and did nothing."""
+    """A request was rejected and had no effect."""
 
 
 @dataclass
 class Disk:
-    """The part of a member that survives its pod. A new volume has a new disk."""
+    """A member's persistent state. A new volume has a new disk."""
 
     incarnation: str
     member_id: int = 0
@@ -31,11 +31,11 @@ class Disk:
     recovery_epoch: int = 0
     term: int = 0
     last_index: int = 0
-    """The last write on this disk. The ensemble has one write at each tick."""
+    """The index of the last entry on this disk. The ensemble appends one entry per tick."""
 
 
 class ModelEnsemble:
-    """The replicated membership, and which members are up. The world sets `up` at each tick."""
+    """The replicated membership, and which members are running. The world sets `up` on each tick."""
 
     def __init__(self) -> None:
         self.cluster_id = ""
@@ -49,15 +49,15 @@ class ModelEnsemble:
         self.leader_id = 0
         self.leader_since_ms = 0
         self.before: tuple[tuple[Member, ...], int, int] | None = None
-        """The membership before the change in progress. It is valid again if the change is lost."""
+        """The membership before the pending change, which is restored if the change is lost."""
         self.up: set[int] = set()
         self.progress: dict[int, int] = {}
         self.ids_committed: dict[int, str] = {}
 
-    # ---- what the world does ---------------------------------------------------------------------
+    # ---- driven by the world
 
     def bootstrap(self, initial_members: list[tuple[str, Disk]]) -> None:
-        """The empty disks of the first members become members 1 to n."""
+        """Bootstrap the ensemble, assigning IDs 1 to n to the empty disks."""
         self.bootstraps += 1
         if self.bootstraps > 1:
             raise Broken("a second ensemble was bootstrapped")
@@ -71,19 +71,19 @@ class ModelEnsemble:
         self.next_id = len(initial_members) + 1
         self.last_index = self.config_index = 1
 
-    def succeed(self, survivor: Disk, address: str, epoch: int, life: str) -> "ModelEnsemble":
-        """The disk of a survivor becomes an ensemble with one member. Nothing else of the old ensemble counts
-        there.
-        """
+    def recover_from(
+        self, survivor: Disk, address: str, epoch: int, incarnation: str
+    ) -> "ModelEnsemble":
+        """Return a new single-member ensemble built from a survivor's disk."""
         new = ModelEnsemble()
         new.cluster_id, new.recovery_epoch = f"{self.cluster_id}+{epoch}", epoch
         new.bootstraps = 1
-        new.members = (Member(self.next_id, "voter", address, life),)
+        new.members = (Member(self.next_id, "voter", address, incarnation),)
         new.next_id = self.next_id + 1
         new.ids_committed = dict(self.ids_committed)
         new.term = self.term + 10
         new.last_index = new.config_index = max(survivor.last_index, 1)
-        survivor.incarnation, survivor.member_id = life, self.next_id
+        survivor.incarnation, survivor.member_id = incarnation, self.next_id
         survivor.cluster_id, survivor.recovery_epoch = new.cluster_id, epoch
         return new
 
@@ -97,7 +97,7 @@ class ModelEnsemble:
         return len(old & self.up) >= quorum(len(old))
 
     def tick(self, now_ms: int, *, lose_change: bool) -> None:
-        """Elects a leader, commits changes, and lets learners catch up."""
+        """Elect a leader, commit the pending change, and advance each member's replication progress."""
         voters = {member.id for member in self.members if member.votes}
         lost_leader = self.leader_id not in self.up & voters
         if not self.has_quorum() or lost_leader:
@@ -121,17 +121,17 @@ class ModelEnsemble:
     def _commit(self) -> None:
         self.before = None
         for member in self.members:
-            life = self.ids_committed.setdefault(member.id, member.incarnation)
-            if life != member.incarnation:
+            incarnation = self.ids_committed.setdefault(member.id, member.incarnation)
+            if incarnation != member.incarnation:
                 raise Broken(f"id {member.id} was given to another disk")
 
     def caught_up(self, member_id: int) -> bool:
         return self.progress.get(member_id, 0) >= CATCH_UP_TICKS
 
-    # ---- what the operator asks ------------------------------------------------------------------
+    # ---- admin API
 
     def view(self) -> Ensemble | None:
-        """The leader's answer to /v1/members?linearizable=1."""
+        """Return the leader's response to /v1/members?linearizable=1, or None without a leader."""
         if not self.leader_id or not self.has_quorum():
             return None
         members = tuple(
@@ -161,7 +161,7 @@ class ModelEnsemble:
         )
 
     def change(self, config_index: int, members: list[Member], *, adds: bool = False) -> None:
-        """Changes the membership under compare-and-swap. The change is committed at a later tick."""
+        """Propose a membership change with compare-and-swap. It commits on a later tick."""
         if config_index < 1:
             raise Broken("a membership call without compare-and-swap")
         if not self.leader_id or not self.has_quorum():
@@ -185,7 +185,7 @@ class ModelEnsemble:
         self.config_index = self.last_index
 
     def transfer(self, leaving: int, to: int) -> None:
-        """Transfers leadership to `to`, if `leaving` leads and `to` has caught up."""
+        """Transfer leadership to `to`, if `leaving` is the leader and `to` has caught up."""
         if self.leader_id != leaving or self.before is not None:
             raise Rejected("NOT_LEADER")
         if to not in self.up or not self.caught_up(to):

@@ -1,7 +1,7 @@
 """A model of Kubernetes: StatefulSets, pods, claims, evictions and a scheduler.
 
-Each change happens at its own tick, as if its controller were slow. This file knows nothing of members: a pod
-is a process that runs or not, and a claim holds a disk.
+Controllers advance one step per tick, which exposes intermediate states. This module knows nothing
+about members.
 """
 
 from dataclasses import dataclass, field
@@ -20,15 +20,15 @@ class ModelStatefulSet:
     version: int = 1
     log_bytes: int = 0
     storage_class: str = ""
-    """Class of the data volumes. Log volumes have the default class."""
+    """The storage class of the data volumes. Log volumes use the default class."""
     deletes_volumes: bool = False
-    """By its retention policy the volumes are deleted with it."""
+    """Whether the retention policy deletes the volumes with the StatefulSet."""
     observed: bool = True
-    """Its controller has seen it since it was changed."""
+    """Whether the controller has observed the latest change."""
 
-    def touch(self, seen: str) -> None:
-        """Checks the resource version and changes it."""
-        if seen != str(self.version):
+    def touch(self, expected_version: str) -> None:
+        """Increment the resource version, or raise `Rejected` if it does not match."""
+        if expected_version != str(self.version):
             raise Rejected(f"Conflict: {self.name}")
         self.version += 1
         self.observed = False
@@ -44,19 +44,19 @@ class ModelClaim:
     bytes: int
     storage_class: str = ""
     bound: bool = False
-    """It has storage. It gets that when its pod has a node; before that it has no disk."""
+    """Whether the claim is bound, which happens when its pod is scheduled."""
     label_member: int = 0
     label_cluster: str = ""
     retired_ms: int = 0
     terminating: bool = False
     lost_since_ms: int = 0
-    """Its node is gone, with what was on it."""
+    """When the node that holds this volume was lost, or 0."""
     owned: bool = True
     owner_uids: frozenset[str] = frozenset()
-    """StatefulSets that are its owner: it is deleted with them."""
+    """The UIDs of the StatefulSets that own the claim. It is deleted with them."""
     is_log: bool = False
     written_by: str = ""
-    """For a log volume: the incarnation of the disk that it belongs to; '' while it is empty."""
+    """For a log volume, the incarnation of the matching data volume, or '' if it is empty."""
 
     @property
     def lost(self) -> bool:
@@ -64,7 +64,7 @@ class ModelClaim:
 
 
 def why_damaged(data: ModelClaim, log: ModelClaim | None) -> str:
-    """What a node reports if its two volumes do not belong together."""
+    """Return the error that a node reports if its two volumes do not match, or ''."""
     disk = data.disk
     if log is None or log.written_by == disk.incarnation:
         return ""
@@ -83,29 +83,29 @@ class ModelPod:
     zone: str
     created_ms: int
     claim_uid: str = ""
-    """UID of the data volume's claim that it has mounted."""
+    """The UID of the mounted data claim."""
     log_uid: str = ""
-    """UID of the log volume's claim, if there is one."""
+    """The UID of the mounted log claim, if any."""
     running: bool = False
     ready_since_ms: int = 0
     unready_since_ms: int = 0
     terminating: bool = False
     draining: bool = False
     counted: bool = False
-    """It has the label by which the disruption budget counts it."""
+    """Whether the pod has the label that the disruption budget selects."""
     scheduled_ms: int = 0
-    """When a node took it first."""
+    """When the pod was first scheduled."""
     runnable_since_ms: int = 0
-    """Since when it could run there."""
+    """When the pod last became able to run on its node."""
     may_bootstrap: str = ""
-    """The initial members that its container was started with; '' when it may not create an ensemble."""
+    """The initial member list that the container started with, or '' if it may not bootstrap."""
     order: str = ""
-    """The recovery that its container was started with."""
+    """The recovery setting that the container started with."""
 
 
 @dataclass
 class ModelKubernetes:
-    """The objects, and one step of all controllers."""
+    """The Kubernetes objects and their controllers."""
 
     stateful_sets: dict[str, ModelStatefulSet] = field(default_factory=dict)
     pods: dict[str, ModelPod] = field(default_factory=dict)
@@ -116,24 +116,24 @@ class ModelKubernetes:
     budget_version: int = 1
     bad_revisions: set[str] = field(default_factory=set)
     greedy_revisions: set[str] = field(default_factory=set)
-    """Revisions that need more than any node has."""
+    """Revisions that request more resources than any node has."""
     full_zones: set[str] = field(default_factory=set)
     """Zones whose nodes accept no more pods. Running pods stay."""
     log_volumes: bool = False
     classes: frozenset[str] = frozenset({"", "fast"})
-    """Of storage; '' is the default one."""
+    """The storage classes that exist. The default class is ''."""
     zones_down: set[str] = field(default_factory=set)
     made: int = 0
 
     def fresh(self, kind: str) -> str:
-        """A UID that was never used before."""
+        """Return a new unique ID."""
         self.made += 1
         return f"{kind}-{self.made}"
 
     # ---- controllers -----------------------------------------------------------------------------
 
     def tick(self, now_ms: int) -> None:
-        """Everything that is in progress goes one step further."""
+        """Advance every controller by one step."""
         for pod in [pod for pod in self.pods.values() if pod.terminating]:
             del self.pods[pod.name]
         mounted = {uid for pod in self.pods.values() for uid in (pod.claim_uid, pod.log_uid)}
@@ -189,12 +189,12 @@ class ModelKubernetes:
             self.claims[name] = claim
 
     def claims_of(self, pod: ModelPod) -> list[ModelClaim | None]:
-        """The claims that its template asks for, by name."""
+        """Return the pod's data claim and, if configured, its log claim. Missing claims are None."""
         kinds = ("data", "log") if self.log_volumes else ("data",)
         return [self.claims.get(f"{kind}-{pod.name}") for kind in kinds]
 
     def why_no_volume(self, pod: ModelPod) -> str:
-        """Why its claims cannot be mounted."""
+        """Return why the pod's claims cannot be mounted, or ''."""
         for claim in self.claims_of(pod):
             if claim is None or (claim.terminating and not pod.claim_uid):
                 return "its volume is being deleted"
@@ -203,16 +203,16 @@ class ModelKubernetes:
         return ""
 
     def has_no_class(self, claim: ModelClaim) -> bool:
-        """Whether the claim never gets any storage."""
+        """Return whether the claim is unbound and its storage class does not exist."""
         return not claim.bound and claim.storage_class not in self.classes
 
     def other_requirements(self, good: str) -> frozenset[str]:
-        """The revisions that need more from a node, if there is another one to compare them with."""
-        greedy = self.greedy_revisions
-        return frozenset(greedy if good and good not in greedy else ())
+        """Return the revisions with stricter scheduling requirements than the last good one."""
+        oversized = self.greedy_revisions
+        return frozenset(oversized if good and good not in oversized else ())
 
     def why_unschedulable(self, pod: ModelPod) -> str:
-        """The scheduler's message. A pod that has a node keeps it while its zone exists."""
+        """Return the scheduler's message, or ''. A scheduled pod keeps its node while its zone is up."""
         if pod.zone in self.zones_down:
             return "the zone is down"
         if pod.runnable_since_ms:
@@ -252,7 +252,7 @@ class ModelKubernetes:
         pod.ready_since_ms = 0
 
     def crash(self, pod: ModelPod, now_ms: int) -> None:
-        """The container ends, and starts again at the next tick."""
+        """Crash the container. It restarts on the next tick."""
         pod.running = False
         pod.draining = False
         pod.ready_since_ms = 0
@@ -274,9 +274,9 @@ class ModelKubernetes:
             raise Rejected(f"NotFound or Conflict: volume {name}")
         return claim
 
-    def stateful_set_with(self, name: str, seen: str) -> ModelStatefulSet:
+    def stateful_set_with(self, name: str, expected_version: str) -> ModelStatefulSet:
         stateful_set = self.stateful_sets.get(name)
         if stateful_set is None:
             raise Rejected(f"NotFound: StatefulSet {name}")
-        stateful_set.touch(seen)
+        stateful_set.touch(expected_version)
         return stateful_set

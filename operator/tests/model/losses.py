@@ -1,6 +1,4 @@
-"""What is left after disks were lost: which voters have their data, and which of those that answer has the
-newest log.
-"""
+"""Checks for lost disks: which voters still have their data, and which survivor has the most recent log."""
 
 from collections.abc import Iterable, Mapping
 
@@ -12,24 +10,25 @@ from raftkeeper_operator.observe.ensemble import Member
 
 
 def whole_voters(claims: Iterable[ModelClaim], voters: list[Member]) -> list[Member]:
-    """Voters whose disks are complete."""
-    lives = {c.disk.incarnation for c in claims if not c.terminating and not c.lost}
-    return [voter for voter in voters if voter.incarnation in lives]
+    """Return the voters whose disks are intact."""
+    incarnations = {c.disk.incarnation for c in claims if not c.terminating and not c.lost}
+    return [voter for voter in voters if voter.incarnation in incarnations]
 
 
 def majority_is_gone(claims: Iterable[ModelClaim], members: Iterable[Member]) -> bool:
-    """Whether fewer than a majority of the voters still have their disks, so that no repair can help."""
+    """Return whether fewer than a majority of the voters still have their disks."""
     voters = [member for member in members if member.votes]
     return len(whole_voters(claims, voters)) < quorum(len(voters))
 
 
-def check_survivor(name: str, asked: Mapping[str, Disk]) -> None:
-    """No voter that answers has a newer log than the survivor. If no voter answers, a removed member is
-    accepted.
+def check_survivor(name: str, reachable: Mapping[str, Disk]) -> None:
+    """Check that no reachable voter has a more recent log than the survivor.
+
+    If none is reachable, any survivor is accepted.
     """
-    if not asked:
+    if not reachable:
         return
-    known = {pod: (disk.term, disk.last_index) for pod, disk in asked.items()}
+    known = {pod: (disk.term, disk.last_index) for pod, disk in reachable.items()}
     best = max(known, key=lambda pod: known[pod])
     if name not in known or known[name] < known[best]:
-        raise Broken(f"{name} is to survive, and {best} knows more")
+        raise Broken(f"{name} was chosen as the survivor, but {best} has a newer log")

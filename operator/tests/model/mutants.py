@@ -1,7 +1,7 @@
-"""Deliberate bugs in the decisions, each a change of a line, and for each a seed that catches it.
+"""Mutation testing for the operator's decisions. Each bug in mutations.toml has a seed that detects it.
 
-PYTHONPATH=. python -P -m tests.model.mutants    looks for seeds anew and prints what mutations.toml should say
-    … NAME…                                      only for these
+To search for new seeds, optionally only for the named bugs, run `PYTHONPATH=. python -P -m
+tests.model.mutants [NAME...]`.
 """
 
 import importlib
@@ -18,7 +18,7 @@ from tests.model.world import World, first_desired
 
 PACKAGE = "raftkeeper_operator.decide"
 SHARED = f"{PACKAGE}.plan"
-"""This module is never replaced, because the world has to recognize the actions."""
+"""The one module that is never reloaded, because the model must recognize its action classes."""
 LIST = Path(__file__).with_name("mutations.toml")
 SEEDS_TRIED = 1_500
 MOVES_MAX = 200
@@ -30,32 +30,31 @@ KINDS = (
     *("tick",) * 8,
     *("die", "stale", "stale", "late", "late", "crash", "delete pod", "lose volume"),
     *("zone", "spec", "spec", "lose change", "apply again", "full"),
-    *("drain", "drain", "lose node", "node back", "refuse"),
+    *("drain", "drain", "lose node", "node back", "reject"),
 )
 
 
 @dataclass(frozen=True)
 class Mutation:
-    """One deliberate bug."""
+    """A deliberate bug: a text replacement in one file, with the seed and the error that expose it."""
 
     name: str
     file: str
     old: str
     new: str
     seed: int
-    says: str
+    error: str
     losses: bool = False
-    """The bug is searched in stories in which a majority is lost."""
+    """Whether to use scenarios that lose a majority of the disks."""
 
 
 def read_mutations() -> list[Mutation]:
-    """All bugs of mutations.toml."""
     table = tomllib.loads(LIST.read_text(encoding="utf-8"))
     return [Mutation(name, **row) for name, row in table.items()]
 
 
 class _Loader(SourceFileLoader):
-    """Loads a module in which one piece of text is replaced, if it occurs exactly once."""
+    """A loader that applies a mutation's replacement. The original text must occur exactly once."""
 
     def __init__(self, fullname: str, path: str, mutation: Mutation) -> None:
         super().__init__(fullname, path)
@@ -67,7 +66,9 @@ class _Loader(SourceFileLoader):
             return data
         text = data.decode()
         if text.count(self._mutation.old) != 1:
-            raise LookupError(f"{self._mutation.name}: its text is in {path} not exactly once")
+            raise LookupError(
+                f"{self._mutation.name}: the original text must occur exactly once in {path}"
+            )
         return text.replace(self._mutation.old, self._mutation.new).encode()
 
     def path_stats(self, path: str) -> dict[str, float]:
@@ -75,7 +76,7 @@ class _Loader(SourceFileLoader):
 
 
 class _Finder:
-    """Finds the modules of the decisions during one import."""
+    """An import hook that loads the decision modules through `_Loader`."""
 
     def __init__(self, mutation: Mutation) -> None:
         self._mutation = mutation
@@ -83,14 +84,14 @@ class _Finder:
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
         if not name.startswith(f"{PACKAGE}.") or name == SHARED:
             return None
-        folder = Path(str(sys.modules[PACKAGE].__file__)).parent
-        source = folder / f"{name.rpartition('.')[2]}.py"
+        directory = Path(str(sys.modules[PACKAGE].__file__)).parent
+        source = directory / f"{name.rpartition('.')[2]}.py"
         loader = _Loader(name, str(source), self._mutation)
         return ModuleSpec(name, loader, origin=str(source))
 
 
 def load_decide(mutation: Mutation) -> Decide:
-    """`decide` with the bug. The real one is the same as before afterwards."""
+    """Return a mutated copy of `decide`, leaving the real modules unchanged."""
     importlib.import_module(f"{PACKAGE}.rules")
     mine = [name for name in sys.modules if name.startswith(f"{PACKAGE}.") and name != SHARED]
     real = {name: sys.modules.pop(name) for name in mine}
@@ -111,41 +112,41 @@ def load_decide(mutation: Mutation) -> Decide:
 
 
 def play_seed(decide: Decide, seed: int, *, losses: bool = False) -> None:
-    """Plays a world and moves that follow from one number."""
-    chance = random.Random(seed)
+    """Run the scenario that a seed generates."""
+    rng = random.Random(seed)
     kinds = RECOVERY_KINDS if losses else KINDS
-    size, zones = chance.choice([1, 3, 5]), chance.choice([(), ("a", "b", "c")])
-    budget = chance.random() < 0.5
-    count = chance.randrange(MOVES_MAX)
-    moves: list[Move] = [(chance.choice(kinds), chance.randrange(1_000)) for _ in range(count)]
-    log = chance.random() < LOG_VOLUMES_SHARE and not losses
-    has_releases = chance.random() < RELEASES_SHARE and not losses
+    size, zones = rng.choice([1, 3, 5]), rng.choice([(), ("a", "b", "c")])
+    budget = rng.random() < 0.5
+    count = rng.randrange(MOVES_MAX)
+    moves: list[Move] = [(rng.choice(kinds), rng.randrange(1_000)) for _ in range(count)]
+    log = rng.random() < LOG_VOLUMES_SHARE and not losses
+    has_releases = rng.random() < RELEASES_SHARE and not losses
     desired = first_desired(size, zones, budget=budget, log=log)
     world = World(desired, has_releases=has_releases)
     play(decide, world, moves)
 
 
-def what_catches(decide: Decide, seed: int, *, losses: bool = False) -> str:
-    """The first line of the error when a promise was broken; '' when all promises were kept."""
+def first_violation(decide: Decide, seed: int, *, losses: bool = False) -> str:
+    """Return the first line of the seed's invariant violation, or '' if there is none."""
     try:
         play_seed(decide, seed, losses=losses)
-    except Broken as broken:
-        return str(broken).splitlines()[0]
+    except Broken as violation:
+        return str(violation).splitlines()[0]
     return ""
 
 
-def _look_for_seeds() -> None:
+def _search_seeds() -> None:
     for mutation in read_mutations():
         if len(sys.argv) > 1 and mutation.name not in sys.argv[1:]:
             continue
         decide = load_decide(mutation)
         for seed in [mutation.seed, *range(SEEDS_TRIED)]:
-            if says := what_catches(decide, seed, losses=mutation.losses):
-                print(f"{mutation.name}: seed = {seed}, says {says[:110]!r}", flush=True)
+            if error := first_violation(decide, seed, losses=mutation.losses):
+                print(f"{mutation.name}: seed = {seed}, error {error[:110]!r}", flush=True)
                 break
         else:
             print(f"{mutation.name}: SURVIVES", flush=True)
 
 
 if __name__ == "__main__":
-    _look_for_seeds()
+    _search_seeds()

@@ -1,28 +1,28 @@
-"""Which feature levels the releases of the model support, and which of them can work together."""
+"""The feature levels of the modeled releases, and their compatibility."""
 
 from collections.abc import Iterable
 
 LEVELS = {"next": 2, "far": 4}
-"""By the beginning of a revision's name; all others have the first level."""
+"""Feature levels by revision name prefix. All other revisions have level 1."""
 
 
 def level_of(revision: str) -> int:
-    """The feature level of a revision's nodes."""
+    """Return the feature level that a revision supports."""
     return next((level for name, level in LEVELS.items() if revision.startswith(name)), 1)
 
 
 def key_matches(revision: str, used: int) -> bool:
-    """Whether its nodes can work where this level is in use. 0 means that no level is in use yet."""
+    """Return whether a revision can run when level `used` is in use. 0 means that none is in use yet."""
     return not used or used <= level_of(revision) <= used + 1
 
 
 def can_meet(revisions: Iterable[str]) -> bool:
-    """Nodes refuse connections if their levels differ by more than one."""
+    """Return whether the revisions' feature levels differ by at most one."""
     levels = {level_of(revision) for revision in revisions}
     return max(levels) - min(levels) <= 1
 
 
 def fitting(used: int, number: int) -> str:
-    """A new revision whose nodes can work with this level."""
+    """Return the name of a new revision that supports the level in use."""
     name = next((name for name, level in LEVELS.items() if level == used), "v")
     return f"{name}{number}"

@@ -1,6 +1,4 @@
-"""Runs the operator's decisions in the model world: first random moves, then a calm time in which it must
-finish.
-"""
+"""Run the operator's decisions against the model: random events, then a fault-free period in which it must converge."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -21,34 +19,36 @@ from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedSt
 
 Decide: TypeAlias = Callable[[ObservedState], Plan]
 Move: TypeAlias = tuple[str, int]
-"""The kind of event, and a number that chooses its object."""
+"""An event's kind, and a number that selects its target."""
 
 KEY = ("ns", "x")
 
-BUDGET_REFUSED, STATEFUL_SET_REFUSED, MONITOR_REFUSED = REJECTED = (
+BUDGET_REJECTED, STATEFUL_SET_REJECTED, MONITOR_REJECTED = REJECTED = (
     "SetDisruptionBudget/",
     "CreateStatefulSet/x-d/",
     "ApplyObject/ServiceMonitor/",
 )
-"""Beginnings of the keys of actions that may be refused for good. Without a StatefulSet its zone cannot be had."""
+"""Key prefixes of the actions that the API server may reject persistently."""
 
 STATES_KEPT = 6
-"""A late operator may use a state that is this many steps old, which is about the duration of the Lease."""
+"""The number of past states that a paused operator may act on. This is about the duration of the Lease."""
 
-CALM_STEPS_MAX = 600
-"""Nine members moved one by one take about 300 steps of the operator."""
+CONVERGENCE_STEPS_MAX = 600
+"""The step limit for convergence. Moving nine members takes about 300 steps."""
 
 DELETION_STEPS_MAX = 60
-"""One step for each volume and StatefulSet, and some ticks for the controllers."""
+"""The step limit for deletion: one per volume and StatefulSet, plus some controller ticks."""
 
 RECOVERY_KINDS = (
     *("step",) * 8,
     *("tick",) * 8,
     *("die", "stale", "late", "crash", "delete pod", "lose volume", "zone", "spec", "lose change"),
-    *("lose many", "lose many", "force", "force", "bring back", "bring back"),
+    *("lose many", "lose many", "force", "force", "restore disk", "restore disk"),
 )
-"""The moves of stories in which a majority is lost for good. No cluster is deleted and applied again there:
-the order goes with it, and then old disks must stay away."""
+"""The events for scenarios with permanent quorum loss.
+
+They never recreate the cluster, because that deletes the recovery record that fences old disks.
+"""
 
 SPECS: tuple[dict[str, object], ...] = (
     {"replicas": 1},
@@ -81,50 +81,50 @@ VOLUMES: tuple[dict[str, object], ...] = (
     {"storage_bytes": 1},
     {"storage_bytes": 2},
 )
-"""Changes of the spec's storage. The class fst does not exist."""
+"""Changes to the storage spec. The class `fst` does not exist."""
 
 RELEASES: tuple[dict[str, object], ...] = ({"revision": "next"}, {"revision": "far"})
-"""Releases with other feature levels. Only some worlds have them, because they can hide other faults."""
+"""Releases with other feature levels. Only some worlds use them, because they can mask other faults."""
 
 
 class Run:
-    """A world with an operator, and what this operator has seen lately."""
+    """A model world, an operator, and the operator's recent observations."""
 
     def __init__(self, world: World, decide: Decide) -> None:
         self.world = world
         self.decide = decide
         self.seen: list[ObservedState] = []
         self.acted = False
-        """The last step has carried out an action."""
+        """Whether the last step executed an action."""
         self.history: list[str] = []
-        self.refusals = FailureTracker(lambda: world.now_ms / 1000)
+        self.failures = FailureTracker(lambda: world.now_ms / 1000)
 
     # ---- the operator ----------------------------------------------------------------------------
 
     def step(self, *, dies: bool = False) -> Plan:
-        """Observe, decide, act once, report. An operator that stops does not report."""
+        """Run one reconcile. With `dies`, the operator crashes before reporting."""
         state = self.world.observe()
-        refused = self.refusals.of(KEY, state.generation)
-        state = replace(state, backed_off=refused)
+        backed_off = self.failures.of(KEY, state.generation)
+        state = replace(state, backed_off=backed_off)
         self.seen = [*self.seen[-STATES_KEPT + 1 :], state]
         plan = self.decide(state)
         check_truths(self.world, state, plan)
         self._act(plan, late=False, fresh=True)
         if plan.action is not None:
-            self.refusals.note(KEY, plan, Report(Result.DONE if self.acted else Result.REJECTED))
+            self.failures.note(KEY, plan, Report(Result.DONE if self.acted else Result.REJECTED))
         if dies:
-            self.refusals.forget(KEY)
+            self.failures.forget(KEY)
         else:
             self.world.report(state, plan)
         return plan
 
     def step_late(self, age: int) -> None:
-        """An operator that was paused carries out an action that it decided some time ago."""
+        """Execute an action decided on an old state, as an operator that was paused would."""
         if self.seen:
             self._act(self.decide(self.seen[-1 - age % len(self.seen)]), late=True, fresh=False)
 
     def step_stale(self, age: int) -> None:
-        """Kubernetes is observed as it was some time ago, as from a cache. The membership is current."""
+        """Reconcile with stale Kubernetes objects, as from a cache, and the current membership."""
         if self.seen:
             old = self.seen[-1 - age % len(self.seen)]
             now = self.world.observe()
@@ -143,13 +143,13 @@ class Run:
         try:
             self.world.carry_out(plan.action, late=late, fresh=fresh)
             self.acted = True
-        except Rejected as refusal:
-            self.history.append(f"  refused: {refusal}")
+        except Rejected as rejection:
+            self.history.append(f"  rejected: {rejection}")
 
     # ---- moves -----------------------------------------------------------------------------------
 
     def move(self, kind: str, number: int) -> None:
-        """One random event."""
+        """Apply one random event."""
         self.history.append(f"-- {kind} {number}")
         world = self.world
         pods = sorted(world.kube.pods.values(), key=lambda pod: pod.name)
@@ -174,10 +174,10 @@ class Run:
                 self._lose_volume(pods[number % len(pods)].name, number)
             case "lose many" if pods:
                 self._lose_majority(number)
-            case "bring back" if world.lost_disks:
-                self._bring_back(sorted(world.lost_disks)[number % len(world.lost_disks)])
+            case "restore disk" if world.lost_disks:
+                self._restore_disk(sorted(world.lost_disks)[number % len(world.lost_disks)])
             case "force":
-                self.force(min(number % 3, 1), self._somebody(number))
+                self.force(min(number % 3, 1), self._choose_survivor(number))
             case "zone":
                 world.kube.zones_down ^= {"abcd"[number % 4]}
             case "apply again":
@@ -189,10 +189,10 @@ class Run:
             case "node back":
                 for claim in world.kube.claims.values():
                     claim.lost_since_ms = 0
-            case "deafen":
+            case "unreachable":
                 world.deaf_ticks = number % 4
-            case "refuse":
-                self._refuse(REJECTED[number % len(REJECTED)])
+            case "reject":
+                self._toggle_rejection(REJECTED[number % len(REJECTED)])
             case "full":
                 world.kube.full_zones ^= {("", *"abcd")[number % 5]}
             case "spec":
@@ -205,7 +205,7 @@ class Run:
         world._run_nodes()
 
     def _apply(self, spec: dict[str, Any]) -> None:
-        """Changes the spec, unless the API server refuses it: the status says whether there is an ensemble."""
+        """Update the spec, unless it shrinks volumes after bootstrap, which the API server rejects."""
         world = self.world
         smaller = (
             spec.get("storage_bytes", world.desired.storage_bytes) < world.desired.storage_bytes
@@ -214,7 +214,7 @@ class Run:
             want(world, **spec)
 
     def delete_and_apply_again(self) -> None:
-        """Somebody makes sure that the volumes are retained, deletes the cluster, and applies it again."""
+        """Delete the cluster with its volumes retained, and create it again."""
         want(self.world, delete_volumes=False)
         self.world.deleting = True
         for _ in range(DELETION_STEPS_MAX):
@@ -228,63 +228,59 @@ class Run:
         self.seen.clear()  # the operator has not observed the new object yet
 
     def _lose_volume(self, name: str, number: int) -> None:
-        """Somebody deletes a claim and its pod. This never happens to a majority, which no operator could
-        repair.
-        """
+        """Delete a claim and its pod, unless that would cause quorum loss."""
         world = self.world
         kinds = ("data", "log") if world.kube.log_volumes else ("data",)
         claim = world.kube.claims.get(f"{kinds[number // 7 % len(kinds)]}-{name}")
         voters = [m for m in world.ensemble.members if m.votes]
-        whole = self._count_whole()
-        if claim is None or world.ensemble.before is not None or whole - 1 <= len(voters) // 2:
+        intact = self._count_intact()
+        if claim is None or world.ensemble.before is not None or intact - 1 <= len(voters) // 2:
             return
         if self._is_recovering():  # the survivor's disk may be the last one
             return
         claim.terminating = True
         world.kube.stop(world.kube.pods[name])
 
-    def _count_whole(self) -> int:
-        """The number of voters with a complete disk."""
+    def _count_intact(self) -> int:
+        """Return the number of voters with intact disks."""
         world = self.world
         claims = [c for c in world.kube.claims.values() if not c.terminating and not c.lost]
-        lives = {c.disk.incarnation for c in claims if not c.is_log}
+        incarnations = {c.disk.incarnation for c in claims if not c.is_log}
         if world.kube.log_volumes:
-            lives &= {c.written_by for c in claims if c.is_log}
-        return sum(m.incarnation in lives for m in world.ensemble.members if m.votes)
+            incarnations &= {c.written_by for c in claims if c.is_log}
+        return sum(m.incarnation in incarnations for m in world.ensemble.members if m.votes)
 
     def _lose_node(self, name: str) -> None:
-        """A node is lost, if a majority of the voters remains."""
+        """Fail a Kubernetes node permanently, unless that would cause quorum loss."""
         voters = sum(member.votes for member in self.world.ensemble.members)
-        if self.world.ensemble.before is None and self._count_whole() - 1 > voters // 2:
+        if self.world.ensemble.before is None and self._count_intact() - 1 > voters // 2:
             self.world.lose_node(name)
 
-    def _refuse(self, what: str) -> None:
-        """An object is refused from now on, or no longer. Its name belongs to somebody else, or admission
-        refuses it.
-        """
+    def _toggle_rejection(self, what: str) -> None:
+        """Start or stop rejecting an action, as a name conflict or an admission webhook would."""
         world = self.world
         world.refuses ^= {what}
-        if what == BUDGET_REFUSED:
+        if what == BUDGET_REJECTED:
             world.kube.budget = None
             world.kube.budget_version += 1
-        if what == MONITOR_REFUSED:
+        if what == MONITOR_REJECTED:
             world.drifted = (DriftedObject("ServiceMonitor", "x"),)
 
     def _lose_majority(self, number: int) -> None:
-        """A majority of the claims is lost with their pods, and at least one voter keeps its disk. This does
-        not happen during a recovery, whose survivor may be the last one, nor before the operator has seen the
-        ensemble.
+        """Delete the claims and pods of a majority, leaving at least one voter.
+
+        This is skipped during a recovery, and before the operator has observed the ensemble.
         """
         world = self.world
         voters = [m for m in world.ensemble.members if m.votes]
-        whole = whole_voters(world.kube.claims.values(), voters)
+        intact = whole_voters(world.kube.claims.values(), voters)
         members_unreachable = not (world.kube.bootstrap or {}).get("cluster_id")
         busy = world.ensemble.before is not None or self._is_recovering()
-        if members_unreachable or busy or len(whole) < len(voters):
+        if members_unreachable or busy or len(intact) < len(voters):
             return
         start = number % max(1, len(voters))
-        going = [*voters[start:], *voters[:start]][: len(voters) // 2 + 1]
-        for voter in going if len(going) < len(voters) else []:
+        lost = [*voters[start:], *voters[:start]][: len(voters) // 2 + 1]
+        for voter in lost if len(lost) < len(voters) else []:
             claim = next(
                 c for c in world.kube.claims.values() if c.disk.incarnation == voter.incarnation
             )
@@ -294,8 +290,8 @@ class Run:
             if name in world.kube.pods:
                 world.kube.stop(world.kube.pods[name])
 
-    def _bring_back(self, name: str) -> None:
-        """A claim gets its old disk back, unless its current disk belongs to a voter."""
+    def _restore_disk(self, name: str) -> None:
+        """Restore a claim's lost disk, unless its current disk belongs to a member."""
         world = self.world
         claim = world.kube.claims.get(name)
         voters = {member.incarnation for member in world.ensemble.members}
@@ -311,21 +307,21 @@ class Run:
         order = Facts(self.world.observe()).order
         return order is not None and self.world.ensemble.recovery_epoch < order.epoch
 
-    def _somebody(self, number: int) -> str:
-        """A pod, or '' for the one with the newest log."""
+    def _choose_survivor(self, number: int) -> str:
+        """Return a pod name, or '' to select the survivor automatically."""
         pods = sorted(self.world.kube.pods)
         return pods[number % len(pods)] if pods and number % 4 == 0 else ""
 
     def force(self, by: int = 1, survivor: str = "") -> None:
-        """A person accepts the loss and requests a recovery, or repeats the request."""
+        """Request a forced recovery with data loss acknowledged. With `by=0`, repeat the last request."""
         facts = Facts(self.world.observe())
         epoch = max(facts.order.epoch if facts.order else 0, facts.recovered_epoch) + by
         want(self.world, force_quorum=ForceQuorum(epoch, survivor, acknowledged=True))
 
-    # ---- calm ------------------------------------------------------------------------------------
+    # ---- convergence
 
     def calm_down(self) -> int:
-        """There are no more faults, and the spec is possible. Returns how many steps the operator needs."""
+        """Stop all faults, make the spec satisfiable, and return the number of steps needed to converge."""
         world = self.world
         world.kube.zones_down.clear()
         world.kube.full_zones.clear()
@@ -337,9 +333,9 @@ class Run:
         want(world, hibernate=False, paused=False)
         if world.desired.data_class not in world.kube.classes:
             want(world, data_class="")
-        world.refuses -= {STATEFUL_SET_REFUSED}
+        world.refuses -= {STATEFUL_SET_REJECTED}
         quiet = 0
-        for steps in range(CALM_STEPS_MAX):
+        for steps in range(CONVERGENCE_STEPS_MAX):
             plan = self.step()
             if not self.acted:
                 world.tick()
@@ -358,29 +354,30 @@ class Run:
             if steps % 50 == 49 and not quiet and not self.can_come_up(world.desired.revision):
                 # The conditions must show it, even if the plan is about something else.
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            if plan.reason == "VolumeRetained":  # a person deletes the volume, as the plan asks
+            # the user deletes the volume, as the plan requests
+            if plan.reason == "VolumeRetained":
                 world.kube.claims[plan.target].terminating = True
             is_done = plan.idle or (world.refuses and plan.reason == "ActionBackOff")
             quiet = quiet + 1 if is_done else 0
             if quiet > 20:
-                self.check_arrived()
+                self.check_converged()
                 return steps
-        raise Broken(f"it does not arrive: {plan.reason}: {plan.message}")
+        raise Broken(f"did not converge: {plan.reason}: {plan.message}")
 
     def leaders_level(self) -> int:
-        """The feature level that the leader supports; without a leader the level in use."""
+        """Return the leader's feature level, or the level in use if there is no leader."""
         world = self.world
         pods = [p for p in world.kube.pods.values() if p.running]
         leading = [p for p in pods if world.member_of(p) == world.ensemble.leader_id]
         return level_of(leading[0].revision) if leading else world.level_in_use
 
     def can_come_up(self, revision: str) -> bool:
-        """Whether pods with this revision can start."""
+        """Return whether pods with this revision can start."""
         wrong = self.world.kube.bad_revisions | self.world.kube.greedy_revisions
         return revision not in wrong and key_matches(revision, self.world.level_in_use)
 
-    def check_arrived(self) -> None:
-        """There are exactly the wanted members with the wanted template, and no superfluous objects."""
+    def check_converged(self) -> None:
+        """Check that exactly the desired members, pods, StatefulSets and volumes exist."""
         world = self.world
         facts = Facts(world.observe())
         wanted = sorted(slot.pod for slot in facts.wanted_slots)
@@ -391,7 +388,7 @@ class Run:
             raise Broken(f"pods {sorted(world.kube.pods)}, wanted {wanted}")
         for pod in world.kube.pods.values():
             if pod.revision != world.desired.revision or not pod.ready_since_ms or pod.draining:
-                raise Broken(f"{pod.name} is not as wanted: {pod}")
+                raise Broken(f"{pod.name} does not match the spec: {pod}")
         if sorted(world.kube.stateful_sets) != sorted(facts.sizes):
             raise Broken(
                 f"StatefulSets {sorted(world.kube.stateful_sets)}, wanted {sorted(facts.sizes)}"
@@ -405,13 +402,13 @@ class Run:
 
 
 def play(decide: Decide, world: World, moves: Sequence[Move]) -> Run:
-    """Makes all moves, and then the calm time."""
+    """Apply the events, then require the cluster to converge."""
     run = Run(world, decide)
     try:
         for kind, number in moves:
             run.move(kind, number)
         run.calm_down()
-    except Broken as broken:
+    except Broken as violation:
         tail = "\n".join(run.history[-60:])
-        raise Broken(f"{broken}\n{tail}") from broken
+        raise Broken(f"{violation}\n{tail}") from violation
     return run

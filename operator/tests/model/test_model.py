@@ -1,7 +1,6 @@
-"""Whatever happens, the operator breaks no promise, and the cluster becomes as the spec has it.
+"""Model-based tests: under any sequence of events, the operator keeps its invariants and converges to the spec.
 
-The model world checks the promises (world.py, ensemble.py). Hypothesis reduces a failing example to the few
-moves that matter, and the failure shows what the operator did.
+Hypothesis shrinks a failing example, and the error lists the operator's last actions.
 """
 
 import pytest
@@ -32,8 +31,8 @@ KINDS = (
     "drain",
     "lose node",
     "node back",
-    "refuse",
-    "deafen",
+    "reject",
+    "unreachable",
     "volumes",
     "volumes",
 )
@@ -51,7 +50,7 @@ ZONES = st.sampled_from([(), ("a", "b", "c")])
     releases=st.booleans(),
     moves=MOVES,
 )
-def test_whatever_happens_it_arrives(
+def test_converges_after_random_events(
     size: int,
     zones: tuple[str, ...],
     moves: list[Move],
@@ -60,7 +59,6 @@ def test_whatever_happens_it_arrives(
     log: bool,
     releases: bool,
 ) -> None:
-    """After any moves and a calm time no promise is broken, and the cluster is as the spec has it."""
     desired = first_desired(size, zones, budget=budget, log=log)
     play(decide, World(desired, has_releases=releases), moves)
 
@@ -72,10 +70,9 @@ def test_whatever_happens_it_arrives(
     specs=st.lists(st.integers(0, len(SPECS) - 1), min_size=1, max_size=3),
     dies=st.sampled_from([1, 2, 3]),
 )
-def test_an_operator_that_dies_all_the_time_arrives(
+def test_converges_despite_repeated_crashes(
     size: int, zones: tuple[str, ...], specs: list[int], dies: int
 ) -> None:
-    """The operator stops after every action, or every second or third one, before it can write a status."""
     run = Run(World(first_desired(size, zones)), decide)
     for spec in specs:
         run.move("spec", spec)
@@ -88,10 +85,9 @@ def test_an_operator_that_dies_all_the_time_arrives(
 
 @settings(max_examples=30)
 @given(size=SIZES, zones=ZONES, log=st.booleans(), moves=MOVES, again=MOVES)
-def test_a_cluster_of_retained_volumes_comes_back(
+def test_recreated_cluster_resumes_the_same_ensemble(
     size: int, zones: tuple[str, ...], log: bool, moves: list[Move], again: list[Move]
 ) -> None:
-    """The cluster is deleted and applied again. It has the same ensemble, never a second one."""
     run = play(decide, World(first_desired(size, zones, log=log)), moves)
     was = run.world.ensemble.cluster_id
     run.delete_and_apply_again()

@@ -1,7 +1,7 @@
-"""The model finds bugs: each deliberate bug of mutations.toml breaks a promise."""
+"""Tests that the model detects every bug in mutations.toml."""
 
 import pytest
-from tests.model.mutants import Mutation, load_decide, play_seed, read_mutations, what_catches
+from tests.model.mutants import Mutation, first_violation, load_decide, play_seed, read_mutations
 
 from raftkeeper_operator.decide.rules import decide
 
@@ -12,15 +12,16 @@ MUTATIONS = read_mutations()
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=[mutation.name for mutation in MUTATIONS])
 def test_bug_is_caught(mutation: Mutation) -> None:
-    """With the bug the seed breaks a promise, and without it the same seed breaks none."""
+    """The seed must fail with the bug and pass without it."""
     with_bug = load_decide(mutation)
-    assert what_catches(with_bug, mutation.seed, losses=mutation.losses).startswith(mutation.says)
-    assert mutation.says
+    assert first_violation(with_bug, mutation.seed, losses=mutation.losses).startswith(
+        mutation.error
+    )
+    assert mutation.error
     play_seed(decide, mutation.seed, losses=mutation.losses)
 
 
-def test_the_real_decisions_are_back_afterwards() -> None:
-    """Loading a bug does not change the real modules."""
+def test_loading_a_mutation_leaves_the_real_modules_unchanged() -> None:
     load_decide(MUTATIONS[0])
     from raftkeeper_operator.decide.rules import decide as again
 

@@ -1,8 +1,8 @@
-"""A majority of the disks is lost, somebody requests a recovery, and old disks come back, in any order.
+"""Model-based tests for permanent quorum loss, forced recovery and returning disks.
 
-Beside its other promises the model checks these. No recovery starts while there is a leader or a majority, or
-for a survivor that does not have the newest log. An ensemble that was replaced never leads again. In the end
-the cluster is as the spec has it.
+No recovery may start while there is a leader or a majority, or from a survivor without the most
+recent log. A replaced ensemble must never elect a leader again, and the cluster must converge to
+its spec.
 """
 
 import pytest
@@ -21,7 +21,7 @@ ZONES = st.sampled_from([(), ("a", "b", "c")])
 
 
 def started(size: int, zones: tuple[str, ...]) -> Run:
-    """A healthy cluster."""
+    """Return a run with a healthy cluster."""
     run = Run(World(first_desired(size, zones)), decide)
     run.calm_down()
     return run
@@ -29,19 +29,17 @@ def started(size: int, zones: tuple[str, ...]) -> Run:
 
 @settings(max_examples=60, suppress_health_check=list(HealthCheck))
 @given(size=SIZES, zones=ZONES, moves=MOVES)
-def test_whatever_is_lost_and_found_it_arrives(
+def test_converges_after_disks_are_lost_and_restored(
     size: int, zones: tuple[str, ...], moves: list[Move]
 ) -> None:
-    """The operator also stops, comes late, and sees old states."""
     play(decide, World(first_desired(size, zones)), moves)
 
 
 @settings(max_examples=30)
 @given(size=SIZES, zones=ZONES, dies=st.sampled_from([1, 2, 3]), at=st.integers(0, 59))
-def test_an_operator_that_dies_after_every_effect_finishes_a_recovery(
+def test_recovery_completes_despite_repeated_crashes(
     size: int, zones: tuple[str, ...], dies: int, at: int
 ) -> None:
-    """The next operator continues from what it observes. The new ensemble has another id."""
     run = started(size, zones)
     was = run.world.ensemble
     run.move("lose many", at)
@@ -59,10 +57,9 @@ def test_an_operator_that_dies_after_every_effect_finishes_a_recovery(
 
 @settings(max_examples=30)
 @given(size=SIZES, zones=ZONES, at=st.integers(0, 59), later=st.integers(0, 80))
-def test_disks_that_are_found_during_a_recovery_never_lead(
+def test_disks_restored_during_a_recovery_never_elect_a_leader(
     size: int, zones: tuple[str, ...], at: int, later: int
 ) -> None:
-    """All lost disks come back at the same time, at any moment after the request."""
     run = started(size, zones)
     run.move("lose many", at)
     run.world.tick()
@@ -71,7 +68,7 @@ def test_disks_that_are_found_during_a_recovery_never_lead(
         run.step()
         if turn == later:
             for name in sorted(run.world.lost_disks):
-                run.move("bring back", 0)
+                run.move("restore disk", 0)
                 assert name
         if not run.acted:
             run.world.tick()
@@ -79,8 +76,7 @@ def test_disks_that_are_found_during_a_recovery_never_lead(
     assert not any(old.leader_id for old in run.world.given_up)
 
 
-def test_nothing_is_recovered_that_nobody_asked_for() -> None:
-    """The loss is explained, and nothing else happens until a person decides."""
+def test_recovery_never_starts_without_a_request() -> None:
     run = started(3, ())
     run.move("lose many", 0)
     for _ in range(100):
@@ -91,8 +87,8 @@ def test_nothing_is_recovered_that_nobody_asked_for() -> None:
     assert not run.world.given_up
 
 
-def test_node_that_has_met_a_member_never_bootstraps_later() -> None:
-    """Its disk was lost before the bootstrap was closed, and the others lose theirs while it still runs."""
+def test_node_that_has_seen_a_member_never_bootstraps() -> None:
+    """One disk is lost before bootstrap is disabled, and the other two while that node is still running."""
     run = Run(World(first_desired(3, ())), decide)
     world = run.world
     while not world.ensemble.leader_id:

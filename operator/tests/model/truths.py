@@ -1,4 +1,4 @@
-"""Whether the conditions in the status are true in the model world at that moment."""
+"""Check the reported status conditions against the actual state of the model."""
 
 from typing import TYPE_CHECKING
 
@@ -19,16 +19,16 @@ C = ConditionType
 
 
 def check_truths(world: "World", state: ObservedState, plan: Plan) -> None:
-    """Checks a state that was just observed. A condition with the value Unknown claims nothing."""
+    """Check the conditions computed from a fresh observation. Unknown conditions are skipped."""
     for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
-        known = TRUTHS.get(ConditionType(kind))
+        known = PREDICATES.get(ConditionType(kind))
         # Another ensemble may serve clients, although Ready is False.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:
             continue
-        claims, true_only = known
-        is_so = claims(world)
-        if is_so != (status == "True") and (status == "True" or not true_only):
-            raise Broken(f"{kind} is said to be {status} ({reason}), and is not: {message}")
+        predicate, true_only = known
+        actual = predicate(world)
+        if actual != (status == "True") and (status == "True" or not true_only):
+            raise Broken(f"{kind} is incorrectly reported as {status} ({reason}): {message}")
 
 
 def _voters(world: "World") -> list[Member]:
@@ -49,7 +49,7 @@ def _replicated(world: "World") -> bool:
     return len(up) == len(_voters(world)) and not behind
 
 
-def _is_as_large_as_wanted(world: "World") -> bool:
+def _has_desired_members(world: "World") -> bool:
     wanted = sorted(slot.pod for slot in Facts(world.observe()).wanted_slots)
     return sorted(member.pod for member in world.ensemble.members) == wanted
 
@@ -58,39 +58,38 @@ def _upgraded(world: "World") -> bool:
     return all(pod.revision == world.desired.revision for pod in world.kube.pods.values())
 
 
-def _bears_one_loss(world: "World") -> bool:
+def _tolerates_member_failure(world: "World") -> bool:
     return len(_up(world)) - 1 >= quorum(len(_voters(world)))
 
 
-def _bears_any_zone(world: "World") -> bool:
+def _tolerates_zone_failure(world: "World") -> bool:
     zones = {voter.zone for voter in _voters(world)}
     left = [sum(voter.zone != zone for voter in _up(world)) for zone in zones]
     return min(left, default=0) >= quorum(len(_voters(world)))
 
 
-def _disks_are_there(world: "World") -> bool:
+def _disks_intact(world: "World") -> bool:
     return all(is_well(world, voter) for voter in _voters(world))
 
 
-def _needs_a_person(world: "World") -> bool:
-    """A majority is lost. This is also accepted while a recovery is in progress, because the operator still
-    knows only the old ensemble.
-    """
+def _needs_recovery(world: "World") -> bool:
+    """Return whether quorum is permanently lost, or a recovery has started but not been observed yet."""
     facts = Facts(world.observe())
     is_ordered = facts.order is not None and facts.recovered_epoch < facts.order.epoch
     return not _serves(world) and (is_ordered or world.majority_is_gone())
 
 
-TRUTHS = {
+PREDICATES = {
     C.READY: (_serves, False),
     C.FULLY_REPLICATED: (_replicated, True),
-    C.SIZE_ALIGNED: (_is_as_large_as_wanted, True),
+    C.SIZE_ALIGNED: (_has_desired_members, True),
     C.UPGRADED: (_upgraded, True),
-    C.DISRUPTION_ALLOWED: (_bears_one_loss, True),
-    C.ZONE_FAULT_TOLERANT: (_bears_any_zone, True),
-    C.STORAGE_HEALTHY: (_disks_are_there, True),
-    C.RECOVERY_REQUIRED: (_needs_a_person, True),
+    C.DISRUPTION_ALLOWED: (_tolerates_member_failure, True),
+    C.ZONE_FAULT_TOLERANT: (_tolerates_zone_failure, True),
+    C.STORAGE_HEALTHY: (_disks_intact, True),
+    C.RECOVERY_REQUIRED: (_needs_recovery, True),
 }
-"""What each condition claims, and whether only its True does. False may be said out of caution (somebody is just
-coming back), but that nobody serves must be so.
+"""Each condition's predicate, and whether only a True status is checked.
+
+Most conditions may conservatively be False, but Ready=False must be accurate.
 """

@@ -1,4 +1,4 @@
-"""Makes an observed state from the objects and nodes of the model world."""
+"""Build the operator's observed state from the model."""
 
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 ZONES = ("a", "b", "c", "d")
 
 
-def see(world: "World") -> ObservedState:
-    """Everything as it is at this moment."""
+def observe(world: "World") -> ObservedState:
+    """Return the current observed state."""
     kube = world.kube
     return ObservedState(
         world.now_ms,
@@ -35,15 +35,16 @@ def see(world: "World") -> ObservedState:
         world.desired,
         deleting=world.deleting,
         stateful_sets=tuple(
-            _see_stateful_set(world, stateful_set) for stateful_set in kube.stateful_sets.values()
+            _observe_stateful_set(world, stateful_set)
+            for stateful_set in kube.stateful_sets.values()
         ),
-        pods=tuple(_see_pod(world, pod) for pod in kube.pods.values()),
-        volumes=tuple(_see_claim(world, claim) for claim in kube.claims.values()),
-        bootstrap=_see_bootstrap(world),
+        pods=tuple(_observe_pod(world, pod) for pod in kube.pods.values()),
+        volumes=tuple(_observe_claim(world, claim) for claim in kube.claims.values()),
+        bootstrap=_observe_bootstrap(world),
         revisions=replace(
             world.revisions, other_requirements=kube.other_requirements(world.revisions.good)
         ),
-        budget=_see_budget(world),
+        budget=_observe_budget(world),
         drifted=world.drifted,
         ensemble=None if world.deaf_ticks else world.ensemble.view(),
         live_zones=frozenset({"", *ZONES} - kube.zones_down),
@@ -51,13 +52,13 @@ def see(world: "World") -> ObservedState:
     )
 
 
-def _see_budget(world: "World") -> DisruptionBudget | None:
+def _observe_budget(world: "World") -> DisruptionBudget | None:
     if world.kube.budget is None:
         return None
     return DisruptionBudget(world.kube.budget, world.allowed(), str(world.kube.budget_version))
 
 
-def _see_bootstrap(world: "World") -> BootstrapConfig | None:
+def _observe_bootstrap(world: "World") -> BootstrapConfig | None:
     data = world.kube.bootstrap
     if data is None:
         return None
@@ -72,7 +73,7 @@ def _see_bootstrap(world: "World") -> BootstrapConfig | None:
     )
 
 
-def _see_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> StatefulSet:
+def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> StatefulSet:
     return StatefulSet(
         stateful_set.name,
         stateful_set.zone,
@@ -89,7 +90,7 @@ def _see_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> Statefu
     )
 
 
-def _see_pod(world: "World", pod: ModelPod) -> Pod:
+def _observe_pod(world: "World", pod: ModelPod) -> Pod:
     why = world.kube.why_no_volume(pod) or world.kube.why_unschedulable(pod)
     bad = pod.revision in world.kube.bad_revisions and not why
     return Pod(
@@ -110,11 +111,11 @@ def _see_pod(world: "World", pod: ModelPod) -> Pod:
         runnable_since_ms=pod.runnable_since_ms,
         problem="ImagePullBackOff" if bad else "",
         zone=pod.zone,
-        node=_see_node(world, pod) if pod.running and not world.deaf_ticks else None,
+        node=_observe_node(world, pod) if pod.running and not world.deaf_ticks else None,
     )
 
 
-def _see_node(world: "World", pod: ModelPod) -> NodeStatus:
+def _observe_node(world: "World", pod: ModelPod) -> NodeStatus:
     disk = world.claim_of(pod).disk
     ensembles = (world.ensemble, *world.given_up)
     logged = next((e for e in ensembles if e.cluster_id == disk.cluster_id), None)
@@ -138,7 +139,7 @@ def _see_node(world: "World", pod: ModelPod) -> NodeStatus:
     )
 
 
-def _see_claim(world: "World", claim: ModelClaim) -> Volume:
+def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
     return Volume(
         claim.name,
         claim.stateful_set,

@@ -1,7 +1,7 @@
-"""The model world: Kubernetes and the nodes together, as the operator sees and changes them.
+"""The model world, which combines Kubernetes and the ensemble.
 
-`observe` makes the observed state, `carry_out` does an action under its precondition, and `tick` lets time
-pass. Each action is checked against the promises of the operator.
+`observe` returns the observed state, `execute` applies an action under its precondition and checks
+the invariants, and `tick` advances time.
 """
 
 from dataclasses import replace
@@ -24,7 +24,7 @@ from tests.model.promises import (
     check_removal,
 )
 from tests.model.releases import can_meet, key_matches, level_of
-from tests.model.view import see
+from tests.model.view import observe
 
 from raftkeeper_operator.decide import plan as acts
 from raftkeeper_operator.decide.backoff import key_of
@@ -47,7 +47,7 @@ SUFFIX = ".x-members.ns.svc.cluster.local:2888"
 def first_desired(
     replicas: int, zones: tuple[str, ...], *, budget: bool = True, log: bool = False
 ) -> DesiredState:
-    """The times are short: what takes hours in reality takes some ticks here."""
+    """Return an initial spec with timeouts shortened to a few ticks."""
     return DesiredState(
         replicas=replicas,
         revision="v1",
@@ -65,7 +65,7 @@ def first_desired(
 
 
 class World:
-    """Everything that exists in the model."""
+    """The complete state of the model."""
 
     def __init__(self, desired: DesiredState, *, has_releases: bool = False) -> None:
         self.desired = desired
@@ -74,40 +74,41 @@ class World:
         self.kube.log_volumes = bool(desired.log_bytes)
         self.ensemble = ModelEnsemble()
         self.given_up: list[ModelEnsemble] = []
-        """Ensembles that a forced recovery has replaced. They must never have a leader again."""
+        """Ensembles that a forced recovery replaced. They must never have a leader again."""
         self.lost_disks: dict[str, Disk] = {}
-        """Lost disks by the name of their claim. They may come back."""
+        """Lost disks, by claim name. They may be restored later."""
         self.revisions = Revisions()
         self.previous = PreviousStatus()
         self.taken_down: set[str] = set()
-        """Pods that the operator has taken down, and that do not run again yet."""
+        """Pods that the operator stopped and that are not ready again yet."""
         self.came_back: dict[str, int] = {}
-        """Since when these pods run again."""
+        """When each pod that the operator stopped became ready again."""
         self.lose_change = False
         self.deleting = False
         self.deaf_ticks = 0
-        """No member answers the operator for this many ticks: the Secret is a new one, and members have the old one."""
+        """The number of ticks for which the operator cannot reach any member, as after the admin token is regenerated.
+        """
         self.refuses: set[str] = set()
-        """Beginnings of the keys of actions that are refused, by admission or because a name is taken."""
+        """Key prefixes of the actions that the API server rejects."""
         self.drifted: tuple[DriftedObject, ...] = ()
         self.generation = 1
         self.has_releases = has_releases
-        """Some of the later specs ask for releases with other feature levels."""
+        """Whether spec changes may select releases with other feature levels."""
         self.level_in_use = 0
-        """The highest level that all members have supported at the same time. The leader raises it then."""
+        """The highest feature level that all members have supported at the same time."""
 
     # ---- time ------------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """One step of everything except the operator."""
+        """Advance everything except the operator by one step."""
         self.now_ms += TICK_MS
         self.deaf_ticks = max(0, self.deaf_ticks - 1)
         self.kube.tick(self.now_ms)
         self._run_nodes()
         for ensemble in (self.ensemble, *self.given_up):
             ensemble.tick(self.now_ms, lose_change=self.lose_change)
-        self._check_given_up()
-        self._write()
+        self._check_replaced()
+        self._replicate()
         for pod in self.kube.pods.values():
             self._probe(pod)
         check_drains(self)
@@ -120,18 +121,18 @@ class World:
     def _run_nodes(self) -> None:
         running = {pod.name: pod for pod in self.kube.pods.values() if pod.running}
         for pod in running.values():
-            self._obey(pod)
-        self._found(running)
+            self._apply_recovery(pod)
+        self._bootstrap(running)
         for ensemble in (self.ensemble, *self.given_up):
             disks = [self.claim_of(pod).disk for pod in running.values() if self.is_whole(pod)]
             ensemble.up = {d.member_id for d in disks if d.cluster_id == ensemble.cluster_id} - {0}
-        lives = {member.incarnation: member.id for member in self.ensemble.members}
+        member_ids = {member.incarnation: member.id for member in self.ensemble.members}
         for pod in running.values():
             disk, log = self.claim_of(pod).disk, self.log_of(pod)
             if not self.is_whole(pod):
                 continue
             if not disk.member_id and self.ensemble.leader_id and self.ensemble.before is None:
-                disk.member_id = lives.get(disk.incarnation, 0)
+                disk.member_id = member_ids.get(disk.incarnation, 0)
                 disk.cluster_id = self.ensemble.cluster_id if disk.member_id else ""
                 self.ensemble.up |= {disk.member_id} - {0}
             if disk.member_id and log is not None:
@@ -139,45 +140,43 @@ class World:
         self.level_in_use = max(self.level_in_use, self.common_level())
 
     def common_level(self) -> int:
-        """The feature level that all members support; 0 when one of them is not heard."""
+        """Return the feature level that all members support, or 0 if one of them is down."""
         members = {member.id for member in self.ensemble.members}
         pods = [pod for pod in self.kube.pods.values() if self.member_of(pod) in members]
-        heard = pods and members <= self.ensemble.up
-        return min(level_of(pod.revision) for pod in pods) if heard else 0
+        all_up = pods and members <= self.ensemble.up
+        return min(level_of(pod.revision) for pod in pods) if all_up else 0
 
     def is_whole(self, pod: ModelPod) -> bool:
-        """Whether the pod's disk is complete, and its release can work with the others."""
+        """Return whether the pod's disk is intact and its release is compatible with the ensemble."""
         corruption = why_damaged(self.claim_of(pod), self.log_of(pod))
         return not corruption and key_matches(pod.revision, self.level_in_use)
 
-    def _obey(self, pod: ModelPod) -> None:
-        """Carries out `ensemble.recovery`, as a node does before it connects to anybody."""
+    def _apply_recovery(self, pod: ModelPod) -> None:
+        """Apply `ensemble.recovery` to a starting node, before it contacts any peer."""
         order, claim = RecoveryOrder.parse(pod.order), self.claim_of(pod)
         if order is None or claim.disk.recovery_epoch >= order.epoch:
             return
-        life = self.kube.fresh("life")
+        incarnation = self.kube.fresh("life")
         if order.pod != pod.name:
             if self.ensemble.recovery_epoch >= order.epoch and self.member_of(pod):
-                raise Broken(
-                    f"{pod.name} sets aside what it has from the ensemble that was recovered"
-                )
-            claim.disk = Disk(life, recovery_epoch=order.epoch)
+                raise Broken(f"{pod.name} discarded data that belongs to the recovered ensemble")
+            claim.disk = Disk(incarnation, recovery_epoch=order.epoch)
         elif not claim.disk.member_id:
             claim.disk.recovery_epoch = order.epoch
         else:
             old = self.ensemble
             if claim.disk.cluster_id != old.cluster_id:
-                raise Broken(f"{pod.name} recovers an ensemble that was given up before")
+                raise Broken(f"{pod.name} recovered an ensemble that was already replaced")
             self.given_up.append(old)
-            self.ensemble = old.succeed(claim.disk, order.survivor, order.epoch, life)
+            self.ensemble = old.succeed(claim.disk, order.survivor, order.epoch, incarnation)
 
-    def _check_given_up(self) -> None:
+    def _check_replaced(self) -> None:
         for ensemble in self.given_up:
             if ensemble.leader_id:
-                raise Broken(f"{ensemble.cluster_id} leads again, which was given up")
+                raise Broken(f"replaced ensemble {ensemble.cluster_id} elected a leader")
 
-    def _write(self) -> None:
-        """Members that follow the leader get its log."""
+    def _replicate(self) -> None:
+        """Copy the leader's log position to the members that have caught up."""
         for pod in self.kube.pods.values():
             member = self.member_of(pod)
             if member and self.ensemble.leader_id and self.ensemble.caught_up(member):
@@ -185,12 +184,12 @@ class World:
                 disk.term, disk.last_index = self.ensemble.term, self.ensemble.last_index
 
     def member_of(self, pod: ModelPod) -> int:
-        """The id of the member that the pod runs in the current ensemble; 0 for none."""
+        """Return the pod's member ID in the current ensemble, or 0."""
         disk = self.claim_of(pod).disk if pod.running else None
         mine = disk is not None and disk.cluster_id == self.ensemble.cluster_id
         return disk.member_id if disk is not None and mine else 0
 
-    def _found(self, running: dict[str, ModelPod]) -> None:
+    def _bootstrap(self, running: dict[str, ModelPod]) -> None:
         for pod in running.values():
             if not pod.may_bootstrap:
                 continue
@@ -198,8 +197,8 @@ class World:
             pods = [running.get(address.partition(".")[0]) for address in addresses]
             if addresses[0].partition(".")[0] != pod.name:
                 continue
-            # A node gives up bootstrapping when another one answers as a member. Only its next start reads the
-            # ConfigMap again.
+            # A node stops bootstrapping once a peer reports that it is a member. It rereads the
+            # ConfigMap only on restart.
             others = [other for other in pods if other and other is not pod]
             if any(self.claim_of(p).disk.member_id and self.is_whole(p) for p in others):
                 pod.may_bootstrap = ""
@@ -225,7 +224,7 @@ class World:
         return next(claim for claim in claims if claim.uid == pod.claim_uid)
 
     def log_of(self, pod: ModelPod) -> ModelClaim | None:
-        """The log volume of a pod; None if the log has no volume of its own."""
+        """Return the pod's log claim, or None if the log has no separate volume."""
         claims = self.kube.claims.values()
         return next((claim for claim in claims if pod.log_uid and claim.uid == pod.log_uid), None)
 
@@ -244,10 +243,12 @@ class World:
             pod.ready_since_ms, pod.unready_since_ms = 0, self.now_ms
 
     def delete_cluster_and_apply_again(self) -> None:
-        """All owned objects are deleted, the volumes stay, and a new object of the same name is applied."""
+        """Delete all owned objects except the volumes, and create a cluster with the same name."""
         for claim in self.kube.claims.values():
             if claim.owner_uids and not claim.terminating:
-                raise Broken(f"volume {claim.name} goes with the cluster, and is to be retained")
+                raise Broken(
+                    f"volume {claim.name} must be retained, but would be deleted with the cluster"
+                )
             claim.owned = False
         self.deleting = False
         self.kube.stateful_sets.clear()
@@ -263,17 +264,17 @@ class World:
     # ---- what the operator sees ------------------------------------------------------------------
 
     def observe(self) -> ObservedState:
-        """Everything as it is at this moment."""
-        return see(self)
+        """Return the current observed state."""
+        return observe(self)
 
     def allowed(self) -> int:
-        """How many disruptions the budget allows now. It counts the ready pods with the label of voters."""
+        """Return the number of disruptions that the budget allows, counting ready pods that are labeled as voters."""
         pods = self.kube.pods.values()
         ready = sum(pod.counted and bool(pod.ready_since_ms) for pod in pods)
         return 1 if self.kube.budget is None else max(0, ready - self.kube.budget)
 
     def report(self, state: ObservedState, decided: acts.Plan) -> None:
-        """What the operator writes after a step. An operator that stopped before does not write it."""
+        """Write the labels and status, as the operator does at the end of a reconcile."""
         for pod in self.kube.pods.values():
             if not pod.running or why_damaged(self.claim_of(pod), self.log_of(pod)):
                 continue
@@ -303,17 +304,17 @@ class World:
             feature_level=level_in_use(facts),
         )
 
-    # ---- what others do --------------------------------------------------------------------------
+    # ---- external events
 
     def drain(self, name: str) -> None:
-        """A node is drained. Its pod is evicted if the budget allows it."""
+        """Evict a pod as a node drain would, if the budget allows it."""
         pod = self.kube.pods[name]
         if pod.terminating or (pod.counted and pod.ready_since_ms and not self.allowed()):
             return
         self.kube.stop(pod)
 
     def lose_node(self, name: str) -> None:
-        """A node is gone, and so are the volumes that only this node can mount."""
+        """Fail a pod's Kubernetes node, along with its local volumes."""
         for kind in ("data", "log"):
             if (claim := self.kube.claims.get(f"{kind}-{name}")) is not None:
                 claim.lost_since_ms = self.now_ms
@@ -322,11 +323,16 @@ class World:
     # ---- what the operator does ------------------------------------------------------------------
 
     def carry_out(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
-        """Carries out one action. `late`: it was decided on an old state, so the effect has to check again.
-        `fresh`: it was decided on the current state, so it must be right.
+        """Execute one action.
+
+        Args:
+            action: The action to execute.
+            late: The action was decided on an old state, so its preconditions must catch any
+                conflict.
+            fresh: The action was decided on the current state, so it must be correct.
         """
         if key_of(action).startswith(tuple(self.refuses)):
-            raise Rejected("it belongs to somebody else")
+            raise Rejected("the object belongs to another owner")
         self._do(action, late=late, fresh=fresh)
         check_drains(self)
 
@@ -412,7 +418,7 @@ class World:
         member = self.member_of(pod)
         voters = {m.id: m for m in self.ensemble.members if m.votes}
         serving = member in voters and self.ensemble.has_quorum() and self.ensemble.leader_id
-        well = bool(pod.ready_since_ms)
+        healthy = bool(pod.ready_since_ms)
         if fresh:
             check_commitment(self, pod)
         self.kube.stop(pod)
@@ -423,16 +429,16 @@ class World:
         self.taken_down.add(pod.name)
         if len(self.taken_down) > 1:
             raise Broken(f"taken down at the same time: {sorted(self.taken_down)}")
-        if fresh and well:
+        if fresh and healthy:
             self._check_others(pod, {m.pod for m in voters.values()} - {pod.name})
 
     def _check_others(self, pod: ModelPod, others: set[str]) -> None:
-        """When a healthy pod is taken down, all other members must have been up for a while."""
+        """Check that all other members are ready and stable before a healthy pod is stopped."""
         healthy_ms = self.now_ms - self.desired.min_healthy_ms
         for name in sorted(others):
             other = self.kube.pods.get(name)
             if other is None or not (other.ready_since_ms or other.draining):
-                raise Broken(f"{pod.name} was taken down beside {name}, which is away")
+                raise Broken(f"{pod.name} was taken down while {name} was unavailable")
             if self.came_back.get(name) == other.ready_since_ms > healthy_ms:
                 raise Broken(f"{pod.name} was taken down before {name} had settled")
 
@@ -450,7 +456,7 @@ class World:
                 self._check_bootstrap(seen)
                 self._write_bootstrap((), cluster_id=cluster_id, recovery=recovery)
             case acts.StartRecovery():
-                self._order_recovery(action, fresh=fresh)
+                self._start_recovery(action, fresh=fresh)
             case acts.CreateStatefulSet(name, zone, replicas, revision, size, log_size):
                 if name in kube.stateful_sets:
                     raise Rejected(f"AlreadyExists: {name}")
@@ -486,7 +492,7 @@ class World:
                 self._check_record(seen)
                 wrong = kube.bad_revisions | kube.greedy_revisions
                 if fresh and revision not in wrong and key_matches(revision, self.level_in_use):
-                    raise Broken(f"revision {revision} is rejected, and nothing is wrong with it")
+                    raise Broken(f"revision {revision} is rejected although it works")
                 self._write_record(replace(self.revisions, rejected=revision))
             case acts.SetDisruptionBudget(min_available, seen):
                 if seen != ("" if kube.budget is None else str(kube.budget_version)):
@@ -495,7 +501,7 @@ class World:
             case acts.FinishDeletion():
                 pass
             case _:
-                raise Broken(f"the model does not know {action}")
+                raise Broken(f"the model does not implement {action}")
 
     def _drop_stateful_set(self, name: str, uid: str) -> None:
         if name not in self.kube.stateful_sets or self.kube.stateful_sets[name].uid != uid:
@@ -514,36 +520,37 @@ class World:
 
     def _set_replicas(self, name: str, replicas: int, seen: str) -> None:
         pods, claims = self.kube.pods.values(), self.kube.claims.values()
-        going = [pod for pod in pods if pod.stateful_set == name and pod.ordinal >= replicas]
-        whole = {claim.uid for claim in claims if not claim.terminating}
+        stopping = [pod for pod in pods if pod.stateful_set == name and pod.ordinal >= replicas]
+        intact = {claim.uid for claim in claims if not claim.terminating}
         self.kube.stateful_set_with(name, seen).replicas = replicas
-        # While a first apply is corrected, an ensemble of the last moment may be stopped. Its disks stay.
+        # Correcting the initial spec may stop an ensemble that has just bootstrapped. Its disks are
+        # kept.
         unexpected = not self.previous.cluster_id and not (self.kube.bootstrap or {})["cluster_id"]
-        for pod in going if replicas or not unexpected else ():
+        for pod in stopping if replicas or not unexpected else ():
             voter = any(m.pod == pod.name and m.votes for m in self.ensemble.members)
-            lost = pod.terminating and pod.claim_uid not in whole
+            lost = pod.terminating and pod.claim_uid not in intact
             if voter and not lost and not self.desired.hibernate:
-                raise Broken(f"{pod.name} goes and is still a voter")
+                raise Broken(f"{pod.name} is deleted while it is still a voter")
 
     def _check_bootstrap(self, seen: str) -> None:
         if self.kube.bootstrap is None or seen != str(self.kube.bootstrap_version):
             raise Rejected("Conflict: bootstrap")
 
-    def _order_recovery(self, action: acts.StartRecovery, *, fresh: bool) -> None:
-        """The checks of the effect must also hold on the current state."""
+    def _start_recovery(self, action: acts.StartRecovery, *, fresh: bool) -> None:
+        """Check the action's preconditions against the current state, and record the recovery."""
         self._check_bootstrap(action.resource_version)
-        there = {pod.uid for pod in self.kube.pods.values()}
-        there |= {claim.uid for claim in self.kube.claims.values()}
-        if there - {*action.pods, *action.volumes}:
+        existing = {pod.uid for pod in self.kube.pods.values()}
+        existing |= {claim.uid for claim in self.kube.claims.values()}
+        if existing - {*action.pods, *action.volumes}:
             raise Rejected("something appeared since the observation")
         if self.ensemble.view() is not None:
-            raise (Broken if fresh else Rejected)("a recovery is ordered while somebody leads")
+            raise (Broken if fresh else Rejected)("recovery started while there is a leader")
         if not self.majority_is_gone():
-            raise (Broken if fresh else Rejected)("a recovery is ordered, and a majority is there")
+            raise (Broken if fresh else Rejected)("recovery started while a majority is intact")
         if fresh and self.desired.force_quorum and not self.desired.force_quorum.survivor:
             voters = {member.id for member in self.ensemble.members if member.votes}
-            asked = [pod for pod in self.kube.pods.values() if self.member_of(pod) in voters]
-            disks = {pod.name: self.claim_of(pod).disk for pod in asked}
+            reachable = [pod for pod in self.kube.pods.values() if self.member_of(pod) in voters]
+            disks = {pod.name: self.claim_of(pod).disk for pod in reachable}
             check_survivor(action.survivor.partition(".")[0], disks)
         self._write_bootstrap(
             (),
@@ -553,7 +560,7 @@ class World:
         )
 
     def majority_is_gone(self) -> bool:
-        """Whether the majority is lost for good."""
+        """Return whether a majority of the voters' disks is permanently lost."""
         return majority_is_gone(self.kube.claims.values(), self.ensemble.members)
 
     def _write_bootstrap(
@@ -576,6 +583,6 @@ class World:
 
 
 def want(world: World, **changes: Any) -> None:
-    """Changes the spec."""
+    """Update the cluster's spec."""
     world.generation += 1
     world.desired = replace(world.desired, **changes)
