@@ -1,4 +1,4 @@
-"""Stand-ins for what the parts of an ensemble's driver touch: engine, core, links, writer, loop."""
+"""Fakes of the engine, core, links, writer and loop, for testing the driver's components."""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -10,7 +10,7 @@ from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
 
 
 class BatchEngine:
-    """Gathers words, proposes them into batches, and joins batches into an entry."""
+    """A fake engine that turns byte strings into batches, and joins batches into an entry."""
 
     def __init__(self) -> None:
         self.gathered: deque[bytes] = deque()
@@ -74,10 +74,10 @@ class BatchEngine:
         self.enforces.append(enabled)
 
     def require_leases(self, required: bool, now_us: int) -> None:
-        """There are no sessions."""
+        pass
 
     def check_leases(self, now_us: int, grace_us: int) -> None:
-        """There are no sessions."""
+        pass
 
     def take_touches(self, now_us: int) -> bytes:
         touches, self.touches = self.touches, b""
@@ -94,7 +94,7 @@ class BatchEngine:
 
 
 class StandInCore:
-    """As much of a core as is asked; tests set what they need."""
+    """A minimal fake core whose attributes the tests set directly."""
 
     def __init__(self, me: int = 1, voters: Sequence[int] = (1, 2, 3)) -> None:
         self.config = type(
@@ -130,7 +130,7 @@ class StandInCore:
         self.needs_snapshot = True
         self.failed_fetches = 0
 
-    # The rule itself, on the memberships of this stand-in.
+    # Use the real method on the fake memberships.
     confirmed_members = RaftCore.confirmed_members
 
     @property
@@ -139,18 +139,18 @@ class StandInCore:
 
     @property
     def memberships(self) -> Any:
-        """The newest, and the one before it."""
+        """The current and previous memberships."""
         return SimpleNamespace(
             current=self.membership, current_index=self.config_index, before_current=self.before
         )
 
     def change(self, membership: Membership) -> None:
-        """The last entry holds another membership; it is not committed."""
+        """Append an uncommitted membership entry."""
         self.before, self.membership = self.membership, membership
         self.last_index = self.persisted_index = self.config_index = self.commit_index + 1
 
     def take_back(self) -> None:
-        """The entry of the last change is cut off."""
+        """Truncate the last membership entry."""
         self.membership = self.before
         self.config_index = 1
 
@@ -208,7 +208,7 @@ class StandInCore:
 
 
 class RecordingLinks:
-    """Remembers what was sent."""
+    """Fake peer links that record what is sent."""
 
     def __init__(self) -> None:
         self.up: set[int] = {1, 2, 3}
@@ -241,7 +241,7 @@ class RecordingLinks:
         return self.client_addresses.get(member, "")
 
     def send(self, message: Message) -> None:
-        raise AssertionError("the driver sends messages, its parts do not")
+        raise AssertionError("only the driver may send Raft messages")
 
     def send_batch(self, to: int, batch: ForwardedBatch) -> None:
         self.batches.append((to, batch))
@@ -276,7 +276,7 @@ class RecordingLinks:
 
 
 class StandInWriter:
-    """A log that is as full and as old as the test says."""
+    """A fake log writer whose free space and contents the tests set directly."""
 
     def __init__(self) -> None:
         self.available_bytes = 1 << 20
@@ -297,7 +297,7 @@ class StandInWriter:
 
 
 class HandLoop:
-    """Runs what was asked for when the test says."""
+    """A fake event loop that runs callbacks only on request."""
 
     def __init__(self) -> None:
         self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
@@ -311,10 +311,10 @@ class HandLoop:
         self.delays.append(delay)
 
     def run(self) -> None:
-        """Until nothing is due."""
+        """Run callbacks until none are left."""
         for _ in range(1000):
             if not self.soon:
                 return
             callback, args = self.soon.popleft()
             callback(*args)
-        raise AssertionError("this does not end")
+        raise AssertionError("the loop is still busy after 1000 callbacks")

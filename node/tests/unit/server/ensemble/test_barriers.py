@@ -1,4 +1,4 @@
-"""Barriers end in exactly one way, and the engine's are asked for until they pass."""
+"""Each read barrier completes exactly once, and the engine's barriers are retried until they pass."""
 
 from tests.unit.server.ensemble.stand_ins import BatchEngine, StandInCore
 
@@ -12,8 +12,7 @@ def make() -> tuple[Barriers, BatchEngine, StandInCore]:
     return Barriers(engine, core), engine, core  # type: ignore[arg-type]
 
 
-def test_engines_barrier_passes_with_its_index() -> None:
-    """The engine waits for the index itself."""
+def test_engine_barrier_is_completed_with_granted_index() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1]
@@ -23,8 +22,7 @@ def test_engines_barrier_passes_with_its_index() -> None:
     assert engine.passed == [(1, 40)]
 
 
-def test_engines_barrier_is_asked_for_again_when_there_is_a_leader() -> None:
-    """Its clients wait, and nobody else would ask."""
+def test_engine_barrier_is_retried_when_a_leader_is_known() -> None:
     barriers, engine, core = make()
     engine.barriers = [1]
     barriers.gather()
@@ -38,8 +36,7 @@ def test_engines_barrier_is_asked_for_again_when_there_is_a_leader() -> None:
     assert core.asked == [1, 1]
 
 
-def test_later_grant_answers_an_earlier_failure() -> None:
-    """No need to ask for the older one again."""
+def test_later_grant_covers_earlier_failed_barrier() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1, 2]
@@ -51,42 +48,39 @@ def test_later_grant_answers_an_earlier_failure() -> None:
     assert core.asked == [1, 2]
 
 
-def test_own_barrier_passes_when_its_index_is_applied() -> None:
-    """Not when it is granted."""
+def test_internal_barrier_passes_only_when_index_is_applied() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
-    answers: list[bool] = []
-    barriers.ask(answers.append)
+    results: list[bool] = []
+    barriers.ask(results.append)
     barriers.on_grants((ReadGrant(core.asked[0], 40),))
     engine.applied_index = 39
     barriers.pass_applied()
-    assert answers == []
+    assert results == []
     engine.applied_index = 40
     barriers.pass_applied()
     barriers.pass_applied()
-    assert answers == [True]
+    assert results == [True]
 
 
-def test_own_barrier_fails_once_and_is_not_repeated() -> None:
-    """The one who asked decides."""
+def test_internal_barrier_fails_once_without_retry() -> None:
     barriers, _, core = make()
-    answers: list[bool] = []
-    barriers.ask(answers.append)
-    assert answers == [False]
+    results: list[bool] = []
+    barriers.ask(results.append)
+    assert results == [False]
     core.follow(2, 1)
-    barriers.ask(answers.append)
+    barriers.ask(results.append)
     token = core.asked[0]
     barriers.on_failed((token,))
     barriers.on_grants((ReadGrant(token, 1),))
     barriers.pass_applied()
-    assert answers == [False, False]
+    assert results == [False, False]
 
 
-def test_own_barriers_are_bounded() -> None:
-    """An admin client gone wild is refused, not remembered."""
+def test_internal_barriers_are_bounded() -> None:
     barriers, _, core = make()
     core.follow(2, 1)
-    answers: list[bool] = []
+    results: list[bool] = []
     for _ in range(limits.OWN_BARRIERS_MAX + 1):
-        barriers.ask(answers.append)
-    assert answers == [False]
+        barriers.ask(results.append)
+    assert results == [False]

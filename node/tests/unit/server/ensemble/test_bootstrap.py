@@ -1,4 +1,4 @@
-"""An ensemble is bootstrapped once, by one member, when all are there and belong to nobody."""
+"""One member bootstraps the ensemble, once all initial members are reachable and unbound."""
 
 import asyncio
 from collections.abc import Callable
@@ -16,25 +16,25 @@ from raftkeeper.server.ensemble.bootstrap import find_identity, resume_bootstrap
 from raftkeeper.server.peers import DiscoveredNode
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
-LIST = ("1=a:1", "2=b:1", "3=c:1")
+MEMBERS = ("1=a:1", "2=b:1", "3=c:1")
 
 
 class Network:
-    """Who answers at which address; and the way by which this node is adopted."""
+    """A fake peer network for discovery and adoption."""
 
     def __init__(self) -> None:
-        self.answers: dict[str, Identity] = {}
+        self.identities: dict[str, Identity] = {}
         self.details: dict[str, tuple[str, int]] = {}
-        """Zone and priority, where a node says them."""
+        """The zone and priority that each address reports."""
         self.levels: dict[str, int] = {}
-        """Of those whose release is another."""
-        self.asked: list[str] = []
-        self.was_asked = asyncio.Event()
+        """The feature level of each address, where it differs from the default."""
+        self.probed: list[str] = []
+        self.probed_twice = asyncio.Event()
         self.adopt: Callable[[bytes, int], None] | None = None
         self._round = asyncio.Event()
 
     async def round(self) -> None:
-        """Until somebody is asked once more."""
+        """Wait for the next discovery request."""
         self._round.clear()
         await self._round.wait()
 
@@ -42,11 +42,11 @@ class Network:
         self.adopt = on_adopted
 
     async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
-        self.asked.append(address)
+        self.probed.append(address)
         self._round.set()
-        if len(self.asked) >= 4:
-            self.was_asked.set()  # twice each of two
-        who = self.answers.get(address)
+        if len(self.probed) >= 4:
+            self.probed_twice.set()  # two rounds for each of the two peers
+        who = self.identities.get(address)
         if who is None:
             return None
         details = self.details.get(address, ("", 1))
@@ -55,7 +55,7 @@ class Network:
 
 
 def config_of(member: int, *, bootstrap: bool = True, **more: Any) -> Any:
-    values = {"members": LIST, "join": False, "zone": "z", "priority": 2, "recovery": "", **more}
+    values = {"members": MEMBERS, "join": False, "zone": "z", "priority": 2, "recovery": "", **more}
     return SimpleNamespace(
         ensemble=SimpleNamespace(bootstrap=bootstrap, feature_level_max=2, **values),
         listed_as=member,
@@ -66,8 +66,8 @@ def config_of(member: int, *, bootstrap: bool = True, **more: Any) -> Any:
 
 
 @pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Asks again without a pause."""
+def fast_discovery(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Shorten the discovery interval."""
     monkeypatch.setattr(limits, "DISCOVERY_EVERY_S", 0.001)
 
 
@@ -80,14 +80,15 @@ def waiting(name: bytes) -> Identity:
     return Identity.waiting(name * 16)
 
 
-async def test_founder_bootstraps_when_all_wait(directory: DataDirectory) -> None:
-    """With the incarnation of each disk, so that a wiped one is not the member any more."""
+async def test_bootstrap_waits_for_all_members_and_records_incarnations(
+    directory: DataDirectory,
+) -> None:
     network = Network()
-    network.answers = {"b:1": waiting(b"b")}
+    network.identities = {"b:1": waiting(b"b")}
     bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
-    await network.was_asked.wait()
+    await network.probed_twice.wait()
     assert not bootstrap.done()
-    network.answers["c:1"] = waiting(b"c")
+    network.identities["c:1"] = waiting(b"c")
     identity, membership = await bootstrap
     assert identity.bootstraps
     assert membership is not None
@@ -99,44 +100,41 @@ async def test_founder_bootstraps_when_all_wait(directory: DataDirectory) -> Non
     ]
 
 
-async def test_founder_says_again_who_is_missing(
+async def test_missing_members_are_logged_periodically(
     directory: DataDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whoever looks at the log hours later finds out why the node does not serve."""
     monkeypatch.setattr(limits, "GATHERING_SAID_EVERY_S", 0.01)
     network = Network()
-    network.answers = {"b:1": waiting(b"b")}
+    network.identities = {"b:1": waiting(b"b")}
     with capture_logs() as lines:
 
-        def said() -> list[Any]:
+        def events() -> list[Any]:
             return [line for line in lines if line["event"] == "ensemble.waiting_for_members"]
 
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
         async with asyncio.timeout(5):
-            while len(said()) < 3:
+            while len(events()) < 3:
                 await network.round()
         bootstrap.cancel()
-    assert [line["missing"] for line in said()[:3]] == ["c:1"] * 3
-    assert [line["log_level"] for line in said()[:3]] == ["info", "warning", "warning"]
-    assert "can be reached" in said()[1]["hint"]
+    assert [line["missing"] for line in events()[:3]] == ["c:1"] * 3
+    assert [line["log_level"] for line in events()[:3]] == ["info", "warning", "warning"]
+    assert "can be reached" in events()[1]["hint"]
 
 
-async def test_founder_does_not_repeat_itself_at_each_look(directory: DataDirectory) -> None:
-    """It looks four times a second."""
+async def test_missing_members_are_not_logged_on_every_probe(directory: DataDirectory) -> None:
     network = Network()
     with capture_logs() as lines:
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
         async with asyncio.timeout(5):
-            while len(network.asked) < 20:
+            while len(network.probed) < 20:
                 await network.round()
         bootstrap.cancel()
     assert [line["event"] for line in lines].count("ensemble.waiting_for_members") == 1
 
 
-async def test_founder_knows_the_zone_and_priority_of_each(directory: DataDirectory) -> None:
-    """As each member is configured; one of the release before says nothing."""
+async def test_initial_membership_includes_zones_and_priorities(directory: DataDirectory) -> None:
     network = Network()
-    network.answers = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
+    network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
     network.details = {"b:1": ("near", 5)}
     _, membership = await find_identity(config_of(1), directory, network)
     assert membership is not None
@@ -145,20 +143,19 @@ async def test_founder_knows_the_zone_and_priority_of_each(directory: DataDirect
 
 
 @pytest.mark.parametrize(
-    ("zone", "priority", "is_said"),
+    ("zone", "priority", "is_logged"),
     [("z", 2, False), ("z", 3, True), ("", 2, True), ("y", 2, True)],
 )
-def test_member_says_when_it_is_configured_other_than_it_is_known(
-    zone: str, priority: int, is_said: bool
+def test_mismatch_between_config_and_membership_is_logged(
+    zone: str, priority: int, is_logged: bool
 ) -> None:
-    """The membership counts, and a setting without effect must not go unnoticed."""
     with capture_logs() as lines:
         say_other_details(config_of(2), Member(2, b"", "b:1", zone, priority))
-    assert [line["event"] for line in lines] == ["ensemble.member_config_mismatch"] * is_said
+    assert [line["event"] for line in lines] == ["ensemble.member_config_mismatch"] * is_logged
 
 
-def test_member_that_is_not_configured_takes_what_the_membership_says() -> None:
-    """As under the operator for Kubernetes, which knows better in which zone a pod is."""
+def test_default_zone_and_priority_are_not_a_mismatch() -> None:
+    """The Kubernetes operator sets these in the membership, not in the node's configuration."""
     with capture_logs() as lines:
         say_other_details(config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9))
         say_other_details(config_of(2), None)
@@ -166,28 +163,26 @@ def test_member_that_is_not_configured_takes_what_the_membership_says() -> None:
 
 
 @pytest.mark.parametrize("level", [1, 2, 3])
-async def test_ensemble_begins_at_the_level_that_all_founders_speak(
+async def test_initial_feature_level_is_lowest_among_members(
     directory: DataDirectory, level: int
 ) -> None:
-    """One of the release before holds it there; a newer one cannot lift it above the founder's."""
     network = Network()
-    network.answers = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
+    network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
     network.levels = {"c:1": level}
     _, membership = await find_identity(config_of(1), directory, network)
     assert membership is not None
     assert membership.level == min(level, 2)
 
 
-async def test_founder_with_an_empty_disk_makes_no_second_ensemble(
+async def test_wiped_bootstrap_member_does_not_create_second_ensemble(
     directory: DataDirectory,
 ) -> None:
-    """One of the others belongs to one: this disk was wiped, and waits."""
     network = Network()
-    network.answers = {"b:1": Identity(b"k" * 16, 2, b"b" * 16), "c:1": waiting(b"c")}
+    network.identities = {"b:1": Identity(b"k" * 16, 2, b"b" * 16), "c:1": waiting(b"c")}
     bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
     await asyncio.wait({bootstrap}, timeout=0.02)
     assert not bootstrap.done()
-    assert len(network.asked) == 2
+    assert len(network.probed) == 2
     assert network.adopt is not None
     network.adopt(b"k" * 16, 4)
     identity, membership = await bootstrap
@@ -195,18 +190,17 @@ async def test_founder_with_an_empty_disk_makes_no_second_ensemble(
 
 
 @pytest.mark.parametrize("recovery", ["2@own1:1", "2@b:1"], ids=["survivor", "another"])
-async def test_empty_disk_bootstraps_nothing_beside_an_ensemble_that_was_recovered(
+async def test_empty_directory_does_not_bootstrap_after_forced_recovery(
     directory: DataDirectory, recovery: str
 ) -> None:
-    """Even the founder, with all others waiting; what it joins later has passed that recovery."""
     network = Network()
-    network.answers = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
+    network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
     config = config_of(1, recovery=recovery)
     finding = asyncio.ensure_future(find_identity(config, directory, network))
     for _ in range(5):
         await asyncio.sleep(0)
     assert not finding.done()
-    assert not network.asked
+    assert not network.probed
     assert directory.identity is not None
     assert directory.identity.recovery_epoch == 2
     assert network.adopt is not None
@@ -223,12 +217,9 @@ async def test_empty_disk_bootstraps_nothing_beside_an_ensemble_that_was_recover
         config_of(0, members=(), join=True),
         config_of(0),
     ],
-    ids=["not the founder", "without the flag", "joining", "not in the list"],
+    ids=["not first member", "bootstrap disabled", "joining", "not listed"],
 )
-async def test_all_others_wait_until_they_are_taken_in(
-    directory: DataDirectory, config: Any
-) -> None:
-    """They ask nobody and found nothing."""
+async def test_other_nodes_wait_to_be_adopted(directory: DataDirectory, config: Any) -> None:
     network = Network()
     finding = asyncio.ensure_future(find_identity(config, directory, network))
     for _ in range(5):
@@ -240,11 +231,10 @@ async def test_all_others_wait_until_they_are_taken_in(
     assert (identity.cluster_id, identity.member_id, membership) == (b"k" * 16, 2, None)
     assert directory.identity == identity
     assert not identity.bootstraps
-    assert network.asked == []
+    assert network.probed == []
 
 
-async def test_incarnation_of_a_waiting_disk_outlives_restarts(directory: DataDirectory) -> None:
-    """Whoever adds it has been told this one."""
+async def test_incarnation_of_waiting_directory_survives_restart(directory: DataDirectory) -> None:
     finding = asyncio.ensure_future(find_identity(config_of(2), directory, Network()))
     await asyncio.sleep(0)
     first = directory.identity
@@ -259,8 +249,7 @@ async def test_incarnation_of_a_waiting_disk_outlives_restarts(directory: DataDi
     assert identity.incarnation == first.incarnation
 
 
-async def test_node_without_others_bootstraps_at_once(directory: DataDirectory) -> None:
-    """A first try needs no configuration."""
+async def test_standalone_node_bootstraps_immediately(directory: DataDirectory) -> None:
     config = config_of(0, members=())
     identity, membership = await find_identity(config, directory, None)
     assert (identity.member_id, identity.bootstraps) == (1, True)
@@ -268,8 +257,7 @@ async def test_node_without_others_bootstraps_at_once(directory: DataDirectory) 
     assert (membership.voters, membership.level) == ({1}, 2)
 
 
-async def test_bound_directory_keeps_what_it_is(directory: DataDirectory) -> None:
-    """Whatever is configured later."""
+async def test_bound_directory_keeps_its_identity(directory: DataDirectory) -> None:
     bound = Identity(b"k" * 16, 3, b"i" * 16)
     directory.create(bound)
     network = Network()
@@ -277,13 +265,12 @@ async def test_bound_directory_keeps_what_it_is(directory: DataDirectory) -> Non
     assert network.adopt is None
 
 
-async def test_founder_stopped_in_between_gathers_again() -> None:
-    """Nobody has heard of its ensemble yet."""
+async def test_interrupted_bootstrap_repeats_discovery() -> None:
     network = Network()
-    network.answers = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
+    network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
     identity = Identity(b"k" * 16, 1, b"a" * 16, bootstraps=True)
     membership = await resume_bootstrap(config_of(1), identity, network)
     assert membership is not None
     assert membership.voters == {1, 2, 3}
-    network.answers["b:1"] = Identity(b"x" * 16, 1, b"b" * 16)
+    network.identities["b:1"] = Identity(b"x" * 16, 1, b"b" * 16)
     assert await resume_bootstrap(config_of(1), identity, network) is None

@@ -1,4 +1,4 @@
-"""The membership says where clients reach each member, and follows when that changes."""
+"""The leader keeps the members' client addresses in the membership up to date."""
 
 from typing import Any
 
@@ -9,8 +9,8 @@ from raftkeeper.raft import UpdateClientAddresses
 from raftkeeper.server.ensemble.client_addresses import ClientAddresses
 
 
-class Bench:
-    """Member 1 of three, which leads."""
+class Fixture:
+    """The leader of a three-member ensemble."""
 
     def __init__(self) -> None:
         self.core = ChangingCore((1, 2, 3))
@@ -22,33 +22,31 @@ class Bench:
         self.addresses = ClientAddresses(**parts, links=self.links, own="a:2181")
 
     @property
-    def told(self) -> list[str]:
+    def recorded(self) -> list[str]:
         return [member.client_address for member in self.core.membership.members]
 
 
-def test_all_that_changed_is_one_entry() -> None:
-    """Once; a member that is away keeps what is known of it."""
-    bench = Bench()
-    assert bench.addresses.tick()
-    assert not bench.addresses.tick()
-    assert bench.core.changes == [(UpdateClientAddresses(((1, "a:2181"), (2, "b:2181"))), 1)]
-    bench.links.client_addresses = {3: "c:2181"}
-    assert bench.addresses.tick()
-    assert bench.told == ["a:2181", "b:2181", "c:2181"]
-    bench.links.client_addresses[2] = "b:2182"
-    assert bench.addresses.tick()
-    assert bench.told == ["a:2181", "b:2182", "c:2181"]
+def test_address_changes_are_combined_and_offline_members_keep_theirs() -> None:
+    fixture = Fixture()
+    assert fixture.addresses.tick()
+    assert not fixture.addresses.tick()
+    assert fixture.core.changes == [(UpdateClientAddresses(((1, "a:2181"), (2, "b:2181"))), 1)]
+    fixture.links.client_addresses = {3: "c:2181"}
+    assert fixture.addresses.tick()
+    assert fixture.recorded == ["a:2181", "b:2181", "c:2181"]
+    fixture.links.client_addresses[2] = "b:2182"
+    assert fixture.addresses.tick()
+    assert fixture.recorded == ["a:2181", "b:2182", "c:2181"]
 
 
-def test_only_a_leader_that_can_write_does_it() -> None:
-    """A change under way comes first; then it is tried again."""
-    bench = Bench()
-    bench.core.follow(2, term=2)
-    assert not bench.addresses.tick()
-    bench.core.lead(term=3)
-    bench.writer.full = "no space"
-    assert not bench.addresses.tick()
-    bench.writer.full, bench.core.busy = "", True
-    assert not bench.addresses.tick()
-    bench.core.busy = False
-    assert bench.addresses.tick()
+def test_only_idle_writable_leader_updates_addresses() -> None:
+    fixture = Fixture()
+    fixture.core.follow(2, term=2)
+    assert not fixture.addresses.tick()
+    fixture.core.lead(term=3)
+    fixture.writer.full = "no space"
+    assert not fixture.addresses.tick()
+    fixture.writer.full, fixture.core.busy = "", True
+    assert not fixture.addresses.tick()
+    fixture.core.busy = False
+    assert fixture.addresses.tick()

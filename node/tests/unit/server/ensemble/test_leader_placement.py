@@ -1,4 +1,4 @@
-"""Leadership moves when the leader stops, should not lead, or another is preferred; never in a hurry."""
+"""Leadership moves when the leader is stopping or ineligible, or when another member is preferred."""
 
 from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
@@ -17,8 +17,7 @@ def make() -> tuple[LeaderPlacement, StandInCore, FakeClock]:
     return LeaderPlacement(core, clock), core, clock  # type: ignore[arg-type]
 
 
-def test_preferred_member_gets_leadership_after_a_pause() -> None:
-    """And again only after another one, should it fail."""
+def test_transfers_to_preferred_member_are_rate_limited() -> None:
     placement, core, clock = make()
     core.lead(1)
     core.preferred_leader = 2
@@ -33,8 +32,7 @@ def test_preferred_member_gets_leadership_after_a_pause() -> None:
     assert core.transfers == [2, 2]
 
 
-def test_leader_that_stops_hands_over_at_once() -> None:
-    """To whoever is best."""
+def test_stopping_leader_transfers_immediately() -> None:
     placement, core, _ = make()
     core.lead(1)
     placement.leaving = True
@@ -43,7 +41,7 @@ def test_leader_that_stops_hands_over_at_once() -> None:
 
 
 def make_leader() -> tuple[LeaderPlacement, RaftCore, ClusterScenario]:
-    """Member 1 of three, and the others have caught up."""
+    """Return the leader of three members, whose followers have caught up."""
     scenario = ensemble()
     scenario.do("tick 1 2")
     scenario.do("settle")
@@ -51,8 +49,7 @@ def make_leader() -> tuple[LeaderPlacement, RaftCore, ClusterScenario]:
     return LeaderPlacement(core, FakeClock()), core, scenario
 
 
-def test_ineligible_leader_hands_over_to_one_that_is_fit() -> None:
-    """A full disk, or a state that is wrong: at once, to whoever can take over."""
+def test_ineligible_leader_transfers_to_eligible_follower() -> None:
     placement, core, _ = make_leader()
     placement.tick(ineligible="")
     assert core.transferee == NO_MEMBER
@@ -61,8 +58,7 @@ def test_ineligible_leader_hands_over_to_one_that_is_fit() -> None:
     assert core.transferee == 3
 
 
-def test_drained_member_does_not_lead() -> None:
-    """Nor does it take leadership back; until it is told otherwise."""
+def test_drained_leader_transfers_leadership() -> None:
     placement, core, _ = make_leader()
     placement.drained = True
     placement.tick(ineligible="")
@@ -70,10 +66,8 @@ def test_drained_member_does_not_lead() -> None:
     assert core.transferee == 2
 
 
-def test_ineligible_leader_stays_where_nobody_can_take_over() -> None:
-    """Of two that are ineligible each would hand over to the other for ever; and one that has not caught
-    up would be waited for without writes, again and again.
-    """
+def test_ineligible_leader_stays_without_eligible_caught_up_follower() -> None:
+    """Otherwise leadership would flap, or writes would block repeatedly on a lagging transferee."""
     placement, core, scenario = make_leader()
     core.mark_ineligible(2, "no space")
     scenario.do("cut 3")
@@ -93,8 +87,7 @@ def test_ineligible_leader_stays_where_nobody_can_take_over() -> None:
     assert core.transferee == 2
 
 
-def test_follower_and_running_transfer_are_left_alone() -> None:
-    """One transfer at a time, by the leader."""
+def test_no_transfer_on_follower_or_during_transfer() -> None:
     placement, core, _ = make()
     core.follow(2, 1)
     placement.tick(ineligible="no space")

@@ -43,8 +43,7 @@ class Member:
         )
 
 
-def test_reports_wait_for_a_link_and_their_interval() -> None:
-    """Urgent ones do not wait for the interval."""
+def test_reports_need_link_and_interval_unless_urgent() -> None:
     member = Member(leader_id=2)
     member.engine.touches = b"touched"
     member.links.up = {3}
@@ -58,8 +57,7 @@ def test_reports_wait_for_a_link_and_their_interval() -> None:
     assert len(member.links.touches) == 2
 
 
-def test_touches_count_for_the_leader_of_their_term_only() -> None:
-    """A malformed report drops the link."""
+def test_touches_from_other_term_are_ignored_and_malformed_ones_drop_link() -> None:
     member = Member(leader_id=1)
     member.leases.on_touches(2, 5, b"old")
     member.leases.on_touches(2, 6, b"new")

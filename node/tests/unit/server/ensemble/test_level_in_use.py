@@ -1,4 +1,4 @@
-"""The level is raised when every member speaks a higher one, and only then is more written."""
+"""The feature level is raised once every member supports a higher one."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -15,7 +15,7 @@ from raftkeeper.server.ensemble.level_in_use import LevelInUse
 
 
 class ChangingCore(StandInCore):
-    """Takes changes, as a leader does."""
+    """A fake core that applies membership changes immediately."""
 
     def __init__(self, voters: Sequence[int]) -> None:
         super().__init__(voters=voters)
@@ -32,8 +32,8 @@ class ChangingCore(StandInCore):
         return self.config_index
 
 
-class Bench:
-    """Member 1, whose release speaks level 2, in an ensemble that uses level 1."""
+class Fixture:
+    """A member that supports level 2, in an ensemble that uses level 1."""
 
     def __init__(self, voters: Sequence[int] = (1, 2, 3)) -> None:
         self.core = ChangingCore(voters)
@@ -44,54 +44,49 @@ class Bench:
         self.levels.follow(self.core.membership)
 
 
-def test_level_is_raised_when_every_member_speaks_it() -> None:
-    """Once, and for the membership that was looked at."""
-    bench = Bench()
-    bench.core.lead(term=2)
-    bench.links.levels = {2: 2, 3: 1}
-    assert not bench.levels.tick()
-    bench.links.levels = {2: 2, 3: 2}
-    assert bench.levels.tick()
-    assert not bench.levels.tick()
-    assert bench.core.changes == [(RaiseLevel(2), 1)]
-    assert bench.core.membership.level == 2
+def test_level_is_raised_once_when_all_members_support_it() -> None:
+    fixture = Fixture()
+    fixture.core.lead(term=2)
+    fixture.links.levels = {2: 2, 3: 1}
+    assert not fixture.levels.tick()
+    fixture.links.levels = {2: 2, 3: 2}
+    assert fixture.levels.tick()
+    assert not fixture.levels.tick()
+    assert fixture.core.changes == [(RaiseLevel(2), 1)]
+    assert fixture.core.membership.level == 2
 
 
-def test_member_that_is_away_keeps_the_level_where_it_is() -> None:
-    """Nobody knows what it will be started with."""
-    bench = Bench()
-    bench.core.lead(term=2)
-    bench.links.levels = {2: 2}
-    assert not bench.levels.tick()
-    assert bench.core.changes == []
+def test_unreachable_member_blocks_raise() -> None:
+    fixture = Fixture()
+    fixture.core.lead(term=2)
+    fixture.links.levels = {2: 2}
+    assert not fixture.levels.tick()
+    assert fixture.core.changes == []
 
 
-def test_level_goes_no_higher_than_the_leader_speaks() -> None:
-    """However new the others are."""
-    bench = Bench()
-    bench.core.lead(term=2)
-    bench.links.levels = {2: 3, 3: 3}
-    assert bench.levels.tick()
-    assert bench.core.membership.level == 2
+def test_level_is_capped_by_leader() -> None:
+    fixture = Fixture()
+    fixture.core.lead(term=2)
+    fixture.links.levels = {2: 3, 3: 3}
+    assert fixture.levels.tick()
+    assert fixture.core.membership.level == 2
 
 
-def test_sole_member_raises_the_level_by_itself() -> None:
-    """There is nobody to wait for."""
-    bench = Bench(voters=(1,))
-    bench.core.lead(term=2)
-    assert bench.levels.tick()
+def test_sole_member_raises_level() -> None:
+    fixture = Fixture(voters=(1,))
+    fixture.core.lead(term=2)
+    assert fixture.levels.tick()
 
 
-def test_only_a_leader_that_can_write_raises_the_level() -> None:
-    """A change under way comes first; then it is tried again."""
-    bench = Bench()
-    bench.links.levels = {2: 2, 3: 2}
-    bench.core.follow(2, term=2)
-    assert not bench.levels.tick()
-    bench.core.lead(term=3)
-    bench.writer.full = "no space"
-    assert not bench.levels.tick()
-    bench.writer.full, bench.core.busy = "", True
-    assert not bench.levels.tick()
-    bench.core.busy = False
-    assert bench.levels.tick()
+def test_only_idle_writable_leader_raises_level() -> None:
+    fixture = Fixture()
+    fixture.links.levels = {2: 2, 3: 2}
+    fixture.core.follow(2, term=2)
+    assert not fixture.levels.tick()
+    fixture.core.lead(term=3)
+    fixture.writer.full = "no space"
+    assert not fixture.levels.tick()
+    fixture.writer.full, fixture.core.busy = "", True
+    assert not fixture.levels.tick()
+    fixture.core.busy = False
+    assert fixture.levels.tick()

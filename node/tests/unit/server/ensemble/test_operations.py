@@ -1,4 +1,4 @@
-"""Operations end when what they ask for has come about, or say in time that they have not seen it."""
+"""Administrative operations complete when they take effect, or time out."""
 
 import asyncio
 from collections.abc import Callable
@@ -13,8 +13,8 @@ from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 
 
-class Host:
-    """As much of a driver as operations use."""
+class FakeDriver:
+    """A minimal fake driver."""
 
     def __init__(self) -> None:
         self.core: Any = StandInCore()
@@ -24,7 +24,7 @@ class Host:
         self.leader_placement = SimpleNamespace(drained=False)
         self.draining = False
         self.clients_left = 0
-        self.looks = 0
+        self.scheduled = 0
         self.runner = self
         self.asked: list[Callable[[bool], None]] = []
         self.undrained = False
@@ -32,7 +32,7 @@ class Host:
         self.core.config_index = 5
 
     def schedule(self) -> None:
-        self.looks += 1
+        self.scheduled += 1
 
     def ask(self, on_passed: Callable[[bool], None]) -> None:
         self.asked.append(on_passed)
@@ -50,94 +50,91 @@ class Host:
 
 
 @pytest.fixture
-def host() -> Host:
-    return Host()
+def driver() -> FakeDriver:
+    return FakeDriver()
 
 
-def operations(host: Host) -> Operations:
-    return Operations(host)  # type: ignore[arg-type]
+def operations(driver: FakeDriver) -> Operations:
+    return Operations(driver)  # type: ignore[arg-type]
 
 
-async def test_change_ends_when_committed_and_no_longer_joint(host: Host) -> None:
-    """Its first half alone is no membership to rely on."""
+async def test_change_completes_when_final_membership_commits(driver: FakeDriver) -> None:
     change: Any = object()
-    task = asyncio.ensure_future(operations(host).change(change, 5, timeout_s=5))
+    task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=5))
     await asyncio.sleep(0)
-    host.core.commit_index = 11
-    host.waiters.check()
-    await asyncio.sleep(0)
-    assert not task.done()
-    host.core.membership = Membership.of(voters=[1, 2])
-    host.core.config_index = 12
-    host.waiters.check()
+    driver.core.commit_index = 11
+    driver.waiters.check()
     await asyncio.sleep(0)
     assert not task.done()
-    host.core.commit_index = 12
-    host.waiters.check()
+    driver.core.membership = Membership.of(voters=[1, 2])
+    driver.core.config_index = 12
+    driver.waiters.check()
+    await asyncio.sleep(0)
+    assert not task.done()
+    driver.core.commit_index = 12
+    driver.waiters.check()
     assert await task == 12
 
 
-async def test_change_whose_entry_was_replaced_is_not_done(host: Host) -> None:
-    """Another leader committed something else at its index."""
+async def test_change_overwritten_by_new_leader_raises_not_leader(driver: FakeDriver) -> None:
     change: Any = object()
-    task = asyncio.ensure_future(operations(host).change(change, 5, timeout_s=5))
+    task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=5))
     await asyncio.sleep(0)
-    host.core.membership = Membership.of(voters=[1, 2, 3])
-    host.core.config_index = 5
-    host.core.follow(2, term=9)
-    host.core.terms[11] = 9
-    host.core.commit_index = 12
-    host.waiters.check()
+    driver.core.membership = Membership.of(voters=[1, 2, 3])
+    driver.core.config_index = 5
+    driver.core.follow(2, term=9)
+    driver.core.terms[11] = 9
+    driver.core.commit_index = 12
+    driver.waiters.check()
     with pytest.raises(NotLeader):
         await task
 
 
-async def test_change_that_is_not_seen_to_end_times_out_and_leaves_nothing(host: Host) -> None:
-    """It may still come about: the caller asks again."""
+async def test_timed_out_change_leaves_no_waiter(driver: FakeDriver) -> None:
     change: Any = object()
     with pytest.raises(TimeoutError):
-        await operations(host).change(change, 5, timeout_s=0.01)
-    host.waiters.check()
-    assert host.waiters.waiting == []
+        await operations(driver).change(change, 5, timeout_s=0.01)
+    driver.waiters.check()
+    assert driver.waiters.waiting == []
 
 
-async def test_transfer_ends_when_another_leads(host: Host) -> None:
-    """Not when there is no leader for a moment."""
-    host.core.lead(3)
-    task = asyncio.ensure_future(operations(host).transfer(2, timeout_s=5))
+async def test_transfer_completes_only_when_new_leader_is_known(driver: FakeDriver) -> None:
+    driver.core.lead(3)
+    task = asyncio.ensure_future(operations(driver).transfer(2, timeout_s=5))
     await asyncio.sleep(0)
-    assert host.core.transfers == [2]
+    assert driver.core.transfers == [2]
     for leader, done in ((0, False), (2, True)):
-        host.core.follow(leader, 4)
-        host.waiters.check()
+        driver.core.follow(leader, 4)
+        driver.waiters.check()
         await asyncio.sleep(0)
         await asyncio.sleep(0)
         assert task.done() is done
     assert await task == 2
 
 
-async def test_barrier_that_nobody_confirms_says_there_is_no_leader(host: Host) -> None:
-    """It must not pass for want of an answer."""
-    passing = asyncio.ensure_future(operations(host).barrier(timeout_s=5))
-    failing = asyncio.ensure_future(operations(host).barrier(timeout_s=5))
+async def test_failed_barrier_raises_not_leader(driver: FakeDriver) -> None:
+    passing = asyncio.ensure_future(operations(driver).barrier(timeout_s=5))
+    failing = asyncio.ensure_future(operations(driver).barrier(timeout_s=5))
     await asyncio.sleep(0)
-    host.asked[0](True)
-    host.asked[1](False)
+    driver.asked[0](True)
+    driver.asked[1](False)
     await passing
     with pytest.raises(NotLeader):
         await failing
 
 
-async def test_drain_tells_how_many_are_left_and_goes_on(host: Host) -> None:
-    """Until it is told otherwise."""
-    assert await operations(host).drain(leadership=True, timeout_s=0.01) == 2
-    assert (host.draining, host.leader_placement.drained) == (True, True)
-    host.clients_left = 0
-    operations(host).undrain()
-    assert (host.draining, host.undrained, host.leader_placement.drained) == (False, True, False)
+async def test_drain_reports_remaining_clients_and_lasts_until_undrain(driver: FakeDriver) -> None:
+    assert await operations(driver).drain(leadership=True, timeout_s=0.01) == 2
+    assert (driver.draining, driver.leader_placement.drained) == (True, True)
+    driver.clients_left = 0
+    operations(driver).undrain()
+    assert (driver.draining, driver.undrained, driver.leader_placement.drained) == (
+        False,
+        True,
+        False,
+    )
 
 
-async def test_drain_of_clients_alone_lets_the_member_lead(host: Host) -> None:
-    """`leadership` false: whoever asks wants it to go on leading."""
-    assert await operations(host).drain(leadership=False, timeout_s=0.01) == 2
-    assert (host.draining, host.leader_placement.drained) == (True, False)
+async def test_draining_only_clients_keeps_leadership(driver: FakeDriver) -> None:
+    assert await operations(driver).drain(leadership=False, timeout_s=0.01) == 2
+    assert (driver.draining, driver.leader_placement.drained) == (True, False)

@@ -1,4 +1,4 @@
-"""Reconfig at any member: carried out by the leader, answered where it was asked, once."""
+"""A reconfig request at any member is executed by the leader, and gets exactly one response."""
 
 from collections.abc import Callable
 
@@ -12,7 +12,7 @@ from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 
 
 class ReconfigEngine:
-    """Has requests, and remembers answers."""
+    """A fake engine that supplies reconfig requests and records the responses."""
 
     def __init__(self) -> None:
         self.requests: list[tuple[int, bytes]] = []
@@ -30,8 +30,8 @@ class ReconfigEngine:
         self.configs.append(data)
 
 
-class Bench:
-    """Member 1 of three, which follows member 2."""
+class Fixture:
+    """Member 1 of three, following member 2."""
 
     def __init__(self) -> None:
         self.engine = ReconfigEngine()
@@ -41,7 +41,7 @@ class Bench:
         self.links = RecordingLinks()
         self.clock = FakeClock()
         self.waiters = ConditionWaiters()
-        self.carried: list[tuple[bytes, Callable[[int], None]]] = []
+        self.executed: list[tuple[bytes, Callable[[int], None]]] = []
         self.reconfigs = ReconfigRequests(
             engine=self.engine,  # type: ignore[arg-type]
             core=self.core,  # type: ignore[arg-type]
@@ -50,79 +50,73 @@ class Bench:
             waiters=self.waiters,
             schedule=lambda: None,
         )
-        self.reconfigs.on_request = lambda body, reply: self.carried.append((body, reply))
+        self.reconfigs.on_request = lambda body, reply: self.executed.append((body, reply))
 
-    def ask(self, *bodies: bytes) -> None:
-        self.engine.requests = [(100 + place, body) for place, body in enumerate(bodies)]
+    def request(self, *bodies: bytes) -> None:
+        self.engine.requests = [(100 + position, body) for position, body in enumerate(bodies)]
         self.reconfigs.take_requests()
 
 
 @pytest.fixture
-def bench() -> Bench:
-    return Bench()
+def fixture() -> Fixture:
+    return Fixture()
 
 
-def test_follower_asks_the_leader_and_shows_what_came_of_it(bench: Bench) -> None:
-    """Not before the new membership is here: the client reads it in the answer."""
-    bench.ask(b"join")
-    assert bench.links.asks == [(2, 1, b"join")]
-    bench.reconfigs.on_reconfig_result(2, 1, 0, 7)
-    bench.waiters.check()
-    assert bench.engine.answers == []
-    bench.core.config_index = 7
-    bench.reconfigs.publish()
-    bench.waiters.check()
-    assert bench.engine.answers == [(100, 0)]
-    assert bench.carried == []
+def test_follower_responds_only_after_new_membership_arrives(fixture: Fixture) -> None:
+    fixture.request(b"join")
+    assert fixture.links.asks == [(2, 1, b"join")]
+    fixture.reconfigs.on_reconfig_result(2, 1, 0, 7)
+    fixture.waiters.check()
+    assert fixture.engine.answers == []
+    fixture.core.config_index = 7
+    fixture.reconfigs.publish()
+    fixture.waiters.check()
+    assert fixture.engine.answers == [(100, 0)]
+    assert fixture.executed == []
 
 
-def test_refusal_of_the_leader_is_the_clients(bench: Bench) -> None:
-    """At once, and a second answer is nobody's, nor that of another member."""
-    bench.ask(b"join")
-    bench.reconfigs.on_reconfig_result(3, 1, 8, 0)
-    assert bench.engine.answers == []
-    bench.reconfigs.on_reconfig_result(2, 1, 13, 0)
-    bench.reconfigs.on_reconfig_result(2, 1, 13, 0)
-    assert bench.engine.answers == [(100, -13)]
+def test_leader_rejection_is_returned_once(fixture: Fixture) -> None:
+    fixture.request(b"join")
+    fixture.reconfigs.on_reconfig_result(3, 1, 8, 0)
+    assert fixture.engine.answers == []
+    fixture.reconfigs.on_reconfig_result(2, 1, 13, 0)
+    fixture.reconfigs.on_reconfig_result(2, 1, 13, 0)
+    assert fixture.engine.answers == [(100, -13)]
 
 
-def test_lost_leader_and_lost_answer_are_an_open_outcome(bench: Bench) -> None:
-    """The change may come about all the same."""
-    bench.ask(b"a")
-    bench.reconfigs.link_lost(3)
-    assert bench.engine.answers == []
-    bench.reconfigs.link_lost(2)
-    assert bench.engine.answers == [(100, -14)]
-    bench.ask(b"b")
-    bench.reconfigs.tick()
-    assert len(bench.engine.answers) == 1
-    bench.clock.us += int(limits.RECONFIG_ANSWER_S * 1_000_000)
-    bench.reconfigs.tick()
-    assert bench.engine.answers[1:] == [(100, -14)]
+def test_lost_link_or_timeout_reports_unknown_outcome(fixture: Fixture) -> None:
+    fixture.request(b"a")
+    fixture.reconfigs.link_lost(3)
+    assert fixture.engine.answers == []
+    fixture.reconfigs.link_lost(2)
+    assert fixture.engine.answers == [(100, -14)]
+    fixture.request(b"b")
+    fixture.reconfigs.tick()
+    assert len(fixture.engine.answers) == 1
+    fixture.clock.us += int(limits.RECONFIG_ANSWER_S * 1_000_000)
+    fixture.reconfigs.tick()
+    assert fixture.engine.answers[1:] == [(100, -14)]
 
 
-def test_what_the_leader_is_asked_is_bounded(bench: Bench) -> None:
-    """The rest is told that others are before it."""
-    bench.ask(*[b"x"] * (limits.RECONFIGS_ASKED_MAX + 1))
-    assert len(bench.links.asks) == limits.RECONFIGS_ASKED_MAX
-    assert [code for _, code in bench.engine.answers] == [-14]
+def test_forwarded_requests_are_bounded(fixture: Fixture) -> None:
+    fixture.request(*[b"x"] * (limits.RECONFIGS_ASKED_MAX + 1))
+    assert len(fixture.links.asks) == limits.RECONFIGS_ASKED_MAX
+    assert [code for _, code in fixture.engine.answers] == [-14]
 
 
-def test_leader_carries_out_what_others_ask_and_answers_them(bench: Bench) -> None:
-    """With the index of the membership that they wait for."""
-    bench.core.lead(term=6)
-    bench.reconfigs.on_reconfig_request(3, 9, b"join")
-    (body, reply) = bench.carried[0]
-    bench.core.config_index = 8
+def test_leader_executes_forwarded_and_local_requests(fixture: Fixture) -> None:
+    fixture.core.lead(term=6)
+    fixture.reconfigs.on_reconfig_request(3, 9, b"join")
+    (body, reply) = fixture.executed[0]
+    fixture.core.config_index = 8
     reply(0)
-    assert (body, bench.links.answers) == (b"join", [(3, 9, 0, 8)])
-    bench.ask(b"own")
-    bench.carried[1][1](-8)
-    assert bench.engine.answers == [(100, -8)]
+    assert (body, fixture.links.answers) == (b"join", [(3, 9, 0, 8)])
+    fixture.request(b"own")
+    fixture.executed[1][1](-8)
+    assert fixture.engine.answers == [(100, -8)]
 
 
-def test_who_does_not_lead_any_more_says_so(bench: Bench) -> None:
-    """Nothing goes round in circles."""
-    bench.reconfigs.on_reconfig_request(3, 9, b"join")
-    assert bench.links.answers == [(3, 9, 14, 3)]
-    assert bench.carried == []
+def test_follower_does_not_forward_a_forwarded_request(fixture: Fixture) -> None:
+    fixture.reconfigs.on_reconfig_request(3, 9, b"join")
+    assert fixture.links.answers == [(3, 9, 14, 3)]
+    assert fixture.executed == []

@@ -1,4 +1,4 @@
-"""The codec: messages come back as they were, frames are cut right, and nothing else gets through."""
+"""The peer codec: round trips, framing, and rejection of malformed input."""
 
 from typing import Any
 
@@ -50,7 +50,7 @@ VALUES: dict[object, st.SearchStrategy[Any]] = {
 
 @st.composite
 def messages(draw: st.DrawFn) -> Any:
-    """Any message of any kind."""
+    """Generate a message of any type."""
     kind = draw(st.sampled_from([*MESSAGES, *NODE_MESSAGES]))
     if kind is Append:
         return draw(appends())
@@ -62,18 +62,18 @@ def messages(draw: st.DrawFn) -> Any:
 
 @st.composite
 def appends(draw: st.DrawFn) -> Append:
-    """An append whose entries follow each other."""
+    """Generate an append with consecutive entries."""
     prev = draw(st.integers(0, 1 << 40))
     terms = sorted(draw(st.lists(st.integers(1, 100), max_size=5)))
     entries = tuple(
-        Entry(prev + 1 + place, term, EntryKind.BATCH, draw(st.binary(max_size=30)))
-        for place, term in enumerate(terms)
+        Entry(prev + 1 + position, term, EntryKind.BATCH, draw(st.binary(max_size=30)))
+        for position, term in enumerate(terms)
     )
     return Append(1, 2, 100, prev, 0, entries, draw(NUMBERS), draw(NUMBERS))
 
 
 def read(frames: bytes) -> list[Any]:
-    """The messages in these bytes."""
+    """Decode all messages in `frames`."""
     return MESSAGE_CODEC.read(FrameReader(1 << 20), frames)
 
 
@@ -114,34 +114,30 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (Fragment(b"part"), "0800000096509b8a9249c40470617274"),
     (FragmentAck(), "0200000059d15c0c914a"),
 ]
-"""Recorded: a member of another release reads and writes them so."""
+"""Recorded encodings. Changing one breaks compatibility between releases."""
 
 
 @pytest.mark.parametrize(("message", "frame"), ON_THE_WIRE)
-def test_bytes_of_a_message_never_change(message: Any, frame: str) -> None:
-    """Members of different releases read each other."""
+def test_wire_format_is_stable(message: Any, frame: str) -> None:
     assert MESSAGE_CODEC.frame(message).hex() == frame
     assert read(bytes.fromhex(frame)) == [message]
 
 
-def test_bytes_of_every_kind_are_known() -> None:
-    """Whoever adds a message adds its bytes."""
+def test_every_message_type_has_recorded_encoding() -> None:
     assert {type(message) for message, _ in ON_THE_WIRE} == {*MESSAGES, *NODE_MESSAGES}
 
 
 @given(messages())
-def test_every_message_comes_back_as_it_was(message: Any) -> None:
-    """Class, fields and their types survive the wire."""
-    (back,) = read(MESSAGE_CODEC.frame(message))
-    assert back == message
-    assert type(back) is type(message)
-    if isinstance(back, Append):
-        assert all(type(entry) is Entry for entry in back.entries)
+def test_messages_round_trip(message: Any) -> None:
+    (decoded,) = read(MESSAGE_CODEC.frame(message))
+    assert decoded == message
+    assert type(decoded) is type(message)
+    if isinstance(decoded, Append):
+        assert all(type(entry) is Entry for entry in decoded.entries)
 
 
 @given(st.binary(max_size=200))
-def test_garbage_is_refused_and_never_breaks_the_reader(body: bytes) -> None:
-    """Whatever a stranger sends: a message of ours, or a ValueError."""
+def test_garbage_decodes_or_raises_value_error(body: bytes) -> None:
     try:
         read(frame_body(body))
     except ValueError:
@@ -156,8 +152,7 @@ JSON = st.recursive(
 
 @given(st.integers(0, 70), st.lists(JSON, max_size=9))
 @pytest.mark.slow
-def test_rows_with_other_fields_are_refused(number: int, values: list[Any]) -> None:
-    """A row that decodes has exactly the fields of its kind, with sane numbers."""
+def test_arbitrary_row_is_rejected_or_has_valid_numbers(number: int, values: list[Any]) -> None:
     try:
         (message,) = read(frame_body(msgpack.packb([number, *values])))
     except (ValueError, OverflowError):
@@ -182,8 +177,7 @@ def test_rows_with_other_fields_are_refused(number: int, values: list[Any]) -> N
         None,
     ],
 )
-def test_wrong_rows_are_refused(row: Any) -> None:
-    """Negative, too large, of another type, too few, too many, unknown."""
+def test_malformed_row_is_rejected(row: Any) -> None:
     with pytest.raises(ValueError, match=r"row|message"):
         read(frame_body(msgpack.packb(row)))
 
@@ -191,33 +185,30 @@ def test_wrong_rows_are_refused(row: Any) -> None:
 @pytest.mark.parametrize(
     "entries",
     [
-        [[12, 1, 2, b""]],  # a gap behind prev_index
+        [[12, 1, 2, b""]],  # a gap after prev_index
         [[11, 1, 2, b""], [11, 1, 2, b""]],
-        [[11, 3, 2, b""], [12, 2, 2, b""]],  # the term falls
-        [[11, 9, 2, b""]],  # above the leader's
-        [[11, 1, 7, b""]],  # no such kind
+        [[11, 3, 2, b""], [12, 2, 2, b""]],  # a decreasing term
+        [[11, 9, 2, b""]],  # a term above the leader's
+        [[11, 1, 7, b""]],  # an unknown kind
         [[11, 1, 3, b"no membership"]],
         [[11, 1, 2]],
         [[11, 1, 2, "text"]],
         [11],
     ],
 )
-def test_appends_whose_entries_do_not_fit_are_refused(entries: list[Any]) -> None:
-    """What gets to the core continues the log at prev_index, entry by entry."""
+def test_append_with_invalid_entries_is_rejected(entries: list[Any]) -> None:
     with pytest.raises(ValueError, match=r"entry|entries|membership"):
         read(frame_body(msgpack.packb([4, 1, 2, 5, 10, 1, entries, 0, 0])))
 
 
-def test_a_membership_in_an_append_is_read() -> None:
-    """A good one passes."""
+def test_append_with_membership_round_trips() -> None:
     entry = Entry(1, 1, EntryKind.CONFIG, Membership.of([1, 2, 3]).encode())
     append = Append(1, 2, 1, 0, 0, (entry,), 0, 0)
     assert read(MESSAGE_CODEC.frame(append)) == [append]
 
 
 @given(st.lists(st.binary(max_size=300), max_size=20), st.integers(1, 50))
-def test_any_cut_of_the_stream_gives_the_same_bodies(bodies: list[bytes], step: int) -> None:
-    """However TCP cuts the stream, the bodies that were framed come out, in order."""
+def test_bodies_are_independent_of_stream_chunking(bodies: list[bytes], step: int) -> None:
     stream = b"".join(frame_body(body) for body in bodies)
     reader = FrameReader(1000)
     found = []
@@ -230,19 +221,17 @@ def test_any_cut_of_the_stream_gives_the_same_bodies(bodies: list[bytes], step: 
 
 
 @given(st.lists(messages(), max_size=10), st.integers(1, 50))
-def test_any_cut_of_the_stream_gives_the_same_messages(said: list[Any], step: int) -> None:
-    """However TCP cuts the stream, every message is read once, in order."""
-    stream = b"".join(MESSAGE_CODEC.frame(message) for message in said)
+def test_messages_are_independent_of_stream_chunking(sent: list[Any], step: int) -> None:
+    stream = b"".join(MESSAGE_CODEC.frame(message) for message in sent)
     reader = FrameReader(1 << 20)
-    heard = []
+    received = []
     for at in range(0, len(stream), step):
-        heard += MESSAGE_CODEC.read(reader, stream[at : at + step])
-    assert heard == said
+        received += MESSAGE_CODEC.read(reader, stream[at : at + step])
+    assert received == sent
 
 
 @given(st.binary(min_size=1, max_size=100), st.data())
-def test_a_flipped_bit_is_never_taken_for_a_body(body: bytes, data: st.DataObject) -> None:
-    """One bit that changed on the way ends the reading, or leaves it waiting; it gives no body."""
+def test_bit_flip_never_yields_a_body(body: bytes, data: st.DataObject) -> None:
     good = bytearray(frame_body(body))
     at = data.draw(st.integers(0, len(good) - 1))
     good[at] ^= 1 << data.draw(st.integers(0, 7))
@@ -254,16 +243,14 @@ def test_a_flipped_bit_is_never_taken_for_a_body(body: bytes, data: st.DataObjec
         pass
 
 
-def test_a_length_beyond_the_bound_is_refused_before_its_bytes_come() -> None:
-    """Eight bytes are enough to refuse a frame that would be too long to keep."""
+def test_oversized_frame_is_rejected_from_its_header() -> None:
     reader = FrameReader(10)
     reader.add(frame_body(b"x" * 11)[:8])
     with pytest.raises(ValueError, match="11 bytes exceeds the limit of 10"):
         reader.next_body()
 
 
-def test_what_was_not_asked_for_is_handed_on_whole() -> None:
-    """After one body, the rest of the stream goes to the next reader without a loss."""
+def test_take_rest_passes_unread_bytes_to_next_reader() -> None:
     reader = FrameReader(100)
     reader.add(frame_body(b"one") + frame_body(b"two")[:5])
     assert reader.next_body() == b"one"

@@ -1,4 +1,4 @@
-"""Dialing: addresses are read strictly, and pauses grow to a bound and differ."""
+"""Peer address parsing and dial backoff."""
 
 import pytest
 
@@ -7,27 +7,24 @@ from raftkeeper.server.peers.peer_connection import Dialer, split_address
 
 
 @pytest.mark.parametrize(
-    ("address", "place"),
+    ("address", "expected"),
     [
         ("node-1.raftkeeper.svc:2182", ("node-1.raftkeeper.svc", 2182)),
         ("10.0.0.1:1", ("10.0.0.1", 1)),
         ("[fe80::1]:2182", ("fe80::1", 2182)),
     ],
 )
-def test_addresses_are_host_and_port(address: str, place: tuple[str, int]) -> None:
-    """Names, numbers, and IPv6 in brackets."""
-    assert split_address(address) == place
+def test_address_splits_into_host_and_port(address: str, expected: tuple[str, int]) -> None:
+    assert split_address(address) == expected
 
 
 @pytest.mark.parametrize("address", ["", "host", "host:", ":2182", "host:0", "host:65536", "h:x"])
-def test_what_is_no_address_is_said(address: str) -> None:
-    """With the address in the sentence."""
+def test_invalid_address_is_rejected(address: str) -> None:
     with pytest.raises(ValueError, match=r"no address|no port"):
         split_address(address)
 
 
-async def test_pauses_double_to_a_bound() -> None:
-    """The first try is at once; a process that comes back is found half a second later at most."""
+async def test_dial_backoff_doubles_up_to_limit() -> None:
     tries: list[int] = []
 
     async def attempt(number: int) -> None:

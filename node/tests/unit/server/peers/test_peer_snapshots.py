@@ -1,4 +1,4 @@
-"""Claims about the ends of a snapshot connection: one rate for all sends; a fetch that brings nothing is told once."""
+"""Rate limiting and retry behavior of snapshot transfers."""
 
 import asyncio
 from typing import Any, cast
@@ -17,17 +17,17 @@ from raftkeeper.server.peers.peer_snapshots import (
 )
 
 
-def test_pause_before_a_failure_is_told_grows_to_a_bound() -> None:
-    """The first is told at once: the next offer may be another member's."""
+def test_failure_delay_grows_up_to_limit() -> None:
+    """The first failure is reported immediately, since the next offer may come from another member."""
     pauses = [decide_pause_s(failures) for failures in range(1, 8)]
-    retry_s, most_s = link_limits.SNAPSHOT_RETRY_S, link_limits.SNAPSHOT_PAUSE_MAX_S
+    retry_s, max_s = link_limits.SNAPSHOT_RETRY_S, link_limits.SNAPSHOT_PAUSE_MAX_S
     assert pauses[:4] == [0, retry_s, 2 * retry_s, 4 * retry_s]
-    assert pauses[-1] == most_s
-    assert decide_pause_s(10_000) == most_s
+    assert pauses[-1] == max_s
+    assert decide_pause_s(10_000) == max_s
 
 
 class Sender:
-    """A member that has nothing to give, and says why."""
+    """A fake peer whose connections always fail with `reason`."""
 
     def __init__(self) -> None:
         self.reason: Exception = SnapshotNotYet("enough snapshots are being sent")
@@ -38,31 +38,29 @@ class Sender:
         raise self.reason
 
 
-async def test_sender_that_has_none_yet_is_asked_again_and_mentioned_once(
+async def test_unavailable_snapshot_is_retried_and_logged_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """As often as the leader offers it would fill the log; and it is no error, for it passes."""
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.001)
-    sender, told = Sender(), asyncio.Queue[Any]()
+    sender, results = Sender(), asyncio.Queue[Any]()
     metrics = PeerMetrics()
-    fetcher = SnapshotFetcher(cast("Any", None), sender.connect, told.put_nowait, metrics)
+    fetcher = SnapshotFetcher(cast("Any", None), sender.connect, results.put_nowait, metrics)
     with capture_logs() as lines:
         for _ in range(5):
             fetcher.start(1, 7)
-            assert await told.get() is None
-        assert sender.dialed == 5  # a row of connections at once would only be in the way
+            assert await results.get() is None
+        assert sender.dialed == 5  # one connection per attempt
         sender.reason = OSError("no space left")
         fetcher.start(1, 7)
-        assert await told.get() is None
-    said = [(line["event"], line["log_level"]) for line in lines]
-    assert said.count(("peer.snapshot_unavailable", "info")) == 1
-    assert said.count(("peer.snapshot_fetch_aborted", "error")) == 1
+        assert await results.get() is None
+    events = [(line["event"], line["log_level"]) for line in lines]
+    assert events.count(("peer.snapshot_unavailable", "info")) == 1
+    assert events.count(("peer.snapshot_fetch_aborted", "error")) == 1
     assert metrics.snapshots_given_up == 6
     await fetcher.stop()
 
 
-def test_all_sends_together_keep_to_the_rate() -> None:
-    """Two askers share it; without a rate nobody waits."""
+def test_sends_share_one_rate_limit() -> None:
     now_us = 0
     pacer = Pacer(1000, lambda: now_us)
     assert [pacer.pause_s(500) for _ in range(3)] == [0.0, 0.5, 1.0]

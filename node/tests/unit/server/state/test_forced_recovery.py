@@ -1,4 +1,4 @@
-"""A survivor's data become an ensemble of one: all of its log, nothing handed out twice, or nothing at all."""
+"""Forced recovery turns a survivor's whole log into a new single-member ensemble, or changes nothing."""
 
 import os
 from collections.abc import Iterator
@@ -48,13 +48,13 @@ def make_engine() -> Engine:
 
 
 def entries() -> list[tuple[int, int, int, bytes]]:
-    """Bootstrapped in term 1, led in term 2, and a membership that was never committed."""
-    begins = make_engine().bootstrap_entry(
+    """Return a log that was bootstrapped in term 1 and ends with an uncommitted membership in term 2."""
+    bootstrap = make_engine().bootstrap_entry(
         cluster_id=OLD.cluster_id, secret=b"s" * 32, first_session=1 << 56, now_ms=1
     )
     return [
         (1, 1, EntryKind.CONFIG, FIRST.encode()),
-        (2, 1, EntryKind.BATCH, begins),
+        (2, 1, EntryKind.BATCH, bootstrap),
         (3, 2, EntryKind.NOOP, b""),
         (4, 2, EntryKind.CONFIG, LATER.encode()),
     ]
@@ -62,7 +62,7 @@ def entries() -> list[tuple[int, int, int, bytes]]:
 
 @pytest.fixture
 def files() -> FaultyFiles:
-    """The disk of a member that was stopped, with a vote in a term that it has no entry of."""
+    """Return the disk of a stopped member whose vote is in a later term than its log."""
     files = FaultyFiles()
     write(files, OLD, entries())
     return files
@@ -94,8 +94,8 @@ def recover(directory: DataDirectory, survivor: Survivor = SURVIVOR) -> Outcome:
     return recover_alone(directory, make_engine(), survivor)
 
 
-def test_whole_log_is_kept_whether_or_not_it_was_committed(directory: DataDirectory) -> None:
-    """The lost members may have acknowledged it."""
+def test_uncommitted_entries_are_kept(directory: DataDirectory) -> None:
+    """The lost members may have committed them."""
     outcome = recover(directory)
     assert (outcome.index, outcome.term) == (4, 2)
     found = directory.recover()
@@ -103,17 +103,16 @@ def test_whole_log_is_kept_whether_or_not_it_was_committed(directory: DataDirect
     assert (found.snapshot.index, found.first_index) == (4, 5)
     engine = make_engine()
     engine.restore_begin()
-    for piece in directory.snapshots.read(found.snapshot):
-        engine.restore_chunk(piece)
+    for chunk in directory.snapshots.read(found.snapshot):
+        engine.restore_chunk(chunk)
     engine.restore_end()
     assert engine.bootstrapped
     assert (engine.applied_index, engine.last_zxid) == (4, outcome.zxid_after)
 
 
-def test_survivor_with_a_wrong_state_is_refused_until_a_person_says_otherwise(
+def test_diverged_survivor_is_rejected_until_marker_is_removed(
     directory: DataDirectory,
 ) -> None:
-    """What the others would have healed would be the only state there is."""
     directory.mark_diverged(DataFault("it differs from that of members 1 and 3", (1, 3)))
     with pytest.raises(RecoveryRejected, match=r"known to be wrong: it differs.*/data/diverged"):
         recover(directory)
@@ -121,8 +120,7 @@ def test_survivor_with_a_wrong_state_is_refused_until_a_person_says_otherwise(
     assert recover(directory).index == 4
 
 
-def test_member_id_is_above_all_that_the_log_knows(directory: DataDirectory) -> None:
-    """Also those of a membership that nobody committed; zone and priority are as before."""
+def test_survivor_gets_unused_member_id_and_keeps_its_details(directory: DataDirectory) -> None:
     outcome = recover(directory)
     assert (outcome.from_member_id, outcome.member_id) == (2, 5)
     found = directory.recover()
@@ -131,15 +129,14 @@ def test_member_id_is_above_all_that_the_log_knows(directory: DataDirectory) -> 
     (member,) = membership.members
     assert membership.is_sole_voter(5)
     assert membership.next_id == 6
-    assert membership.level == 2, "what is written already must be read by whoever joins"
+    assert membership.level == 2, "new members must be able to read the existing data"
     assert (member.address, member.zone, member.priority) == ("new:2888", "zone-b", 7)
     assert directory.identity is not None
     assert member.incarnation == directory.identity.incarnation != OLD.incarnation
     assert outcome.others == ("1", "3"), "learners cannot have acknowledged anything"
 
 
-def test_ensemble_is_another_one_in_a_term_above_all(directory: DataDirectory) -> None:
-    """The term of the vote counts too, not only those of entries."""
+def test_recovery_creates_new_cluster_id_and_skips_terms(directory: DataDirectory) -> None:
     outcome = recover(directory)
     found = directory.recover()
     assert directory.identity is not None
@@ -148,8 +145,7 @@ def test_ensemble_is_another_one_in_a_term_above_all(directory: DataDirectory) -
     assert (found.term, found.vote) == (5 + TERMS_SKIPPED, 0)
 
 
-def test_recovered_data_are_recovered_again_in_a_later_epoch(directory: DataDirectory) -> None:
-    """Each time zxids and terms go on above."""
+def test_recovery_can_be_repeated_in_later_epoch(directory: DataDirectory) -> None:
     first = recover(directory)
     second = recover(directory, Survivor(3, "again:2888", "zone-x"))
     assert second.member_id == first.member_id + 1
@@ -159,20 +155,18 @@ def test_recovered_data_are_recovered_again_in_a_later_epoch(directory: DataDire
     assert second.from_cluster_id == first.cluster_id
 
 
-def test_what_has_passed_the_epoch_is_left_alone() -> None:
-    """And an epoch of the past is no order."""
+def test_recovery_is_due_only_for_later_epoch() -> None:
     assert is_due(OLD, 1)
     passed = Identity(OLD.cluster_id, 2, OLD.incarnation, recovery_epoch=2)
     assert not is_due(passed, 2)
     with pytest.raises(RecoveryRejected, match="epoch 1 is none to come"):
         is_due(passed, 1)
-    for nobody in (None, Identity.waiting(b"w" * 16)):
+    for unbound in (None, Identity.waiting(b"w" * 16)):
         with pytest.raises(RecoveryRejected, match="nothing to recover"):
-            is_due(nobody, 1)
+            is_due(unbound, 1)
 
 
-def test_damaged_log_is_refused_and_stays_as_it_is(files: FaultyFiles) -> None:
-    """It is never guessed what was in it."""
+def test_corrupt_log_is_rejected_and_left_unchanged(files: FaultyFiles) -> None:
     (path,) = (path for path in files.paths() if path.name.endswith("1.log"))
     files.rot(path, 512 + 40, 2)
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)
@@ -185,8 +179,7 @@ def test_damaged_log_is_refused_and_stays_as_it_is(files: FaultyFiles) -> None:
     directory.close()
 
 
-def test_log_that_bootstraps_nothing_has_no_successor() -> None:
-    """A member that was taken in and stopped before it had anything."""
+def test_log_without_bootstrap_entry_is_rejected() -> None:
     files = FaultyFiles()
     write(files, OLD, entries()[:1])
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)

@@ -1,4 +1,4 @@
-"""What a directory holds becomes a core and a state, or it is said why it cannot."""
+"""Building the core and the engine state from a recovered data directory."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -13,15 +13,14 @@ from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import StorageError
 
 
-def test_contradiction_that_only_the_core_sees_is_damage() -> None:
-    """Not the end of the process with a traceback: the next start would find the same."""
-    lives = RestartableDirectory(member_id=1)
-    _, writer = lives.start()
+def test_inconsistency_found_by_core_is_reported_as_corruption() -> None:
+    directory = RestartableDirectory(member_id=1)
+    _, writer = directory.start()
     config = (1, 3, EntryKind.CONFIG, Membership.of([1]).encode())
     writer.write(1, (3, 1), [config, (2, 3, EntryKind.NOOP, b"")])
     settle(writer)
     writer.close()
-    recovered = lives.open().recover()
+    recovered = directory.open().recover()
     assert build_core(RaftConfig(1, nonce=0), recovered, ROOT).last_index == 2
     with pytest.raises(StorageError, match="the hard state's term 2 is at least") as caught:
         build_core(RaftConfig(1, nonce=0), replace(recovered, term=2), Path("/data"))
@@ -29,7 +28,6 @@ def test_contradiction_that_only_the_core_sees_is_damage() -> None:
     assert "restart the member with an empty one" in str(caught.value)
 
 
-def test_entry_that_no_engine_takes_is_said() -> None:
-    """As one of a later release, whose node is started in an older version again."""
+def test_entry_in_unknown_format_raises_engine_error() -> None:
     with pytest.raises(EngineError):
         load_state(empty_engine(), None, [(1, 1, EntryKind.BATCH, b"of a format to come")])

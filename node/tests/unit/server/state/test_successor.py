@@ -1,4 +1,4 @@
-"""Claims about a state as the beginning of another ensemble, in an empty folder: whole, or nothing that starts."""
+"""Restoring a state into an empty directory either completes, or leaves a directory that does not start."""
 
 import random
 from pathlib import Path
@@ -19,8 +19,8 @@ MEMBERSHIP = Membership.of([1], details=[Member(1, b"i" * 16, "a:1")], next_id=9
 TERM = 7
 
 
-def begun() -> Engine:
-    """The state of a backup: a cluster that has begun, and no more."""
+def bootstrapped_engine() -> Engine:
+    """Return an engine with a bootstrapped, empty cluster."""
     engine = empty_engine()
     first = engine.bootstrap_entry(
         cluster_id=b"o" * 16, secret=b"s" * 32, first_session=1 << 56, now_ms=1
@@ -30,16 +30,16 @@ def begun() -> Engine:
 
 
 def restore(files: FaultyFiles) -> None:
-    """As `raftkeeper backup restore` does it."""
+    """Restore in the same way as `raftkeeper backup restore`."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes, restoring=True)
     assert directory.identity is None
-    aside = begin_successor(directory, begun(), IDENTITY, MEMBERSHIP, TERM)
-    assert aside == ROOT, "there was nothing to set aside"
+    old_data = begin_successor(directory, bootstrapped_engine(), IDENTITY, MEMBERSHIP, TERM)
+    assert old_data == ROOT, "there was no old data to move"
     directory.close()
 
 
 def check_restored(files: FaultyFiles) -> None:
-    """A first member behind the backup's last entry."""
+    """Check that the directory holds a sole member whose log starts after the backup's last entry."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes)
     assert directory.identity == IDENTITY
     found = directory.recover()
@@ -48,16 +48,15 @@ def check_restored(files: FaultyFiles) -> None:
     assert Membership.decode(found.snapshot.membership) == MEMBERSHIP
     engine = empty_engine()
     engine.restore_begin()
-    for piece in directory.snapshots.read(found.snapshot):
-        engine.restore_chunk(piece)
+    for chunk in directory.snapshots.read(found.snapshot):
+        engine.restore_chunk(chunk)
     engine.restore_end()
     assert engine.last_zxid == found.snapshot.zxid > 1 << 32
     directory.release_recovered()
     directory.close()
 
 
-def test_empty_directory_becomes_that_of_a_first_member() -> None:
-    """And nothing else is left in it."""
+def test_restore_into_empty_directory_leaves_no_extra_files() -> None:
     files = FaultyFiles()
     restore(files)
     check_restored(files)
@@ -67,29 +66,28 @@ def test_empty_directory_becomes_that_of_a_first_member() -> None:
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_crash_at_any_step_leaves_nothing_that_starts_half(survival: Survival) -> None:
-    """A node never bootstraps an empty ensemble where half a restore lies; and a second try succeeds."""
-    whole = FaultyFiles()
-    restore(whole)
+def test_crash_during_restore_never_leaves_partial_data_that_starts(survival: Survival) -> None:
+    reference = FaultyFiles()
+    restore(reference)
     outcomes = set()
-    for step in range(1, whole.steps + 1):
+    for step in range(1, reference.steps + 1):
         files = FaultyFiles()
         files.crash_at = step
         with pytest.raises(Crashed):
             restore(files)
         files = files.after_crash(survival, random.Random(step))
-        outcomes.add(outcome := _look(files))
+        outcomes.add(outcome := _try_open(files))
         if outcome != "restored":
             restore(files)
         check_restored(files)
-    assert {"refused", "restored"} <= outcomes <= {"refused", "restored", "untouched"}
+    assert {"rejected", "restored"} <= outcomes <= {"rejected", "restored", "untouched"}
 
 
-def _look(files: FaultyFiles) -> str:
-    """What a node makes of the directory."""
+def _try_open(files: FaultyFiles) -> str:
+    """Open the directory as a node would, and return the outcome."""
     try:
         directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes)
     except StorageError as error:
-        return "refused" if "is not finished" in str(error) else str(error)
+        return "rejected" if "unfinished restore" in str(error) else str(error)
     directory.close()
     return "restored" if directory.identity else "untouched"
