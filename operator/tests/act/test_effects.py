@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, get_args
 
 import pytest
-from tests.fake_api.objects import Refusal
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 from tests.flow.controllers import SPACE, Controllers, decode
 from tests.flow.keepers import Keepers, KeeperServers
@@ -195,10 +195,10 @@ def _hide_once(path: str) -> Any:
     """Return a fault that responds with 404 to the first GET of a path."""
     observed = []
 
-    def fault(method: str, requested: str) -> Refusal | None:
+    def fault(method: str, requested: str) -> ApiError | None:
         if method == "GET" and requested.endswith(path) and not observed:
             observed.append(requested)
-            return Refusal(404, "NotFound", "not yet")
+            return ApiError(404, "NotFound", "not yet")
         return None
 
     return fault
@@ -335,7 +335,7 @@ async def test_template_is_recorded_before_the_stateful_set_is_updated(env: Harn
     action = plans.SetPodTemplate("zoo", observed.template.revision, version)
     env.api.faults.append(
         lambda method, path: (
-            Refusal(503, "Down", "down") if method == "PUT" and "statefulsets" in path else None
+            ApiError(503, "Down", "down") if method == "PUT" and "statefulsets" in path else None
         )
     )
     assert (await env.act(action, observed)).result is FAILED
@@ -570,6 +570,6 @@ async def test_action_fails_when_the_member_is_unreachable(env: Harness) -> None
 
 async def test_action_fails_when_the_api_server_is_unavailable(env: Harness) -> None:
     observed = await env.observe()
-    env.api.faults.append(lambda _method, _path: Refusal(503, "Down", "down"))
+    env.api.faults.append(lambda _method, _path: ApiError(503, "Down", "down"))
     report = await env.act(plans.DeletePod("zoo-0", env.uid("pods", "zoo-0")), observed)
     assert report.result is FAILED

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tests.fake_api.objects import Refusal
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
 from harness.polling import wait_until
@@ -100,7 +100,7 @@ def test_lease_is_lost_after_the_renew_deadline(api: FakeApi) -> None:
     now = [0.0]
     lease = make(api, "one", lost.set, lambda: now[0])
     assert acquire_within(lease, DEADLINE_S)
-    api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
+    api.faults.append(lambda _method, _path: ApiError(503, "ServiceUnavailable", "down"))
     now[0] = lease_module.RENEW_DEADLINE_S - 0.1
     request_count = len(api.requests)
     wait_until(lambda: len(api.requests) > request_count + 2)
@@ -113,7 +113,7 @@ def test_lease_survives_a_short_api_outage(api: FakeApi) -> None:
     lost = threading.Event()
     lease = make(api, "one", lost.set)
     assert acquire_within(lease, DEADLINE_S)
-    api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
+    api.faults.append(lambda _method, _path: ApiError(503, "ServiceUnavailable", "down"))
     request_count = len(api.requests)
     wait_until(lambda: len(api.requests) > request_count + 2)
     api.faults.clear()

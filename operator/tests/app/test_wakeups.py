@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from tests.fake_api.objects import Refusal
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.app import wakeups as wakeups_module
@@ -33,7 +33,7 @@ async def test_owned_object_change_wakes_its_cluster_across_watch_restarts(
         api.put(pod("mine", "c"))
         await asyncio.wait_for(event.wait(), 20)
         event.clear()
-        refusal = Refusal(410, "Expired", "too old")
+        refusal = ApiError(410, "Expired", "too old")
         api.faults.append(lambda method, path: refusal)
         api.drop_watches()
         for _ in range(500):

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 from kubernetes.config import ConfigException
-from tests.fake_api.objects import Refusal
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.clients import kube as kube_module
@@ -108,7 +108,7 @@ async def test_evict_respects_the_disruption_budget(api: FakeApi, kube: Kube) ->
 async def test_http_status_maps_to_exception_type(
     api: FakeApi, kube: Kube, status: int, error: type[KubeError]
 ) -> None:
-    api.faults.append(lambda _method, _path: Refusal(status, "Because", "of this"))
+    api.faults.append(lambda _method, _path: ApiError(status, "Because", "of this"))
     with pytest.raises(error, match=r"GET /api/v1/.*: of this") as caught:
         await kube.get(CONFIG_MAPS, "ns", "a")
     assert caught.value.reason == "Because"

@@ -17,7 +17,7 @@ Key = tuple[str, str, str]
 """An object's (plural, namespace, name)."""
 
 
-class Refusal(Exception):
+class ApiError(Exception):
     """An error response from the API server."""
 
     def __init__(self, status: int, reason: str, message: str) -> None:
@@ -54,11 +54,11 @@ class Objects:
         try:
             return self.by_key[key]
         except KeyError:
-            raise Refusal(404, "NotFound", f'{key[0]} "{key[2]}" not found') from None
+            raise ApiError(404, "NotFound", f'{key[0]} "{key[2]}" not found') from None
 
     def create(self, key: Key, body: Object) -> Object:
         if key in self.by_key:
-            raise Refusal(409, "AlreadyExists", f'{key[0]} "{key[2]}" already exists')
+            raise ApiError(409, "AlreadyExists", f'{key[0]} "{key[2]}" already exists')
         body = copy.deepcopy(body)
         meta = body.setdefault("metadata", {})
         meta |= {
@@ -83,7 +83,7 @@ class Objects:
         body = copy.deepcopy(self.by_key[key])
         wanted_uid = desired["metadata"].get("uid", body["metadata"]["uid"])
         if wanted_uid != body["metadata"]["uid"]:
-            raise Refusal(409, "Conflict", f"the uid is {body['metadata']['uid']}")
+            raise ApiError(409, "Conflict", f"the uid is {body['metadata']['uid']}")
         self._check_version(body, str(desired["metadata"].get("resourceVersion", "")))
         before = self.applied.get((key, status))
         self.applied[key, status] = copy.deepcopy(desired)
@@ -111,7 +111,7 @@ class Objects:
         try:
             body = jsonpatch.apply_patch(self.get(key), patch)
         except jsonpatch.JsonPatchException as error:
-            raise Refusal(422, "Invalid", str(error)) from error
+            raise ApiError(422, "Invalid", str(error)) from error
         return self._store(key, body, status=status)
 
     def delete(self, key: Key, options: Object) -> Object:
@@ -121,7 +121,7 @@ class Objects:
         meta = current["metadata"]
         for name, value in wanted.items():
             if meta[name] != value:
-                raise Refusal(409, "Conflict", f"the {name} is {meta[name]}, not {value}")
+                raise ApiError(409, "Conflict", f"the {name} is {meta[name]}, not {value}")
         if meta.get("finalizers"):
             meta.setdefault("deletionTimestamp", "2026-01-01T00:00:00Z")
             self._changed("MODIFIED", key)
@@ -197,7 +197,9 @@ class Objects:
     def _check_version(current: Object, wanted: str) -> None:
         version = current["metadata"]["resourceVersion"]
         if wanted and wanted != version:
-            raise Refusal(409, "Conflict", f"the object has been modified: {version}, not {wanted}")
+            raise ApiError(
+                409, "Conflict", f"the object has been modified: {version}, not {wanted}"
+            )
 
 
 def _merge(body: Object, patch: Object, *, remove_null: bool = False) -> None:

@@ -12,13 +12,13 @@ from types import TracebackType
 from typing import Any, Self
 
 from aiohttp import web
-from tests.fake_api.objects import Key, Object, Objects, Refusal
-from tests.fake_api.rights import Right, needed
+from tests.fake_api.objects import ApiError, Key, Object, Objects
+from tests.fake_api.rbac import Right, needed
 
 from raftkeeper_operator.clients import resources
 from raftkeeper_operator.clients.kube_access import KubeAccess
 
-Fault = Callable[[str, str], Refusal | None]
+Fault = Callable[[str, str], ApiError | None]
 """A function from (method, path) to the error to return, or None to let the request through."""
 
 _BY_PLURAL = {resource.plural: resource for resource in resources.ALL}
@@ -118,7 +118,7 @@ class FakeApi:
             if known is not None:
                 return web.json_response(known)
             return await self._serve(request)
-        except Refusal as error:
+        except ApiError as error:
             body = {
                 "kind": "Status",
                 "apiVersion": "v1",
@@ -152,7 +152,7 @@ class FakeApi:
         )
         self.used |= rights
         if self.rights is not None and not rights <= self.rights:
-            raise Refusal(403, "Forbidden", f"the operator's role lacks {rights - self.rights}")
+            raise ApiError(403, "Forbidden", f"the operator's role lacks {rights - self.rights}")
 
     def _act(self, request: web.Request, key: Key, part: str, body: Any) -> Object:
         objects, status = self.objects, part == "status"
@@ -174,13 +174,13 @@ class FakeApi:
                 return objects.merge(key, body, status=status)
             case "PATCH" if request.content_type == "application/json-patch+json":
                 return objects.change(key, body, status=status)
-        raise Refusal(415, "UnsupportedMediaType", f"{request.method} {request.content_type}")
+        raise ApiError(415, "UnsupportedMediaType", f"{request.method} {request.content_type}")
 
     def _evict(self, key: Key, body: Object) -> Object:
         """Evict a pod, unless a disruption budget in its namespace allows no disruptions."""
         for budget in self.objects.of("poddisruptionbudgets", key[1]):
             if not budget.get("status", {}).get("disruptionsAllowed", 1):
-                raise Refusal(429, "TooManyRequests", "the disruption budget forbids it")
+                raise ApiError(429, "TooManyRequests", "the disruption budget forbids it")
         self.objects.delete(key, body.get("deleteOptions") or {})
         return {"kind": "Status", "status": "Success"}
 
@@ -250,7 +250,7 @@ def _parse(path: str) -> tuple[str, str, str, str]:
         namespace, rest = rest[1], rest[2:]
     plural, name, part = (*rest, "", "")[:3]
     if plural not in _BY_PLURAL:
-        raise Refusal(404, "NotFound", f"{path} not found")
+        raise ApiError(404, "NotFound", f"{path} not found")
     return plural, namespace, name, part
 
 

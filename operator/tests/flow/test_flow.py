@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 import pytest
-from tests.fake_api.objects import Object, Refusal
-from tests.fake_api.rights import all_granted
+from tests.fake_api.objects import ApiError, Object
+from tests.fake_api.rbac import all_granted
 from tests.fake_api.server import FakeApi
 from tests.flow.controllers import SPACE, Controllers, is_ready
 from tests.flow.keepers import Keepers, KeeperServers
@@ -343,7 +343,7 @@ async def test_rejected_objects_do_not_block_volume_replacement(world: World) ->
     world.api.objects.touch(("poddisruptionbudgets", *KEY))
     world.api.faults.append(
         lambda method, path: (
-            Refusal(422, "Invalid", "a bad peer")
+            ApiError(422, "Invalid", "a bad peer")
             if method == "PATCH" and "networkpolicies" in path
             else None
         )

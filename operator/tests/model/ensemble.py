@@ -13,7 +13,7 @@ CATCH_UP_TICKS = 2
 """The number of ticks that a learner needs to catch up while there is a leader."""
 
 
-class Broken(AssertionError):
+class InvariantViolation(AssertionError):
     """The operator violated an invariant."""
 
 
@@ -60,7 +60,7 @@ class ModelEnsemble:
         """Bootstrap the ensemble, assigning IDs 1 to n to the empty disks."""
         self.bootstraps += 1
         if self.bootstraps > 1:
-            raise Broken("a second ensemble was bootstrapped")
+            raise InvariantViolation("a second ensemble was bootstrapped")
         self.cluster_id = f"cluster-{self.bootstraps}"
         for number, (_, disk) in enumerate(initial_members, 1):
             disk.member_id, disk.cluster_id = number, self.cluster_id
@@ -123,7 +123,7 @@ class ModelEnsemble:
         for member in self.members:
             incarnation = self.ids_committed.setdefault(member.id, member.incarnation)
             if incarnation != member.incarnation:
-                raise Broken(f"id {member.id} was given to another disk")
+                raise InvariantViolation(f"id {member.id} was given to another disk")
 
     def caught_up(self, member_id: int) -> bool:
         return self.progress.get(member_id, 0) >= CATCH_UP_TICKS
@@ -163,7 +163,7 @@ class ModelEnsemble:
     def change(self, config_index: int, members: list[Member], *, adds: bool = False) -> None:
         """Propose a membership change with compare-and-swap. It commits on a later tick."""
         if config_index < 1:
-            raise Broken("a membership call without compare-and-swap")
+            raise InvariantViolation("a membership call without compare-and-swap")
         if not self.leader_id or not self.has_quorum():
             raise Rejected("NO_LEADER")
         if config_index != self.config_index:

@@ -63,7 +63,7 @@ class ModelClaim:
         return bool(self.lost_since_ms)
 
 
-def why_damaged(data: ModelClaim, log: ModelClaim | None) -> str:
+def corruption_reason(data: ModelClaim, log: ModelClaim | None) -> str:
     """Return the error that a node reports if its two volumes do not match, or ''."""
     disk = data.disk
     if log is None or log.written_by == disk.incarnation:
@@ -115,7 +115,7 @@ class ModelKubernetes:
     budget: int | None = None
     budget_version: int = 1
     bad_revisions: set[str] = field(default_factory=set)
-    greedy_revisions: set[str] = field(default_factory=set)
+    oversized_revisions: set[str] = field(default_factory=set)
     """Revisions that request more resources than any node has."""
     full_zones: set[str] = field(default_factory=set)
     """Zones whose nodes accept no more pods. Running pods stay."""
@@ -208,7 +208,7 @@ class ModelKubernetes:
 
     def other_requirements(self, good: str) -> frozenset[str]:
         """Return the revisions with stricter scheduling requirements than the last good one."""
-        oversized = self.greedy_revisions
+        oversized = self.oversized_revisions
         return frozenset(oversized if good and good not in oversized else ())
 
     def why_unschedulable(self, pod: ModelPod) -> str:
@@ -219,7 +219,7 @@ class ModelKubernetes:
             return ""
         if any(claim and self.has_no_class(claim) for claim in self.claims_of(pod)):
             return "unbound PersistentVolumeClaims"
-        if pod.revision in self.greedy_revisions:
+        if pod.revision in self.oversized_revisions:
             return "insufficient memory"
         return "the nodes are full" if pod.zone in self.full_zones else ""
 

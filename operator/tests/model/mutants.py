@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 
-from tests.model.ensemble import Broken
+from tests.model.ensemble import InvariantViolation
 from tests.model.run import RECOVERY_KINDS, Decide, Move, play
 from tests.model.world import World, first_desired
 
@@ -130,7 +130,7 @@ def first_violation(decide: Decide, seed: int, *, losses: bool = False) -> str:
     """Return the first line of the seed's invariant violation, or '' if there is none."""
     try:
         play_seed(decide, seed, losses=losses)
-    except Broken as violation:
+    except InvariantViolation as violation:
         return str(violation).splitlines()[0]
     return ""
 

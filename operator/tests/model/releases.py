@@ -11,12 +11,12 @@ def level_of(revision: str) -> int:
     return next((level for name, level in LEVELS.items() if revision.startswith(name)), 1)
 
 
-def key_matches(revision: str, used: int) -> bool:
+def is_compatible(revision: str, used: int) -> bool:
     """Return whether a revision can run when level `used` is in use. 0 means that none is in use yet."""
     return not used or used <= level_of(revision) <= used + 1
 
 
-def can_meet(revisions: Iterable[str]) -> bool:
+def can_interoperate(revisions: Iterable[str]) -> bool:
     """Return whether the revisions' feature levels differ by at most one."""
     levels = {level_of(revision) for revision in revisions}
     return max(levels) - min(levels) <= 1

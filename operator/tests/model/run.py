@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, TypeAlias
 
-from tests.model.ensemble import Broken, Rejected
-from tests.model.losses import whole_voters
-from tests.model.releases import fitting, key_matches, level_of
-from tests.model.truths import check_truths
+from tests.model.conditions import check_conditions
+from tests.model.ensemble import InvariantViolation, Rejected
+from tests.model.losses import intact_voters
+from tests.model.releases import fitting, is_compatible, level_of
 from tests.model.world import World, want
 
 from raftkeeper_operator.act.executor import Report, Result
@@ -108,7 +108,7 @@ class Run:
         state = replace(state, backed_off=backed_off)
         self.seen = [*self.seen[-STATES_KEPT + 1 :], state]
         plan = self.decide(state)
-        check_truths(self.world, state, plan)
+        check_conditions(self.world, state, plan)
         self._act(plan, late=False, fresh=True)
         if plan.action is not None:
             self.failures.note(KEY, plan, Report(Result.DONE if self.acted else Result.REJECTED))
@@ -141,7 +141,7 @@ class Run:
         if plan.action is None:
             return
         try:
-            self.world.carry_out(plan.action, late=late, fresh=fresh)
+            self.world.execute(plan.action, late=late, fresh=fresh)
             self.acted = True
         except Rejected as rejection:
             self.history.append(f"  rejected: {rejection}")
@@ -190,7 +190,7 @@ class Run:
                 for claim in world.kube.claims.values():
                     claim.lost_since_ms = 0
             case "unreachable":
-                world.deaf_ticks = number % 4
+                world.unreachable_ticks = number % 4
             case "reject":
                 self._toggle_rejection(REJECTED[number % len(REJECTED)])
             case "full":
@@ -223,7 +223,7 @@ class Run:
             if not self.acted:
                 self.world.tick()
         else:
-            raise Broken("the cluster cannot be deleted")
+            raise InvariantViolation("the cluster cannot be deleted")
         self.world.delete_cluster_and_apply_again()
         self.seen.clear()  # the operator has not observed the new object yet
 
@@ -259,7 +259,7 @@ class Run:
     def _toggle_rejection(self, what: str) -> None:
         """Start or stop rejecting an action, as a name conflict or an admission webhook would."""
         world = self.world
-        world.refuses ^= {what}
+        world.rejected_actions ^= {what}
         if what == BUDGET_REJECTED:
             world.kube.budget = None
             world.kube.budget_version += 1
@@ -273,7 +273,7 @@ class Run:
         """
         world = self.world
         voters = [m for m in world.ensemble.members if m.votes]
-        intact = whole_voters(world.kube.claims.values(), voters)
+        intact = intact_voters(world.kube.claims.values(), voters)
         members_unreachable = not (world.kube.bootstrap or {}).get("cluster_id")
         busy = world.ensemble.before is not None or self._is_recovering()
         if members_unreachable or busy or len(intact) < len(voters):
@@ -320,27 +320,27 @@ class Run:
 
     # ---- convergence
 
-    def calm_down(self) -> int:
+    def converge(self) -> int:
         """Stop all faults, make the spec satisfiable, and return the number of steps needed to converge."""
         world = self.world
         world.kube.zones_down.clear()
         world.kube.full_zones.clear()
         world.lose_change = False
-        world.deaf_ticks = 0
-        can_roll_back = world.revisions.good and self.can_come_up(world.revisions.good)
-        if not self.can_come_up(world.desired.revision) and not can_roll_back:
+        world.unreachable_ticks = 0
+        can_roll_back = world.revisions.good and self.can_start(world.revisions.good)
+        if not self.can_start(world.desired.revision) and not can_roll_back:
             want(world, revision=fitting(world.level_in_use, 4))
         want(world, hibernate=False, paused=False)
         if world.desired.data_class not in world.kube.classes:
             want(world, data_class="")
-        world.refuses -= {STATEFUL_SET_REJECTED}
+        world.rejected_actions -= {STATEFUL_SET_REJECTED}
         quiet = 0
         for steps in range(CONVERGENCE_STEPS_MAX):
             plan = self.step()
             if not self.acted:
                 world.tick()
             stuck = plan.reason in {"VersionSkew", "UpgradeStalled"}
-            if stuck and not self.can_come_up(world.desired.revision):
+            if stuck and not self.can_start(world.desired.revision):
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             elif stuck and steps % 50 == 49:  # then use the leader's version
                 want(world, revision=fitting(self.leaders_level(), steps + 10))
@@ -351,18 +351,18 @@ class Run:
                 self.force()
             if plan.reason == "RolledBack":  # because of the earlier faults
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            if steps % 50 == 49 and not quiet and not self.can_come_up(world.desired.revision):
+            if steps % 50 == 49 and not quiet and not self.can_start(world.desired.revision):
                 # The conditions must show it, even if the plan is about something else.
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             # the user deletes the volume, as the plan requests
             if plan.reason == "VolumeRetained":
                 world.kube.claims[plan.target].terminating = True
-            is_done = plan.idle or (world.refuses and plan.reason == "ActionBackOff")
+            is_done = plan.idle or (world.rejected_actions and plan.reason == "ActionBackOff")
             quiet = quiet + 1 if is_done else 0
             if quiet > 20:
                 self.check_converged()
                 return steps
-        raise Broken(f"did not converge: {plan.reason}: {plan.message}")
+        raise InvariantViolation(f"did not converge: {plan.reason}: {plan.message}")
 
     def leaders_level(self) -> int:
         """Return the leader's feature level, or the level in use if there is no leader."""
@@ -371,10 +371,10 @@ class Run:
         leading = [p for p in pods if world.member_of(p) == world.ensemble.leader_id]
         return level_of(leading[0].revision) if leading else world.level_in_use
 
-    def can_come_up(self, revision: str) -> bool:
+    def can_start(self, revision: str) -> bool:
         """Return whether pods with this revision can start."""
-        wrong = self.world.kube.bad_revisions | self.world.kube.greedy_revisions
-        return revision not in wrong and key_matches(revision, self.world.level_in_use)
+        wrong = self.world.kube.bad_revisions | self.world.kube.oversized_revisions
+        return revision not in wrong and is_compatible(revision, self.world.level_in_use)
 
     def check_converged(self) -> None:
         """Check that exactly the desired members, pods, StatefulSets and volumes exist."""
@@ -383,14 +383,14 @@ class Run:
         wanted = sorted(slot.pod for slot in facts.wanted_slots)
         members = sorted(m.pod for m in world.ensemble.members if m.votes)
         if members != wanted or len(world.ensemble.members) != len(wanted):
-            raise Broken(f"members {members}, wanted {wanted}")
+            raise InvariantViolation(f"members {members}, wanted {wanted}")
         if sorted(world.kube.pods) != wanted:
-            raise Broken(f"pods {sorted(world.kube.pods)}, wanted {wanted}")
+            raise InvariantViolation(f"pods {sorted(world.kube.pods)}, wanted {wanted}")
         for pod in world.kube.pods.values():
             if pod.revision != world.desired.revision or not pod.ready_since_ms or pod.draining:
-                raise Broken(f"{pod.name} does not match the spec: {pod}")
+                raise InvariantViolation(f"{pod.name} does not match the spec: {pod}")
         if sorted(world.kube.stateful_sets) != sorted(facts.sizes):
-            raise Broken(
+            raise InvariantViolation(
                 f"StatefulSets {sorted(world.kube.stateful_sets)}, wanted {sorted(facts.sizes)}"
             )
         retained = world.desired.when_scaled is WhenScaled.RETAIN
@@ -398,7 +398,7 @@ class Run:
         claims = sorted(c.name for c in kept if not (retained and c.retired_ms))
         kinds = ("data", "log") if world.kube.log_volumes else ("data",)
         if claims != sorted(f"{kind}-{pod}" for pod in wanted for kind in kinds):
-            raise Broken(f"volumes {claims} for {wanted}")
+            raise InvariantViolation(f"volumes {claims} for {wanted}")
 
 
 def play(decide: Decide, world: World, moves: Sequence[Move]) -> Run:
@@ -407,8 +407,8 @@ def play(decide: Decide, world: World, moves: Sequence[Move]) -> Run:
     try:
         for kind, number in moves:
             run.move(kind, number)
-        run.calm_down()
-    except Broken as violation:
+        run.converge()
+    except InvariantViolation as violation:
         tail = "\n".join(run.history[-60:])
-        raise Broken(f"{violation}\n{tail}") from violation
+        raise InvariantViolation(f"{violation}\n{tail}") from violation
     return run

@@ -80,7 +80,7 @@ def test_converges_despite_repeated_crashes(
             run.step(dies=turn % dies == 0)
             if not run.acted:
                 run.world.tick()
-    run.calm_down()
+    run.converge()
 
 
 @settings(max_examples=30)
@@ -93,5 +93,5 @@ def test_recreated_cluster_resumes_the_same_ensemble(
     run.delete_and_apply_again()
     for kind, number in again:
         run.move(kind, number)
-    run.calm_down()
+    run.converge()
     assert run.world.ensemble.cluster_id == was

@@ -23,7 +23,7 @@ ZONES = st.sampled_from([(), ("a", "b", "c")])
 def started(size: int, zones: tuple[str, ...]) -> Run:
     """Return a run with a healthy cluster."""
     run = Run(World(first_desired(size, zones)), decide)
-    run.calm_down()
+    run.converge()
     return run
 
 
@@ -48,9 +48,9 @@ def test_recovery_completes_despite_repeated_crashes(
         run.step(dies=turn % dies == 0)
         if not run.acted:
             run.world.tick()
-    run.calm_down()
+    run.converge()
     now = run.world.ensemble
-    assert (now.recovery_epoch, run.world.given_up) == (1, [was])
+    assert (now.recovery_epoch, run.world.replaced) == (1, [was])
     assert now.cluster_id != was.cluster_id
     assert not {member.id for member in now.members} & set(was.ids_committed)
 
@@ -72,8 +72,8 @@ def test_disks_restored_during_a_recovery_never_elect_a_leader(
                 assert name
         if not run.acted:
             run.world.tick()
-    run.calm_down()
-    assert not any(old.leader_id for old in run.world.given_up)
+    run.converge()
+    assert not any(old.leader_id for old in run.world.replaced)
 
 
 def test_recovery_never_starts_without_a_request() -> None:
@@ -84,7 +84,7 @@ def test_recovery_never_starts_without_a_request() -> None:
         if not run.acted:
             run.world.tick()
     assert plan.reason == "PermanentQuorumLoss"
-    assert not run.world.given_up
+    assert not run.world.replaced
 
 
 def test_node_that_has_seen_a_member_never_bootstraps() -> None:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from tests.model.kubernetes import ModelClaim, ModelPod, ModelStatefulSet, why_damaged
+from tests.model.kubernetes import ModelClaim, ModelPod, ModelStatefulSet, corruption_reason
 from tests.model.releases import level_of
 
 from raftkeeper_operator.observe.ensemble import NodeStatus
@@ -46,7 +46,7 @@ def observe(world: "World") -> ObservedState:
         ),
         budget=_observe_budget(world),
         drifted=world.drifted,
-        ensemble=None if world.deaf_ticks else world.ensemble.view(),
+        ensemble=None if world.unreachable_ticks else world.ensemble.view(),
         live_zones=frozenset({"", *ZONES} - kube.zones_down),
         previous=world.previous,
     )
@@ -111,15 +111,15 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         runnable_since_ms=pod.runnable_since_ms,
         problem="ImagePullBackOff" if bad else "",
         zone=pod.zone,
-        node=_observe_node(world, pod) if pod.running and not world.deaf_ticks else None,
+        node=_observe_node(world, pod) if pod.running and not world.unreachable_ticks else None,
     )
 
 
 def _observe_node(world: "World", pod: ModelPod) -> NodeStatus:
     disk = world.claim_of(pod).disk
-    ensembles = (world.ensemble, *world.given_up)
+    ensembles = (world.ensemble, *world.replaced)
     logged = next((e for e in ensembles if e.cluster_id == disk.cluster_id), None)
-    corruption = why_damaged(world.claim_of(pod), world.log_of(pod))
+    corruption = corruption_reason(world.claim_of(pod), world.log_of(pod))
     empty = "starting" if corruption else "waiting"
     return NodeStatus(
         state="member" if disk.member_id else empty,

@@ -7,23 +7,23 @@ the invariants, and `tick` advances time.
 from dataclasses import replace
 from typing import Any
 
-from tests.model.ensemble import Broken, Disk, ModelEnsemble, Rejected
-from tests.model.kubernetes import (
-    ModelClaim,
-    ModelKubernetes,
-    ModelPod,
-    ModelStatefulSet,
-    why_damaged,
-)
-from tests.model.losses import check_survivor, majority_is_gone
-from tests.model.promises import (
+from tests.model.ensemble import Disk, InvariantViolation, ModelEnsemble, Rejected
+from tests.model.invariants import (
     check_commitment,
     check_deletion,
     check_drains,
     check_empty_deletion,
     check_removal,
 )
-from tests.model.releases import can_meet, key_matches, level_of
+from tests.model.kubernetes import (
+    ModelClaim,
+    ModelKubernetes,
+    ModelPod,
+    ModelStatefulSet,
+    corruption_reason,
+)
+from tests.model.losses import check_survivor, majority_is_gone
+from tests.model.releases import can_interoperate, is_compatible, level_of
 from tests.model.view import observe
 
 from raftkeeper_operator.decide import plan as acts
@@ -70,10 +70,10 @@ class World:
     def __init__(self, desired: DesiredState, *, has_releases: bool = False) -> None:
         self.desired = desired
         self.now_ms = 1_000_000
-        self.kube = ModelKubernetes(bad_revisions={"bad"}, greedy_revisions={"greedy"})
+        self.kube = ModelKubernetes(bad_revisions={"bad"}, oversized_revisions={"greedy"})
         self.kube.log_volumes = bool(desired.log_bytes)
         self.ensemble = ModelEnsemble()
-        self.given_up: list[ModelEnsemble] = []
+        self.replaced: list[ModelEnsemble] = []
         """Ensembles that a forced recovery replaced. They must never have a leader again."""
         self.lost_disks: dict[str, Disk] = {}
         """Lost disks, by claim name. They may be restored later."""
@@ -81,14 +81,14 @@ class World:
         self.previous = PreviousStatus()
         self.taken_down: set[str] = set()
         """Pods that the operator stopped and that are not ready again yet."""
-        self.came_back: dict[str, int] = {}
+        self.restarted_at: dict[str, int] = {}
         """When each pod that the operator stopped became ready again."""
         self.lose_change = False
         self.deleting = False
-        self.deaf_ticks = 0
+        self.unreachable_ticks = 0
         """The number of ticks for which the operator cannot reach any member, as after the admin token is regenerated.
         """
-        self.refuses: set[str] = set()
+        self.rejected_actions: set[str] = set()
         """Key prefixes of the actions that the API server rejects."""
         self.drifted: tuple[DriftedObject, ...] = ()
         self.generation = 1
@@ -102,10 +102,10 @@ class World:
     def tick(self) -> None:
         """Advance everything except the operator by one step."""
         self.now_ms += TICK_MS
-        self.deaf_ticks = max(0, self.deaf_ticks - 1)
+        self.unreachable_ticks = max(0, self.unreachable_ticks - 1)
         self.kube.tick(self.now_ms)
         self._run_nodes()
-        for ensemble in (self.ensemble, *self.given_up):
+        for ensemble in (self.ensemble, *self.replaced):
             ensemble.tick(self.now_ms, lose_change=self.lose_change)
         self._check_replaced()
         self._replicate()
@@ -115,7 +115,7 @@ class World:
         here = {pod.name for pod in self.kube.pods.values() if pod.ready_since_ms}
         voters = {member.pod for member in self.ensemble.members if member.votes}
         back = self.taken_down & voters & here
-        self.came_back |= {name: self.kube.pods[name].ready_since_ms for name in back}
+        self.restarted_at |= {name: self.kube.pods[name].ready_since_ms for name in back}
         self.taken_down = (self.taken_down & voters) - here
 
     def _run_nodes(self) -> None:
@@ -123,13 +123,15 @@ class World:
         for pod in running.values():
             self._apply_recovery(pod)
         self._bootstrap(running)
-        for ensemble in (self.ensemble, *self.given_up):
-            disks = [self.claim_of(pod).disk for pod in running.values() if self.is_whole(pod)]
+        for ensemble in (self.ensemble, *self.replaced):
+            disks = [
+                self.claim_of(pod).disk for pod in running.values() if self.is_operational(pod)
+            ]
             ensemble.up = {d.member_id for d in disks if d.cluster_id == ensemble.cluster_id} - {0}
         member_ids = {member.incarnation: member.id for member in self.ensemble.members}
         for pod in running.values():
             disk, log = self.claim_of(pod).disk, self.log_of(pod)
-            if not self.is_whole(pod):
+            if not self.is_operational(pod):
                 continue
             if not disk.member_id and self.ensemble.leader_id and self.ensemble.before is None:
                 disk.member_id = member_ids.get(disk.incarnation, 0)
@@ -146,10 +148,10 @@ class World:
         all_up = pods and members <= self.ensemble.up
         return min(level_of(pod.revision) for pod in pods) if all_up else 0
 
-    def is_whole(self, pod: ModelPod) -> bool:
+    def is_operational(self, pod: ModelPod) -> bool:
         """Return whether the pod's disk is intact and its release is compatible with the ensemble."""
-        corruption = why_damaged(self.claim_of(pod), self.log_of(pod))
-        return not corruption and key_matches(pod.revision, self.level_in_use)
+        corruption = corruption_reason(self.claim_of(pod), self.log_of(pod))
+        return not corruption and is_compatible(pod.revision, self.level_in_use)
 
     def _apply_recovery(self, pod: ModelPod) -> None:
         """Apply `ensemble.recovery` to a starting node, before it contacts any peer."""
@@ -159,21 +161,27 @@ class World:
         incarnation = self.kube.fresh("life")
         if order.pod != pod.name:
             if self.ensemble.recovery_epoch >= order.epoch and self.member_of(pod):
-                raise Broken(f"{pod.name} discarded data that belongs to the recovered ensemble")
+                raise InvariantViolation(
+                    f"{pod.name} discarded data that belongs to the recovered ensemble"
+                )
             claim.disk = Disk(incarnation, recovery_epoch=order.epoch)
         elif not claim.disk.member_id:
             claim.disk.recovery_epoch = order.epoch
         else:
             old = self.ensemble
             if claim.disk.cluster_id != old.cluster_id:
-                raise Broken(f"{pod.name} recovered an ensemble that was already replaced")
-            self.given_up.append(old)
+                raise InvariantViolation(
+                    f"{pod.name} recovered an ensemble that was already replaced"
+                )
+            self.replaced.append(old)
             self.ensemble = old.succeed(claim.disk, order.survivor, order.epoch, incarnation)
 
     def _check_replaced(self) -> None:
-        for ensemble in self.given_up:
+        for ensemble in self.replaced:
             if ensemble.leader_id:
-                raise Broken(f"replaced ensemble {ensemble.cluster_id} elected a leader")
+                raise InvariantViolation(
+                    f"replaced ensemble {ensemble.cluster_id} elected a leader"
+                )
 
     def _replicate(self) -> None:
         """Copy the leader's log position to the members that have caught up."""
@@ -200,7 +208,7 @@ class World:
             # A node stops bootstrapping once a peer reports that it is a member. It rereads the
             # ConfigMap only on restart.
             others = [other for other in pods if other and other is not pod]
-            if any(self.claim_of(p).disk.member_id and self.is_whole(p) for p in others):
+            if any(self.claim_of(p).disk.member_id and self.is_operational(p) for p in others):
                 pod.may_bootstrap = ""
                 continue
             initial_members = [
@@ -209,9 +217,9 @@ class World:
             if len(initial_members) == len(addresses) and not any(
                 disk.member_id for _, disk in initial_members
             ):
-                if any(why_damaged(self.claim_of(p), self.log_of(p)) for p in pods if p):
+                if any(corruption_reason(self.claim_of(p), self.log_of(p)) for p in pods if p):
                     return
-                if not can_meet(p.revision for p in pods if p):
+                if not can_interoperate(p.revision for p in pods if p):
                     return
                 self.ensemble.bootstrap(initial_members)
                 for p in pods:
@@ -236,7 +244,7 @@ class World:
             for m in self.ensemble.members
         )
         leads = bool(self.ensemble.leader_id) and pod.running
-        serves = leads and mine and not pod.draining and self.is_whole(pod)
+        serves = leads and mine and not pod.draining and self.is_operational(pod)
         if serves and not pod.ready_since_ms:
             pod.ready_since_ms, pod.unready_since_ms = self.now_ms, 0
         elif not serves and (pod.ready_since_ms or not pod.unready_since_ms):
@@ -246,7 +254,7 @@ class World:
         """Delete all owned objects except the volumes, and create a cluster with the same name."""
         for claim in self.kube.claims.values():
             if claim.owner_uids and not claim.terminating:
-                raise Broken(
+                raise InvariantViolation(
                     f"volume {claim.name} must be retained, but would be deleted with the cluster"
                 )
             claim.owned = False
@@ -259,7 +267,7 @@ class World:
         self.revisions = Revisions()
         self.previous = PreviousStatus()
         self.taken_down.clear()
-        self.came_back.clear()
+        self.restarted_at.clear()
 
     # ---- what the operator sees ------------------------------------------------------------------
 
@@ -276,7 +284,7 @@ class World:
     def report(self, state: ObservedState, decided: acts.Plan) -> None:
         """Write the labels and status, as the operator does at the end of a reconcile."""
         for pod in self.kube.pods.values():
-            if not pod.running or why_damaged(self.claim_of(pod), self.log_of(pod)):
+            if not pod.running or corruption_reason(self.claim_of(pod), self.log_of(pod)):
                 continue
             disk = self.claim_of(pod).disk
             for claim in self.kube.claims.values():
@@ -322,7 +330,7 @@ class World:
 
     # ---- what the operator does ------------------------------------------------------------------
 
-    def carry_out(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
+    def execute(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
         """Execute one action.
 
         Args:
@@ -331,7 +339,7 @@ class World:
                 conflict.
             fresh: The action was decided on the current state, so it must be correct.
         """
-        if key_of(action).startswith(tuple(self.refuses)):
+        if key_of(action).startswith(tuple(self.rejected_actions)):
             raise Rejected("the object belongs to another owner")
         self._do(action, late=late, fresh=fresh)
         check_drains(self)
@@ -405,7 +413,7 @@ class World:
                 if member_id not in found:
                     return
                 if member_id == self.ensemble.leader_id and not late:
-                    raise Broken(f"member {member_id} is removed while it leads")
+                    raise InvariantViolation(f"member {member_id} is removed while it leads")
                 if fresh and found[member_id].votes:
                     check_removal(self, found[member_id])
                 self.ensemble.change(index, [m for m in members if m.id != member_id])
@@ -425,10 +433,10 @@ class World:
         if not serving:
             return
         if member == self.ensemble.leader_id and len(voters) > 1:
-            raise Broken(f"{pod.name} was taken down while it led")
+            raise InvariantViolation(f"{pod.name} was taken down while it led")
         self.taken_down.add(pod.name)
         if len(self.taken_down) > 1:
-            raise Broken(f"taken down at the same time: {sorted(self.taken_down)}")
+            raise InvariantViolation(f"taken down at the same time: {sorted(self.taken_down)}")
         if fresh and healthy:
             self._check_others(pod, {m.pod for m in voters.values()} - {pod.name})
 
@@ -438,9 +446,9 @@ class World:
         for name in sorted(others):
             other = self.kube.pods.get(name)
             if other is None or not (other.ready_since_ms or other.draining):
-                raise Broken(f"{pod.name} was taken down while {name} was unavailable")
-            if self.came_back.get(name) == other.ready_since_ms > healthy_ms:
-                raise Broken(f"{pod.name} was taken down before {name} had settled")
+                raise InvariantViolation(f"{pod.name} was taken down while {name} was unavailable")
+            if self.restarted_at.get(name) == other.ready_since_ms > healthy_ms:
+                raise InvariantViolation(f"{pod.name} was taken down before {name} had settled")
 
     def _change_kubernetes(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
         kube = self.kube
@@ -475,7 +483,9 @@ class World:
                 self._set_replicas(name, replicas, seen)
             case acts.SetPodTemplate(name, revision, seen):
                 if revision not in {*self.revisions.known, self.desired.revision}:
-                    raise (Rejected if late else Broken)(f"template {revision} is not known")
+                    raise (Rejected if late else InvariantViolation)(
+                        f"template {revision} is not known"
+                    )
                 kube.stateful_set_with(name, seen).revision = revision
                 known = tuple({*self.revisions.known, revision})
                 self._write_record(replace(self.revisions, known=known))
@@ -490,9 +500,9 @@ class World:
                 self._write_record(record)
             case acts.RejectRevision(revision, _, seen):
                 self._check_record(seen)
-                wrong = kube.bad_revisions | kube.greedy_revisions
-                if fresh and revision not in wrong and key_matches(revision, self.level_in_use):
-                    raise Broken(f"revision {revision} is rejected although it works")
+                wrong = kube.bad_revisions | kube.oversized_revisions
+                if fresh and revision not in wrong and is_compatible(revision, self.level_in_use):
+                    raise InvariantViolation(f"revision {revision} is rejected although it works")
                 self._write_record(replace(self.revisions, rejected=revision))
             case acts.SetDisruptionBudget(min_available, seen):
                 if seen != ("" if kube.budget is None else str(kube.budget_version)):
@@ -501,7 +511,7 @@ class World:
             case acts.FinishDeletion():
                 pass
             case _:
-                raise Broken(f"the model does not implement {action}")
+                raise InvariantViolation(f"the model does not implement {action}")
 
     def _drop_stateful_set(self, name: str, uid: str) -> None:
         if name not in self.kube.stateful_sets or self.kube.stateful_sets[name].uid != uid:
@@ -530,7 +540,7 @@ class World:
             voter = any(m.pod == pod.name and m.votes for m in self.ensemble.members)
             lost = pod.terminating and pod.claim_uid not in intact
             if voter and not lost and not self.desired.hibernate:
-                raise Broken(f"{pod.name} is deleted while it is still a voter")
+                raise InvariantViolation(f"{pod.name} is deleted while it is still a voter")
 
     def _check_bootstrap(self, seen: str) -> None:
         if self.kube.bootstrap is None or seen != str(self.kube.bootstrap_version):
@@ -544,9 +554,13 @@ class World:
         if existing - {*action.pods, *action.volumes}:
             raise Rejected("something appeared since the observation")
         if self.ensemble.view() is not None:
-            raise (Broken if fresh else Rejected)("recovery started while there is a leader")
+            raise (InvariantViolation if fresh else Rejected)(
+                "recovery started while there is a leader"
+            )
         if not self.majority_is_gone():
-            raise (Broken if fresh else Rejected)("recovery started while a majority is intact")
+            raise (InvariantViolation if fresh else Rejected)(
+                "recovery started while a majority is intact"
+            )
         if fresh and self.desired.force_quorum and not self.desired.force_quorum.survivor:
             voters = {member.id for member in self.ensemble.members if member.votes}
             reachable = [pod for pod in self.kube.pods.values() if self.member_of(pod) in voters]

@@ -5,7 +5,7 @@ import tracemalloc
 from typing import Any
 
 import pytest
-from tests.fake_api.objects import Refusal
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.clients.kube import Kube
@@ -60,7 +60,7 @@ async def test_concurrent_callers_share_one_failure(api: FakeApi, kube: Kube) ->
     now = [0.0]
     kube_nodes = Infrastructure(kube, lambda: now[0])
     api.faults.append(
-        lambda _method, path: Refusal(503, "Down", "etcd is down") if path == NODES_PATH else None
+        lambda _method, path: ApiError(503, "Down", "etcd is down") if path == NODES_PATH else None
     )
     found = await asyncio.gather(
         *(kube_nodes.kube_nodes() for _ in range(8)), return_exceptions=True
@@ -112,7 +112,7 @@ async def test_thousand_nodes_use_less_than_four_megabytes() -> None:
 
 async def test_forbidden_nodes_are_unknown_rather_than_deleted(api: FakeApi, kube: Kube) -> None:
     api.faults.append(
-        lambda _method, path: Refusal(403, "Forbidden", "no") if path == NODES_PATH else None
+        lambda _method, path: ApiError(403, "Forbidden", "no") if path == NODES_PATH else None
     )
     kube_nodes = await Infrastructure(kube).kube_nodes()
     assert kube_nodes.hosts() is None

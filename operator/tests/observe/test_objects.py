@@ -1,7 +1,7 @@
 """Tests for listing a cluster's objects when optional kinds are missing or failing."""
 
 import pytest
-from tests.fake_api.objects import Refusal
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
@@ -14,9 +14,9 @@ MONITORED = make_cluster({"monitoring": {"serviceMonitor": True, "prometheusRule
 
 
 def fail_requests(api: FakeApi, status: int, *words: str) -> None:
-    def fault(_method: str, path: str) -> Refusal | None:
+    def fault(_method: str, path: str) -> ApiError | None:
         matches = any(word in path for word in words)
-        return Refusal(status, "Broken", "the webhook timed out") if matches else None
+        return ApiError(status, "Broken", "the webhook timed out") if matches else None
 
     api.faults.append(fault)
 

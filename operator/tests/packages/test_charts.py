@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.fake_api.rights import granted
+from tests.fake_api.rbac import granted
 from tests.manifests.clusters import OPERATOR, make_cluster
 
 import raftkeeper_operator

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from tests.model.ensemble import Broken, Rejected
-from tests.model.kubernetes import ModelClaim, ModelPod, why_damaged
+from tests.model.ensemble import InvariantViolation, Rejected
+from tests.model.kubernetes import ModelClaim, ModelPod, corruption_reason
 
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.observe.desired_state import WhenScaled
@@ -22,9 +22,11 @@ def check_removal(world: "World", member: Member) -> None:
     voters = {voter.id for voter in world.ensemble.members if voter.votes}
     down = voters - world.ensemble.up - {member.id}
     if member.id in world.ensemble.up and down:
-        raise Broken(f"member {member.id} is removed while {sorted(down)} are down")
-    if Slot.of(member.pod) in Facts(world.observe()).wanted_slots and is_well(world, member):
-        raise Broken(f"member {member.id} of {member.pod} is removed although its disk is intact")
+        raise InvariantViolation(f"member {member.id} is removed while {sorted(down)} are down")
+    if Slot.of(member.pod) in Facts(world.observe()).wanted_slots and is_intact(world, member):
+        raise InvariantViolation(
+            f"member {member.id} of {member.pod} is removed although its disk is intact"
+        )
 
 
 def check_commitment(world: "World", pod: ModelPod) -> None:
@@ -32,10 +34,10 @@ def check_commitment(world: "World", pod: ModelPod) -> None:
     ensemble, member = world.ensemble, world.member_of(pod)
     before = {one.id for one in ensemble.before[0] if one.votes} if ensemble.before else set()
     if ensemble.view() is not None and member in before - {one.id for one in ensemble.members}:
-        raise Broken(f"{pod.name} was taken down before its removal was committed")
+        raise InvariantViolation(f"{pod.name} was taken down before its removal was committed")
 
 
-def is_well(world: "World", member: Member) -> bool:
+def is_intact(world: "World", member: Member) -> bool:
     """Return whether the member's volumes are intact, whether or not they can be mounted now."""
     claims = world.kube.claims
     data, log = claims.get(f"data-{member.pod}"), claims.get(f"log-{member.pod}")
@@ -45,7 +47,7 @@ def is_well(world: "World", member: Member) -> bool:
     if world.kube.log_volumes and log is None:
         return False
     gone = any(claim.lost or claim.terminating for claim in mine)
-    return not gone and not why_damaged(data, log)
+    return not gone and not corruption_reason(data, log)
 
 
 def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
@@ -61,13 +63,13 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
     if disk.member_id in named and disk.cluster_id == ensemble.cluster_id:
         if late:
             raise Rejected("the volume belongs to a member")
-        raise Broken(f"volume {claim.name} of member {disk.member_id} is deleted")
+        raise InvariantViolation(f"volume {claim.name} of member {disk.member_id} is deleted")
     # If the slot's voter has lost its disk, the volume may be deleted despite the Retain policy.
     slot = claim.name.partition("-")[2]
     is_free = not any(member.pod == slot for member in ensemble.members)
     is_retained = is_free and world.desired.when_scaled is WhenScaled.RETAIN and not late
-    if is_retained and disk.member_id and not claim.lost and not is_damaged(world, claim):
-        raise Broken(f"volume {claim.name} is deleted although it must be retained")
+    if is_retained and disk.member_id and not claim.lost and not is_corrupt(world, claim):
+        raise InvariantViolation(f"volume {claim.name} is deleted although it must be retained")
 
 
 def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> None:
@@ -82,18 +84,22 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
         problem = (
             f"volume {claim.name} is discarded although it holds member {claim.disk.member_id}"
         )
-        raise (Broken if fresh else Rejected)(problem)
+        raise (InvariantViolation if fresh else Rejected)(problem)
     pod = world.kube.pods.get(claim.name.partition("-")[2])
     is_open = bootstrap["open"] == "true" or bootstrap["cluster_id"]
     if is_open or pod is None or not pod.running:
         raise Rejected("the node did not confirm that the volume is empty")
 
 
-def is_damaged(world: "World", claim: ModelClaim) -> bool:
+def is_corrupt(world: "World", claim: ModelClaim) -> bool:
     """Return whether the slot's data and log volumes are inconsistent."""
     slot = claim.name.partition("-")[2]
     data, log = world.kube.claims.get(f"data-{slot}"), world.kube.claims.get(f"log-{slot}")
-    return data is None or bool(why_damaged(data, log)) or (log is None) is world.kube.log_volumes
+    return (
+        data is None
+        or bool(corruption_reason(data, log))
+        or (log is None) is world.kube.log_volumes
+    )
 
 
 def check_drains(world: "World") -> None:
@@ -108,4 +114,4 @@ def check_drains(world: "World") -> None:
         if len(voters) < 2 or not voters <= ensemble.up or not evictable & voters:
             continue
         if len(voters) - 1 < quorum(len(voters)):
-            raise Broken(f"a drain may take one of {len(voters)} voters")
+            raise InvariantViolation(f"a drain may take one of {len(voters)} voters")

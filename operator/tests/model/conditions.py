@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from tests.model.ensemble import Broken
-from tests.model.promises import is_well
+from tests.model.ensemble import InvariantViolation
+from tests.model.invariants import is_intact
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.facts import Facts, quorum
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 C = ConditionType
 
 
-def check_truths(world: "World", state: ObservedState, plan: Plan) -> None:
+def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
     """Check the conditions computed from a fresh observation. Unknown conditions are skipped."""
     for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
         known = PREDICATES.get(ConditionType(kind))
@@ -28,7 +28,9 @@ def check_truths(world: "World", state: ObservedState, plan: Plan) -> None:
         predicate, true_only = known
         actual = predicate(world)
         if actual != (status == "True") and (status == "True" or not true_only):
-            raise Broken(f"{kind} is incorrectly reported as {status} ({reason}): {message}")
+            raise InvariantViolation(
+                f"{kind} is incorrectly reported as {status} ({reason}): {message}"
+            )
 
 
 def _voters(world: "World") -> list[Member]:
@@ -69,7 +71,7 @@ def _tolerates_zone_failure(world: "World") -> bool:
 
 
 def _disks_intact(world: "World") -> bool:
-    return all(is_well(world, voter) for voter in _voters(world))
+    return all(is_intact(world, voter) for voter in _voters(world))
 
 
 def _needs_recovery(world: "World") -> bool:

@@ -5,7 +5,7 @@ The other tests in this package run with the same role, so they fail if a permis
 
 import pytest
 from tests.fake_api.objects import Object
-from tests.fake_api.rights import Right, all_granted
+from tests.fake_api.rbac import Right, all_granted
 from tests.flow.controllers import SPACE
 from tests.flow.test_flow import World, world
 
