@@ -45,7 +45,9 @@ async def fill(peer: Server, znodes: int) -> None:
         async with connected(Target(peer.address), 30) as session:
             for parent in parents:
                 paths = [f"/p{parent}", *(f"/p{parent}/child-{n}" for n in range(PER_PARENT))]
-                replies = await session.ask([wire.create_request(path, znode) for path in paths])
+                replies = await session.send_batch(
+                    [wire.create_request(path, znode) for path in paths]
+                )
                 assert not any(reply.error for reply in replies)
 
     await asyncio.gather(*(create() for _ in range(SESSIONS)))

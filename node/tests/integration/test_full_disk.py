@@ -13,7 +13,7 @@ import pytest
 from harness.cluster import Node
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper.client.wire import explain
+from raftkeeper.client.wire import describe_error
 
 MIB = 1024 * 1024
 
@@ -55,7 +55,7 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
                 error = client.set("/a", b"x" * 500_000).error
                 written += error == 0
             assert error == -1, f"{written} writes of 0.5 MB were taken by a full disk"
-            assert "full disk" in explain(error), "so a migration into this node names it"
+            assert "full disk" in describe_error(error), "so a migration into this node names it"
             assert len(client.get("/a").data()) == 500_000
             assert node.readiness()[1]["writes_rejected"]
             assert node.events("storage.full")

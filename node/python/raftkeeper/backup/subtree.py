@@ -71,7 +71,9 @@ def _delete(client: EngineClient, root: str) -> None:
         elif error in (wire.OK, wire.NO_NODE):
             pending.pop()
         else:
-            raise BackupError(f"cannot exclude {path} from the backup: {wire.explain(error)}")
+            raise BackupError(
+                f"cannot exclude {path} from the backup: {wire.describe_error(error)}"
+            )
 
 
 def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> dict[str, Any]:

@@ -69,15 +69,15 @@ class Reply(NamedTuple):
     body: bytes
 
 
-class AnswerSource(Protocol):
+class RequestSender(Protocol):
     """An object that executes requests: a session, a pool of sessions, or an in-process engine."""
 
-    def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         """Send the requests, and return a future for their responses in request order."""
 
 
-class SingleSession(AnswerSource, Protocol):
-    """An AnswerSource that executes requests in order, on one server."""
+class SingleSession(RequestSender, Protocol):
+    """An RequestSender that executes requests in order, on one server."""
 
     @property
     def zxid(self) -> int:
@@ -109,12 +109,12 @@ class Session(asyncio.Protocol):
 
     def __init__(self, on_event: Callable[[int, str], None]) -> None:
         self._on_event = on_event
-        self._held = bytearray()
+        self._received = bytearray()
         self._xid = 0
-        self._answered_xid = 0
-        self._asked: deque[tuple[int, list[Reply], asyncio.Future[list[Reply]]]] = deque()
+        self._last_response_xid = 0
+        self._batches: deque[tuple[int, list[Reply], asyncio.Future[list[Reply]]]] = deque()
         """The batches in flight, oldest first: (request count, responses so far, future)."""
-        self._first: asyncio.Future[list[Reply]] | None = None
+        self._handshake: asyncio.Future[list[Reply]] | None = None
         self._transport: asyncio.Transport | None = None
         self._pings: asyncio.TimerHandle | None = None
         self._silent_pings = 0
@@ -139,9 +139,9 @@ class Session(asyncio.Protocol):
         self.is_lost = True
         if self._pings is not None:
             self._pings.cancel()
-        waiting = [future for _, _, future in self._asked]
-        waiting += [self._first] if self._first is not None else []
-        self._asked.clear()
+        waiting = [future for _, _, future in self._batches]
+        waiting += [self._handshake] if self._handshake is not None else []
+        self._batches.clear()
         for future in waiting:
             if not future.done():
                 future.set_exception(ConnectionLost())
@@ -150,19 +150,19 @@ class Session(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._silent_pings = 0
-        held = self._held
-        held += data
-        at, end = 0, len(held)
+        received = self._received
+        received += data
+        at, end = 0, len(received)
         while end - at >= 4:
-            length = int.from_bytes(held[at : at + 4], "big")
+            length = int.from_bytes(received[at : at + 4], "big")
             if length > REPLY_BYTES_MAX:
                 self.abort()
                 return
             if end - at - 4 < length:
                 break
-            self._take(bytes(held[at + 4 : at + 4 + length]))
+            self._on_frame(bytes(received[at + 4 : at + 4 + length]))
             at += 4 + length
-        del held[:at]
+        del received[:at]
 
     async def begin(self, server: Server) -> None:
         """Open the session and authenticate.
@@ -171,17 +171,17 @@ class Session(asyncio.Protocol):
             ConnectionLost: The server rejected the session or closed the connection.
             MigrationError: The server rejected a credential.
         """
-        (answer,) = await self._say_first(wire.connect_frame(TIMEOUT_MS))
-        if int.from_bytes(answer.body[4:8], "big", signed=True) <= 0:
+        (response,) = await self._send_handshake(wire.connect_frame(TIMEOUT_MS))
+        if int.from_bytes(response.body[4:8], "big", signed=True) <= 0:
             raise ConnectionLost
         for scheme, credential in server.identities:
-            (answer,) = await self._say_first(wire.auth_frame(scheme, credential))
-            if int.from_bytes(answer.body[12:16], "big", signed=True) != wire.OK:
+            (response,) = await self._send_handshake(wire.auth_frame(scheme, credential))
+            if int.from_bytes(response.body[12:16], "big", signed=True) != wire.OK:
                 raise MigrationError(f"{server.addresses} rejected the {scheme} credentials")
-        self._first = None
+        self._handshake = None
         self._ping()
 
-    def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         """Send a batch of requests immediately.
 
         Args:
@@ -203,7 +203,7 @@ class Session(asyncio.Protocol):
                 xid = (xid + 1) & 0x7FFFFFFF
                 frames += (_LENGTH_AND_XID.pack(len(request) + 4, xid), request)
             self._xid = xid
-            self._asked.append((len(requests), [], future))
+            self._batches.append((len(requests), [], future))
             self._transport.write(b"".join(frames))
         return future
 
@@ -215,41 +215,43 @@ class Session(asyncio.Protocol):
     async def close(self) -> None:
         """End the session if the server is still reachable, and close the connection."""
         try:
-            await asyncio.wait_for(self.ask([wire.request(wire.CLOSE_SESSION, b"")]), CONNECT_S)
+            await asyncio.wait_for(
+                self.send_batch([wire.request(wire.CLOSE_SESSION, b"")]), CONNECT_S
+            )
         except (ConnectionLost, TimeoutError):
             pass
         self.abort()
 
-    def _say_first(self, frame: bytes) -> "asyncio.Future[list[Reply]]":
-        self._first = asyncio.get_running_loop().create_future()
+    def _send_handshake(self, frame: bytes) -> "asyncio.Future[list[Reply]]":
+        self._handshake = asyncio.get_running_loop().create_future()
         if self._transport is None or self.is_lost:
             raise ConnectionLost
         self._transport.write(frame)
-        return self._first
+        return self._handshake
 
-    def _take(self, frame: bytes) -> None:
-        if self._first is not None:
-            if not self._first.done():
-                self._first.set_result([Reply(wire.OK, frame)])
+    def _on_frame(self, frame: bytes) -> None:
+        if self._handshake is not None:
+            if not self._handshake.done():
+                self._handshake.set_result([Reply(wire.OK, frame)])
             return
         xid, zxid, error = _REPLY_HEADER.unpack_from(frame)
         if xid == wire.XID_EVENT:
             self._on_event(*wire.parse_event(frame[16:]))
-        elif xid != wire.XID_PING and self._asked:
+        elif xid != wire.XID_PING and self._batches:
             # The server skipped a request, so later responses would be matched to the wrong
             # requests.
-            if xid != (self._answered_xid + 1) & 0x7FFFFFFF:
+            if xid != (self._last_response_xid + 1) & 0x7FFFFFFF:
                 self.has_dropped_request = True
                 self.abort()
                 return
-            self._answered_xid = xid
-            count, replies, future = self._asked[0]
-            replies.append(tuple.__new__(Reply, (error, frame[16:])))
-            if len(replies) == count:
+            self._last_response_xid = xid
+            count, responses, future = self._batches[0]
+            responses.append(tuple.__new__(Reply, (error, frame[16:])))
+            if len(responses) == count:
                 self.zxid = zxid
-                self._asked.popleft()
+                self._batches.popleft()
                 if not future.done():
-                    future.set_result(replies)
+                    future.set_result(responses)
 
     def _ping(self) -> None:
         self._silent_pings += 1
@@ -263,40 +265,42 @@ class Session(asyncio.Protocol):
 Check = Callable[[Session], Awaitable[None]]
 
 
-class Readers:
-    """A pool of sessions for reads, with no ordering between sessions. Use `read_by_many` to open one."""
+class ReaderPool:
+    """A pool of sessions for reads, with no ordering between sessions. Use `reader_pool` to open one."""
 
-    def __init__(self, sessions: Sequence[AnswerSource]) -> None:
+    def __init__(self, sessions: Sequence[RequestSender]) -> None:
         self._sessions = sessions
 
-    def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         """Split reads across the sessions and return a future for the responses, in request order.
 
         Each session sends `sync` first, because its server may be lagging.
         """
         share = max(-(-len(requests) // len(self._sessions)), SHARE_MIN)
         starts = range(0, len(requests), share)
-        asked = [
-            session.ask([wire.path_request(wire.SYNC, "/"), *requests[start : start + share]])
+        batches = [
+            session.send_batch(
+                [wire.path_request(wire.SYNC, "/"), *requests[start : start + share]]
+            )
             for start, session in zip(starts, self._sessions, strict=False)
         ]
-        answer = asyncio.ensure_future(_join(asked))
-        answer.add_done_callback(lambda done: done.cancelled() or done.exception())
-        return answer
+        response = asyncio.ensure_future(_join(batches))
+        response.add_done_callback(lambda done: done.cancelled() or done.exception())
+        return response
 
 
-async def _join(asked: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]:
-    return [reply for replies in await asyncio.gather(*asked) for reply in replies[1:]]
+async def _join(batches: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]:
+    return [reply for responses in await asyncio.gather(*batches) for reply in responses[1:]]
 
 
 @asynccontextmanager
-async def read_by_many(first: Session, server: Server) -> AsyncIterator[Readers]:
+async def reader_pool(first: Session, server: Server) -> AsyncIterator[ReaderPool]:
     """Yield a pool of `first` and as many additional sessions as the server's connection limit allows."""
     others = [_open(server, 0, lambda *_: None) for _ in range(READERS - 1)]
     opened = await asyncio.gather(*others, return_exceptions=True)
     sessions = [session for session in opened if isinstance(session, Session)]
     try:
-        yield Readers([first, *sessions])
+        yield ReaderPool([first, *sessions])
     finally:
         await asyncio.gather(*(session.close() for session in sessions))
 

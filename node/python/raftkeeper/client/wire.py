@@ -85,7 +85,7 @@ class Stat(NamedTuple):
         return self.cversion != self.children
 
 
-class Head(NamedTuple):
+class ZnodeMetadata(NamedTuple):
     """A znode's ACL and Stat, as getACL returns them. The Stat gives the data length before the data is read."""
 
     acl: bytes
@@ -130,7 +130,7 @@ def count_creations(cversion: int, children: int) -> int:
     return ((cversion + children + 1) & 0xFFFFFFFF) >> 1
 
 
-def cut(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
+def split_by_size(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
     """Yield consecutive slices whose lengths add up to at most `bytes_max`, unless one item alone exceeds it."""
     start, size = 0, 0
     for at, length in enumerate(lengths):
@@ -343,7 +343,7 @@ def parse_names(body: bytes) -> list[str]:
     return names
 
 
-def explain(error: int) -> str:
+def describe_error(error: int) -> str:
     """Return a description of an error code for the user."""
     return ERRORS.get(error, f"error {error}")
 

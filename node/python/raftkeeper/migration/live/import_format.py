@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from raftkeeper.client import wire
-from raftkeeper.client.wire import STAT_BYTES, Head, Stat
+from raftkeeper.client.wire import STAT_BYTES, Stat, ZnodeMetadata
 
 DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER = 1, 2, 4, 8, 16
 UNCHANGED, CREATED, UPDATED, DELETED = range(4)
@@ -36,7 +36,7 @@ Result = tuple[int, int, int, int]
 """The target's error code, kind of change, number of children and digest. A plain tuple, for speed."""
 
 
-def encode_znode(path: str, head: Head, content: bytes) -> Record:
+def encode_znode(path: str, head: ZnodeMetadata, content: bytes) -> Record:
     """Encode a znode from the responses to getACL (`head`) and to a later getData (`content`).
 
     The ACL version comes from the same response as the ACL, so a change between the two reads

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple, Self
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import (
-    AnswerSource,
     CannotWrite,
     MigrationError,
+    RequestSender,
     Server,
     Session,
     SingleSession,
@@ -61,7 +61,7 @@ async def _authorize(session: Session) -> None:
     status = await _read_status(session)
     path, port = Path(status.token_file), session.endpoint[1]
     if not status.is_superuser and session.is_local and (token := read_token(path, port)):
-        await session.ask([wire.auth_request("token", token)])
+        await session.send_batch([wire.auth_request("token", token)])
         status = await _read_status(session)
     if not status.is_superuser:
         raise UnusableServer(
@@ -71,10 +71,12 @@ async def _authorize(session: Session) -> None:
         )
 
 
-async def _read_status(session: AnswerSource) -> Status:
-    ((error, body),) = await session.ask([_STATUS_REQUEST])
+async def _read_status(session: RequestSender) -> Status:
+    ((error, body),) = await session.send_batch([_STATUS_REQUEST])
     if error != wire.OK:
-        raise UnusableServer(f"expected a RaftKeeper that can import znodes: {wire.explain(error)}")
+        raise UnusableServer(
+            f"expected a RaftKeeper that can import znodes: {wire.describe_error(error)}"
+        )
     is_superuser, request_bytes_max = _STATUS.unpack_from(body)
     return Status(is_superuser, request_bytes_max, body[_STATUS.size + 4 :].decode())
 
@@ -143,7 +145,10 @@ class Importer:
 
     def _batches(self, encoded: Sequence[bytes]) -> list[bytes]:
         bytes_max = min(BATCH_BYTES, self._request_bytes_max - HEADER_BYTES)
-        return [b"".join(encoded[part]) for part in wire.cut(list(map(len, encoded)), bytes_max)]
+        return [
+            b"".join(encoded[part])
+            for part in wire.split_by_size(list(map(len, encoded)), bytes_max)
+        ]
 
     async def _write_in_two(self, options: bytes, record: Record, bytes_max: int) -> Result:
         """Write a znode whose data fits into a request, but not together with its metadata."""
@@ -166,7 +171,7 @@ class Importer:
         results: list[Result] = []
         for _ in range(ATTEMPTS_MAX):
             header = wire.request(wire.IMPORT, self._epoch.to_bytes(4))
-            replies = await self.session.ask([header + batch for batch in batches])
+            replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:
                     # Another migration has started an epoch. This one is still connected, so it joins that epoch.
@@ -176,7 +181,9 @@ class Importer:
                 if error == wire.SYSTEM_ERROR:
                     raise _out_of_space("a batch of znodes")
                 if error != wire.OK:
-                    raise MigrationError(f"the target rejected an import: {wire.explain(error)}")
+                    raise MigrationError(
+                        f"the target rejected an import: {wire.describe_error(error)}"
+                    )
                 results += import_format.parse_results(body)
             else:
                 return results
@@ -188,4 +195,6 @@ def _next_epoch(zxid: int) -> int:
 
 
 def _out_of_space(what: str) -> CannotWrite:
-    return CannotWrite(f"{what} cannot be written to the target: {wire.explain(wire.SYSTEM_ERROR)}")
+    return CannotWrite(
+        f"{what} cannot be written to the target: {wire.describe_error(wire.SYSTEM_ERROR)}"
+    )

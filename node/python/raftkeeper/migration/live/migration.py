@@ -22,9 +22,9 @@ from raftkeeper.client.session import (
     Server,
     Session,
     connected,
-    read_by_many,
+    reader_pool,
 )
-from raftkeeper.client.wire import Head
+from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live.findings import CutoverResult, Findings, Outcome
 from raftkeeper.migration.live.importer import Importer, connected_as_superuser
 from raftkeeper.migration.live.ledger import Ledger
@@ -211,7 +211,7 @@ class Migration:
                     self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
                     connected(self._plan.source, timeout_s, self.changes.on_event) as source,
-                    read_by_many(source, self._plan.source) as sessions,
+                    reader_pool(source, self._plan.source) as sessions,
                     connected_as_superuser(
                         self._plan.target, timeout_s, self._on_target_event
                     ) as target,
@@ -318,7 +318,7 @@ class Migration:
         """
         root = self._plan.root
         try:
-            reply, _ = await source.ask(
+            reply, _ = await source.send_batch(
                 [wire.watch_request(root), wire.read_request(wire.EXISTS, root)]
             )
             self._can_watch = reply.error == wire.OK
@@ -335,10 +335,10 @@ class Migration:
     async def _watch_target(self, target: Session, importer: Importer) -> None:
         """Watch for other writers. The ledger describes the target only if there are none."""
         self._importer = importer
-        ((error, _),) = await target.ask([wire.watch_request(self._plan.root)])
+        ((error, _),) = await target.send_batch([wire.watch_request(self._plan.root)])
         if error != wire.OK:
             raise MigrationError(
-                f"cannot watch {self._plan.root} in the target: {wire.explain(error)}"
+                f"cannot watch {self._plan.root} in the target: {wire.describe_error(error)}"
             )
 
     def _on_target_event(self, _kind: int, path: str) -> None:
@@ -364,7 +364,7 @@ class Migration:
         """Scan the whole tree, and copy the znodes that changed since the last scan."""
         now = asyncio.get_running_loop().time
         started_at, is_final = now(), self.changes.writers_stopped
-        await source.ask([wire.path_request(wire.SYNC, self._plan.root)])
+        await source.send_batch([wire.path_request(wire.SYNC, self._plan.root)])
         await TreeReader(source).heads([self._plan.root])
         reached = source.zxid
         await copy.copy_all(self._since, is_abandoned)
@@ -399,7 +399,7 @@ class Migration:
                 )
             event_count = self.changes.event_count
             await self._catch_up(copy, source)
-            await source.ask([wire.path_request(wire.SYNC, self._plan.root)])
+            await source.send_batch([wire.path_request(wire.SYNC, self._plan.root)])
         await copy.retry_differing()
         await importer.advance(source.zxid)
         self._since = source.zxid
@@ -439,7 +439,7 @@ class Migration:
             chunk = late[start : start + CHUNK_ZNODES]
             for path, head in zip(chunk, await readers.heads(chunk), strict=True):
                 if (
-                    isinstance(head, Head)
+                    isinstance(head, ZnodeMetadata)
                     and not head.stat.is_ephemeral
                     and head.stat.mzxid > self._since
                 ):

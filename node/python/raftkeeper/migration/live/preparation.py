@@ -1,8 +1,8 @@
 """Preflight checks, and the one-off copy that restores a backup into a running ensemble."""
 
 from raftkeeper.client import wire
-from raftkeeper.client.session import AnswerSource, MigrationError, SingleSession
-from raftkeeper.client.wire import Head
+from raftkeeper.client.session import MigrationError, RequestSender, SingleSession
+from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.migration.live.importer import Importer
 from raftkeeper.migration.live.ledger import Ledger
@@ -23,14 +23,17 @@ def check_path(path: str) -> None:
 
 
 async def check_target_empty(
-    source: AnswerSource, target: AnswerSource, root: str, option: str
+    source: RequestSender, target: RequestSender, root: str, option: str
 ) -> None:
     """Raise MigrationError if `root` has children on the target, or has data that differs from the source's.
 
     `option` is the flag that would allow overwriting them, or '' if the user has already given it.
     """
     request = wire.read_request(wire.GET_DATA, root)
-    (source_root,), (target_root,) = await source.ask([request]), await target.ask([request])
+    (source_root,), (target_root,) = (
+        await source.send_batch([request]),
+        await target.send_batch([request]),
+    )
     differs = wire.parse_data(target_root.body) not in (b"", wire.parse_data(source_root.body))
     listed = await TreeReader(target).names(
         [root, ZOOKEEPER] if root == "/" else [root], PathReport()
@@ -55,12 +58,12 @@ async def check_target_empty(
 
 
 async def check_source_and_target(
-    source: TreeReader, target: AnswerSource, root: str, option: str
+    source: TreeReader, target: RequestSender, root: str, option: str
 ) -> None:
     """Raise MigrationError unless `root` is readable on the source and passes `check_target_empty`."""
     (head,) = await source.heads([root])
-    if not isinstance(head, Head):
-        raise MigrationError(f"cannot read {root} on the source: {wire.explain(head)}")
+    if not isinstance(head, ZnodeMetadata):
+        raise MigrationError(f"cannot read {root} on the source: {wire.describe_error(head)}")
     await check_target_empty(source.session, target, root, option)
 
 
@@ -71,7 +74,7 @@ async def copy_ancestors(source: TreeReader, target: Importer, root: str) -> Non
         path = parent_of(path)
         ancestors.append(path)
     heads = zip(ancestors, await TreeReader(target.session).heads(ancestors), strict=True)
-    missing = [path for path, found in heads if not isinstance(found, Head)]
+    missing = [path for path, found in heads if not isinstance(found, ZnodeMetadata)]
     await TreeCopy(source, target, root, ledger=Ledger(), findings=Findings()).copy(missing)
 
 

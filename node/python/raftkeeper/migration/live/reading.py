@@ -7,13 +7,13 @@ from typing import Final
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import (
-    AnswerSource,
     CannotReach,
     ConnectionLost,
+    RequestSender,
     Server,
     connected,
 )
-from raftkeeper.client.wire import Head
+from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.server.system_paths import CONFIG, KEEPER, is_server_metadata
 
@@ -46,11 +46,13 @@ async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
     # Other servers close the connection on an unknown request. A second attempt rules out other causes.
     for _ in range(2):
         async with connected(server, timeout_s) as session:
-            exists = [reply.error == wire.OK for reply in await session.ask(checks)]
+            exists = [reply.error == wire.OK for reply in await session.send_batch(checks)]
             if not all(exists):
                 return Dialect(has_multi_read=not exists[0])
             with suppress(ConnectionLost):
-                status, _ = await session.ask([wire.request(wire.IMPORT_STATUS, b""), checks[0]])
+                status, _ = await session.send_batch(
+                    [wire.request(wire.IMPORT_STATUS, b""), checks[0]]
+                )
                 is_ours = status.error == wire.OK
                 return Dialect(reveals_types=is_ours, has_multi_read=is_ours)
     return Dialect()
@@ -60,15 +62,17 @@ async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
 class TreeReader:
     """Reads znodes in bulk. It never writes."""
 
-    session: AnswerSource
+    session: RequestSender
     dialect: Dialect = Dialect()
 
-    async def heads(self, paths: Sequence[str]) -> list[Head | int]:
+    async def heads(self, paths: Sequence[str]) -> list[ZnodeMetadata | int]:
         """Return the ACL and Stat of each znode, or an error code."""
         operation = wire.GET_ACL_AND_TYPE if self.dialect.reveals_types else wire.GET_ACL
         found = await self._read([wire.path_request(operation, path) for path in paths])
         return [
-            body if isinstance(body, int) else Head(wire.parse_acl(body), wire.parse_stat(body))
+            body
+            if isinstance(body, int)
+            else ZnodeMetadata(wire.parse_acl(body), wire.parse_stat(body))
             for body in found
         ]
 
@@ -85,13 +89,13 @@ class TreeReader:
         return {path: wire.parse_names(body) for path, body in _readable(paths, found, unreadable)}
 
     async def _read(self, requests: Sequence[bytes]) -> list[bytes | int]:
-        found = [error or body for error, body in await self.session.ask(requests)]
+        found = [error or body for error, body in await self.session.send_batch(requests)]
         _check_served(found)
         return found
 
     async def _multi_read(self, paths: Sequence[str]) -> list[bytes | int] | None:
         """Return None if the server rejects a multiRead as a whole."""
-        parts = wire.cut([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
+        parts = wire.split_by_size([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
         found: list[bytes | int] = []
         for body in await self._read([wire.multi_data_request(paths[part]) for part in parts]):
             if isinstance(body, int):
@@ -105,7 +109,7 @@ def _check_served(found: Sequence[bytes | int]) -> None:
     """Raise on errors that are unrelated to the znode. Ignoring them would skip it while the digests still match."""
     for error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
         if error in found:
-            raise CannotReach(f"a server is not serving reads: {wire.explain(error)}")
+            raise CannotReach(f"a server is not serving reads: {wire.describe_error(error)}")
 
 
 def _readable(
@@ -119,23 +123,25 @@ def _readable(
         if not isinstance(body, int):
             yield path, body
         elif body != wire.NO_NODE:
-            unreadable.add(path, PERMISSION_DENIED if body == wire.NO_AUTH else wire.explain(body))
+            unreadable.add(
+                path, PERMISSION_DENIED if body == wire.NO_AUTH else wire.describe_error(body)
+            )
 
 
 def select_for_copy(
-    paths: Sequence[str], heads: Sequence[Head | int], findings: Findings
-) -> dict[str, Head | None]:
+    paths: Sequence[str], heads: Sequence[ZnodeMetadata | int], findings: Findings
+) -> dict[str, ZnodeMetadata | None]:
     """Map each path to the head that the target should have, or to None if the znode is deleted or ephemeral.
 
     Unreadable znodes are recorded in `findings` and omitted.
     """
-    copied: dict[str, Head | None] = {}
+    copied: dict[str, ZnodeMetadata | None] = {}
     unreadable, ephemerals = findings.unreadable, findings.ephemerals
     for path, head in zip(paths, heads, strict=True):
         if isinstance(head, int):
             if head != wire.NO_NODE:
                 unreadable.add(
-                    path, PERMISSION_DENIED if head == wire.NO_AUTH else wire.explain(head)
+                    path, PERMISSION_DENIED if head == wire.NO_AUTH else wire.describe_error(head)
                 )
                 continue
             copied[path] = None

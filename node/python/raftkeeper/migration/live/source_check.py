@@ -86,7 +86,7 @@ async def _drops_unknown_requests(server: Server) -> bool:
     """Return whether addWatch gets no response. Other servers respond or close the connection."""
     async with connected(server, CONNECT_S) as probe:
         with suppress(ConnectionLost):
-            await probe.ask([wire.watch_request("/"), wire.read_request(wire.EXISTS, "/")])
+            await probe.send_batch([wire.watch_request("/"), wire.read_request(wire.EXISTS, "/")])
         return probe.has_dropped_request
 
 

@@ -7,7 +7,7 @@ from array import array
 from collections.abc import Callable, Sequence
 
 from raftkeeper.client import wire
-from raftkeeper.client.wire import NO_NODE, OPEN_ACL, Head
+from raftkeeper.client.wire import NO_NODE, OPEN_ACL, ZnodeMetadata
 from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.migration.live.import_format import stamp_of
 from raftkeeper.migration.live.ledger import BUCKETS, Ledger, add_to_bucket
@@ -21,7 +21,7 @@ UNREADABLE = "unreadable (descendants cannot be counted)"
 QUOTAS = f"in {QUOTA} (set any quotas again on the target)"
 RESERVED_PATH = "user data at a reserved path"
 
-Heads = list[tuple[str, Head]]
+Heads = list[tuple[str, ZnodeMetadata]]
 
 
 async def count_all(source: TreeReader, root: str, findings: Findings) -> None:
@@ -77,13 +77,13 @@ async def find_late(
 
 async def _read_heads(
     source: TreeReader, paths: Sequence[str], findings: Findings, ledger: Ledger | None
-) -> dict[str, Head | int]:
+) -> dict[str, ZnodeMetadata | int]:
     """Return the head of each znode. With a ledger, only the Stat is reliable for a znode that was copied.
 
     Its ACL need not be read again, because the stamp covers the ACL version. That allows multiRead, which is several
     times faster, but has no getACL and returns the data.
     """
-    found: dict[str, Head | int] = {}
+    found: dict[str, ZnodeMetadata | int] = {}
     if ledger is not None and source.dialect.has_multi_read:
         skipped = {*filter(is_reserved, paths), *filter(ledger.is_large, paths)}
         for named in filter(None, (findings.unreadable, findings.ephemerals)):
@@ -91,7 +91,9 @@ async def _read_heads(
         contents = await source.contents(
             [path for path in paths if path not in skipped], PathReport()
         )
-        found = {path: Head(OPEN_ACL, wire.parse_stat(body)) for path, body in contents.items()}
+        found = {
+            path: ZnodeMetadata(OPEN_ACL, wire.parse_stat(body)) for path, body in contents.items()
+        }
     others = [path for path in paths if path not in found]
     found.update(zip(others, await source.heads(others), strict=True))
     return found
@@ -115,12 +117,14 @@ async def _scan(
         heads = {path: head for path, head in copied.items() if head is not None}
         # A readable ACL does not prove that the data is readable.
         protected = [path for path, head in heads.items() if head.acl != OPEN_ACL]
-        for piece in wire.cut([heads[path].stat.data_length for path in protected], PIECE_BYTES):
+        for piece in wire.split_by_size(
+            [heads[path].stat.data_length for path in protected], PIECE_BYTES
+        ):
             await source.contents(protected[piece], findings.unreadable)
         parents = [
             path
             for path, head in found.items()
-            if isinstance(head, Head)
+            if isinstance(head, ZnodeMetadata)
             and head.stat.children
             and (path in heads or path not in ordinary)
         ]
@@ -142,9 +146,9 @@ async def _scan(
     findings.reconciliation = account
 
 
-def _why_skipped(path: str, head: Head | int, findings: Findings) -> str:
+def _why_skipped(path: str, head: ZnodeMetadata | int, findings: Findings) -> str:
     """Return the reason why an existing znode is not copied."""
-    if not isinstance(head, Head) or path in findings.unreadable:
+    if not isinstance(head, ZnodeMetadata) or path in findings.unreadable:
         return UNREADABLE
     if head.stat.is_ephemeral:
         return EPHEMERAL

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError
-from raftkeeper.client.wire import Head
+from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live import import_format
 from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.migration.live.import_format import Result
@@ -121,7 +121,7 @@ class TreeCopy:
             elif path in results and results[path][0] == wire.OK:
                 walk.enter(path, children, is_new=results[path][1] == import_format.CREATED)
 
-    async def _read_source(self, paths: Sequence[str]) -> dict[str, Head | None]:
+    async def _read_source(self, paths: Sequence[str]) -> dict[str, ZnodeMetadata | None]:
         self._findings.seen += len(paths)
         return select_for_copy(paths, await self._source.heads(paths), self._findings)
 
@@ -135,7 +135,7 @@ class TreeCopy:
 
     async def _import(
         self,
-        heads: Mapping[str, Head | None],
+        heads: Mapping[str, ZnodeMetadata | None],
         options: Callable[[str], bytes],
         *,
         is_first: bool = False,
@@ -143,7 +143,7 @@ class TreeCopy:
         """Import existing znodes, and return their results. One that has since been deleted has no result."""
         wanted = [(path, head) for path, head in heads.items() if head is not None]
         results: dict[str, Result] = {}
-        for piece in wire.cut([head.stat.data_length for _, head in wanted], PIECE_BYTES):
+        for piece in wire.split_by_size([head.stat.data_length for _, head in wanted], PIECE_BYTES):
             paths = [path for path, _ in wanted[piece]]
             contents = await self._source.contents(paths, self._findings.unreadable)
             writes = [
@@ -164,7 +164,7 @@ class TreeCopy:
             path = record.path
             ledger.note(path, record.digest, digest, size=len(record.body), is_first=is_first)
             if error != wire.OK:
-                findings.unwritten.add(path, wire.explain(error))
+                findings.unwritten.add(path, wire.describe_error(error))
                 continue
             findings.unwritten.drop(path)
             if change == import_format.CREATED:
@@ -192,7 +192,7 @@ class TreeCopy:
             chunk = pending[-CHUNK_ZNODES:]
             del pending[-CHUNK_ZNODES:]
             requests = [wire.read_request(wire.GET_CHILDREN2, path) for path in chunk]
-            replies = await self._target.session.ask(requests)
+            replies = await self._target.session.send_batch(requests)
             for path, (error, body) in zip(chunk, replies, strict=True):
                 if error == wire.NO_NODE:
                     self._record_deletion(path, wire.OK)
@@ -215,7 +215,7 @@ class TreeCopy:
         if error == wire.OK:
             self._findings.unwritten.drop(path)
         else:
-            self._findings.unwritten.add(path, f"deletion failed: {wire.explain(error)}")
+            self._findings.unwritten.add(path, f"deletion failed: {wire.describe_error(error)}")
         # Any digest but 0 makes the trees differ.
         self._ledger.note(path, 0, int(error != wire.OK))
 
@@ -233,9 +233,9 @@ def _children_to_delete(path: str, listing: bytes) -> list[str]:
     return [child for child in children if not is_reserved(child)]
 
 
-def _is_behind(copy: Head | int, original: Head) -> bool:
+def _is_behind(copy: ZnodeMetadata | int, original: ZnodeMetadata) -> bool:
     """Return whether the target would assign a sequence number that the source has used."""
-    if not isinstance(copy, Head):
+    if not isinstance(copy, ZnodeMetadata):
         return False
     target_count, source_count = (
         wire.count_creations(h.stat.cversion, h.stat.children) for h in (copy, original)
@@ -243,7 +243,7 @@ def _is_behind(copy: Head | int, original: Head) -> bool:
     return target_count < source_count
 
 
-def _is_changed(head: Head | None, since: int) -> bool:
+def _is_changed(head: ZnodeMetadata | None, since: int) -> bool:
     """Return whether a znode may differ from its copy.
 
     Neither an ACL change nor, in ClickHouse Keeper, the deletion of a child updates a zxid.

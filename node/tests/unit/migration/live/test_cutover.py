@@ -80,11 +80,11 @@ class RacedClient(EngineClient):
     at = -1
     """Number of requests to let through before the competing write."""
 
-    def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         if self.at == 0:
             write(self, "/a", b"theirs")
         self.at -= 1
-        return super().ask(requests)
+        return super().send_batch(requests)
 
 
 async def tree_copy(source: EngineClient, target: EngineClient) -> TreeCopy:

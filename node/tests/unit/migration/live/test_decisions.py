@@ -7,7 +7,7 @@ from contextlib import suppress
 from itertools import chain
 
 from raftkeeper.client import wire
-from raftkeeper.client.wire import OPEN_ACL, Head, Stat, cut
+from raftkeeper.client.wire import OPEN_ACL, Stat, ZnodeMetadata, split_by_size
 from raftkeeper.migration.live.findings import (
     LISTED_PATHS_MAX,
     CutoverResult,
@@ -39,16 +39,16 @@ def test_creation_count_is_derived_from_cversion() -> None:
 def test_ephemeral_and_unreadable_znodes_are_not_copied() -> None:
     """An ACL with masked digests would lock out its owners, so it counts as unreadable."""
     findings = Findings()
-    heads: dict[str, Head | int] = {
-        "/plain": Head(OPEN_ACL, stat()),
-        "/ephemeral": Head(OPEN_ACL, stat(owner=7)),
-        "/session-of-server-255": Head(OPEN_ACL, stat(owner=-(1 << 56) + (1 << 41))),
-        "/container": Head(OPEN_ACL, stat(owner=-(1 << 63))),
-        "/ttl": Head(OPEN_ACL, stat(owner=-(1 << 56) + 5)),
+    heads: dict[str, ZnodeMetadata | int] = {
+        "/plain": ZnodeMetadata(OPEN_ACL, stat()),
+        "/ephemeral": ZnodeMetadata(OPEN_ACL, stat(owner=7)),
+        "/session-of-server-255": ZnodeMetadata(OPEN_ACL, stat(owner=-(1 << 56) + (1 << 41))),
+        "/container": ZnodeMetadata(OPEN_ACL, stat(owner=-(1 << 63))),
+        "/ttl": ZnodeMetadata(OPEN_ACL, stat(owner=-(1 << 56) + 5)),
         "/gone": wire.NO_NODE,
         "/closed": wire.NO_AUTH,
-        "/masked": Head(acl_of(b"digest", b"owner:x"), stat()),
-        "/owned": Head(acl_of(b"digest", b"owner:qy7="), stat()),
+        "/masked": ZnodeMetadata(acl_of(b"digest", b"owner:x"), stat()),
+        "/owned": ZnodeMetadata(acl_of(b"digest", b"owner:qy7="), stat()),
     }
     copied = select_for_copy(list(heads), list(heads.values()), findings)
     ephemerals = ["/ephemeral", "/session-of-server-255"]
@@ -61,8 +61,8 @@ def test_ephemeral_and_unreadable_znodes_are_not_copied() -> None:
 def test_reads_are_split_by_data_size() -> None:
     lengths = [PIECE_BYTES // 2, PIECE_BYTES // 2, 1, PIECE_BYTES + 1, 0]
     expected = [lengths[:2], [1], [PIECE_BYTES + 1], [0]]
-    assert [lengths[piece] for piece in cut(lengths, PIECE_BYTES)] == expected
-    assert list(cut([], PIECE_BYTES)) == []
+    assert [lengths[piece] for piece in split_by_size(lengths, PIECE_BYTES)] == expected
+    assert list(split_by_size([], PIECE_BYTES)) == []
 
 
 def test_walk_visits_parents_first_and_skips_reserved_paths() -> None:

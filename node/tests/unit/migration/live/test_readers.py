@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import pytest
 
 from raftkeeper.client import wire
-from raftkeeper.client.session import SHARE_MIN, ConnectionLost, Readers, Reply
+from raftkeeper.client.session import SHARE_MIN, ConnectionLost, ReaderPool, Reply
 
 SYNC = wire.path_request(wire.SYNC, "/")
 
@@ -19,7 +19,7 @@ class Echo:
         self._delay_s = delay_s
         self._is_lost = is_lost
 
-    def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         self.asked += requests
         future: asyncio.Future[list[Reply]] = asyncio.get_running_loop().create_future()
         if self._is_lost:
@@ -34,7 +34,7 @@ class Echo:
 async def test_replies_are_in_request_order_and_each_session_syncs_first(count: int) -> None:
     sessions = [Echo(0.003), Echo(0.002), Echo(0.001)]
     requests = [b"%d" % number for number in range(count)]
-    replies = await Readers(sessions).ask(requests)
+    replies = await ReaderPool(sessions).send_batch(requests)
     assert [reply.body for reply in replies] == requests
     busy = [session for session in sessions if session.asked]
     assert len(busy) == min(3, -(-count // SHARE_MIN))
@@ -42,6 +42,6 @@ async def test_replies_are_in_request_order_and_each_session_syncs_first(count: 
 
 
 async def test_one_lost_session_fails_the_whole_read() -> None:
-    readers = Readers([Echo(0), Echo(0, is_lost=True)])
+    readers = ReaderPool([Echo(0), Echo(0, is_lost=True)])
     with pytest.raises(ConnectionLost):
-        await readers.ask([b""] * 2 * SHARE_MIN)
+        await readers.send_batch([b""] * 2 * SHARE_MIN)
