@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.inspecting import inspect_folder
+from tests.integration.inspect_command import inspect_folder
 
 from harness.cluster import four_letter
 from harness.cluster.admin import AdminEnsemble

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.inspecting import inspect_folder
+from tests.integration.inspect_command import inspect_folder
 
 from harness.cluster import Ensemble
 from harness.polling import wait_until

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.inspecting import inspect_folder
+from tests.integration.inspect_command import inspect_folder
 
 from harness.cluster import Node
 from harness.cluster.ports import free_port
