@@ -106,13 +106,13 @@ def run_handshake(data: bytes) -> None:
         return
     decoded = handshake.decode_hello(data)
     if isinstance(decoded, handshake.Hello):
-        handshake.judge_dialer(decoded, member(2), DISKS[1], FEATURE_LEVEL)
-        handshake.judge_acceptor(decoded, hello())
+        handshake.check_dialer(decoded, member(2), DISKS[1], FEATURE_LEVEL)
+        handshake.check_acceptor(decoded, hello())
 
 
 def handshake_seeds() -> Iterator[bytes]:
     yield handshake.encode_hello(hello(zone="a", client_address="host:2181"))
-    yield handshake.encode_refusal(handshake.Refusal(handshake.RefusalCause.BUSY, "busy"))
+    yield handshake.encode_rejection(handshake.Rejection(handshake.RejectionCause.BUSY, "busy"))
     yield codec.pack({"nonce": bytes(16), "proofs": [bytes(32)]})
 
 

@@ -8,7 +8,7 @@ from tests.fuzz import frames, snapshots
 from raftkeeper._engine import EngineError
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.server.peers.codec import CodecError
-from raftkeeper.server.sasl.mechanism import LoginRefused
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 from raftkeeper.storage import StorageError
 
 
@@ -24,7 +24,7 @@ class Target(NamedTuple):
 
 TARGETS = {
     "client_frames": Target(frames.run_client, frames.client_seeds),
-    "sasl_tokens": Target(frames.run_sasl, frames.sasl_seeds, (LoginRefused,)),
+    "sasl_tokens": Target(frames.run_sasl, frames.sasl_seeds, (AuthenticationFailed,)),
     "peer_handshake": Target(frames.run_handshake, frames.handshake_seeds, (CodecError,)),
     "peer_frames": Target(frames.run_peer, frames.peer_seeds, (ValueError,)),
     "snapshot_file": Target(snapshots.run_file, snapshots.file_seeds, (StorageError,)),

@@ -123,7 +123,7 @@ def test_member_that_knew_its_state_to_be_wrong_knows_it_after_a_start(
     node.launch()
     wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
     (known,) = node.events("digest.diverged")
-    assert known["effect"] == "known from before the start"
+    assert known["effect"] == "recorded by a previous run"
     wait_until(node.check_ready, "it serves again")
     assert not (directory / "diverged").exists()
 

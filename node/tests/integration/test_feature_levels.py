@@ -160,7 +160,7 @@ def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
         node.terminate()
         node.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
         assert node.launch().wait() != 0
-        assert "leave ensemble.feature_level_max out" in node.events("node.failed")[-1]["reason"]
+        assert "unset ensemble.feature_level_max" in node.events("node.failed")[-1]["reason"]
 
 
 def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None:

@@ -159,7 +159,7 @@ async def test_a_guest_with_another_disk_than_the_membership_names_is_cut_off() 
     await async_wait_until(lambda: one.is_up(guest))
     one.knows(guest)
     await async_wait_until(lambda: not one.is_up(guest))
-    await async_wait_until(lambda: one.transport.metrics.refusals["incarnation"] >= 3)
+    await async_wait_until(lambda: one.transport.metrics.rejections["incarnation"] >= 3)
     assert one.events == [("up", 4), ("lost", 4, "silent")]
     await stop(one, guest)
 
@@ -187,7 +187,7 @@ async def test_who_does_not_belong_gets_no_link(
     one.knows(two)
     two.knows(one)
     for node in (one, two):
-        await async_wait_until(lambda node=node: node.transport.metrics.refusals[cause] >= 3)
+        await async_wait_until(lambda node=node: node.transport.metrics.rejections[cause] >= 3)
     assert one.events == two.events == []
     await stop(one, two)
 
@@ -224,7 +224,7 @@ async def test_a_waiting_node_refuses_who_means_another_disk() -> None:
     await fresh.transport.start(fresh.socket)
     fresh.transport.wait(b"z" * 16, lambda *_: pytest.fail("adopted"))
     leader.knows(fresh)
-    await async_wait_until(lambda: leader.transport.metrics.refusals["waiting"] >= 2)
+    await async_wait_until(lambda: leader.transport.metrics.rejections["waiting"] >= 2)
     await stop(leader, fresh)
 
 

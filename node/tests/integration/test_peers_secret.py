@@ -18,8 +18,8 @@ from raftkeeper.server.peers.handshake import (
     Hello,
     LocalMember,
     Purpose,
-    Refusal,
-    RefusalCause,
+    Rejection,
+    RejectionCause,
     decode_hello,
     encode_hello,
 )
@@ -40,7 +40,7 @@ def hello(purpose: Purpose) -> bytes:
     return encode_hello(Hello.of(stranger, purpose, 1, disk(1)))
 
 
-async def say(port: int, *bodies: bytes) -> list[bytes]:
+async def write(port: int, *bodies: bytes) -> list[bytes]:
     """What a stranger hears that says this, until it is sent away."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     frames, heard = FrameReader(link_limits.HELLO_BYTES_MAX), []
@@ -59,11 +59,11 @@ async def test_a_stranger_learns_nothing_and_gets_nothing(tmp_path: Path, purpos
     """Whatever it wants: it hears a random number, and that it does not know the secret."""
     one = await Node(1, secret_file=secret(tmp_path, OURS)).serve()
     for proof in ({"nonce": b"", "proofs": []}, {"nonce": b"n" * 16, "proofs": [b"p" * 32]}):
-        challenge, refused = await say(one.port, hello(purpose), pack(proof))
+        challenge, refused = await write(one.port, hello(purpose), pack(proof))
         assert is_challenge(challenge)
         answer = decode_hello(refused)
-        assert isinstance(answer, Refusal)
-        assert answer.cause is RefusalCause.SECRET
+        assert isinstance(answer, Rejection)
+        assert answer.cause is RejectionCause.SECRET
     assert one.events == []
     await stop(one)
 
@@ -80,14 +80,14 @@ async def test_members_without_the_same_secret_get_no_link(tmp_path: Path) -> No
     two.knows(one)
     three.knows(one)
     for node in (one, two, three):
-        await async_wait_until(lambda node=node: node.transport.metrics.refusals["secret"] >= 3)
+        await async_wait_until(lambda node=node: node.transport.metrics.rejections["secret"] >= 3)
     assert one.events == two.events == []
     for dialer, dialed in ((three, one), (one, three)):
         with capture_logs() as lines:
             assert await dialer.transport.discover(dialed.address, 5.0) is None
         (line,) = (line for line in lines if line.get("peer") == dialed.address)
         assert "peer.secret_file" in line["reason"]
-    await async_wait_until(lambda: "peer.secret_file" in one.transport.views()[0].trouble)
+    await async_wait_until(lambda: "peer.secret_file" in one.transport.views()[0].last_error)
     await stop(one, two, three)
 
 
@@ -107,10 +107,10 @@ async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
         (files[1], NEW),
     ):
         file.write_text(lines)
-        links = one.transport.metrics.links_made
+        links = one.transport.metrics.links_established
         one.transport.drop(2, "to dial again")
         await async_wait_until(
-            lambda links=links: one.transport.metrics.links_made > links and one.is_up(two)
+            lambda links=links: one.transport.metrics.links_established > links and one.is_up(two)
         )
     await stop(one, two)
 

@@ -200,7 +200,7 @@ async def test_an_unreachable_sender_is_given_up(monkeypatch: pytest.MonkeyPatch
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
-    assert follower.transport.metrics.snapshots_given_up == 1
+    assert follower.transport.metrics.snapshot_fetches_failed == 1
     await stop(follower)
 
 
@@ -248,7 +248,7 @@ async def test_a_member_whose_state_is_wrong_sends_no_snapshot(
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: follower.snapshots)
     assert (follower.snapshots, disk.finished) == ([None], [])
-    assert leader.transport.metrics.refusals["busy"]
+    assert leader.transport.metrics.rejections["busy"]
     wrong[0] = ""
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: len(follower.snapshots) == 2)

@@ -70,7 +70,7 @@ async def test_a_name_that_is_not_allowed_is_refused(tmp_path: Path) -> None:
     for node in (two, three):
         node.knows(one)
     await async_wait_until(lambda: two.is_up(one))
-    await async_wait_until(lambda: three.transport.metrics.refusals["name"] >= 2)
+    await async_wait_until(lambda: three.transport.metrics.rejections["name"] >= 2)
     assert not three.is_up(one)
     await stop(one, two, three)
 

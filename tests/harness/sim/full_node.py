@@ -15,7 +15,7 @@ from harness.sim.observers import ObservedCore, ObservedEngine
 from harness.sim.options import ELECTION_TICKS, TICK_US
 from harness.sim.sockets import SimSockets
 from raftkeeper._engine import Engine
-from raftkeeper.server.ensemble.feature_level import why_apart
+from raftkeeper.server.ensemble.feature_level import why_incompatible
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.state.recovered_state import (
@@ -173,7 +173,7 @@ class FullNode:
         )
         if is_other_incarnation or not hasattr(self, "driver"):
             return True
-        apart = why_apart(self.feature_level, other.feature_level)
+        apart = why_incompatible(self.feature_level, other.feature_level)
         return bool(apart) or other.feature_level < self.core.membership.level
 
     # Snapshots, as in server/state/snapshotter.py but without asyncio
@@ -313,7 +313,7 @@ class FullNode:
             ),
         )
         self.driver = driver
-        driver.installer.remember(self.data)
+        driver.installer.load_faults(self.data)
         driver.consistency.on_mismatch = self._on_divergence
         self.peers = PeerMessageHandler(driver)
         driver.installer.on_replace = self._follow_install

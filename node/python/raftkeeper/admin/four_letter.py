@@ -59,7 +59,7 @@ class FourLetter:
     def __init__(self, view: NodeView) -> None:
         self._view = view
 
-    def answer(self, word: bytes, peer: str = "") -> str | Iterator[str] | None:
+    def execute(self, word: bytes, peer: str = "") -> str | Iterator[str] | None:
         """Execute a command.
 
         Args:

@@ -25,7 +25,7 @@ from raftkeeper.admin.monitoring import (
 )
 from raftkeeper.admin.prometheus import render_metrics
 from raftkeeper.server import limits
-from raftkeeper.server.clients import cut_answer
+from raftkeeper.server.clients import chunk_response
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeView
 
@@ -111,7 +111,7 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
     if request.method == "HEAD":
         return response
     try:
-        for portion in cut_answer(encode_pieces(body)):
+        for portion in chunk_response(encode_pieces(body)):
             async with asyncio.timeout(limits.COMMAND_DRAIN_TIMEOUT_S):
                 await response.write(portion)
             await asyncio.sleep(0)  # ends this step of the scheduler

@@ -277,8 +277,8 @@ def read_zookeeper_numbers(
     if parts.links is not None:
         links = parts.links.metrics
         numbers["snap_count"] = links.snapshots_sent
-        numbers["diff_count"] = max(0, links.links_made - links.snapshots_sent)
-        numbers["ensemble_auth_success"] = links.links_made
+        numbers["diff_count"] = max(0, links.links_established - links.snapshots_sent)
+        numbers["ensemble_auth_success"] = links.links_established
         numbers["ensemble_auth_fail"] = links.handshakes_failed
     if describe_mode(view) == "leader":
         numbers["leader_uptime"] = parts.driver.leader_placement.leader_age_ms

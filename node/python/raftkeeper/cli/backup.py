@@ -234,7 +234,7 @@ def _restore_member(
         return {"restored": False, "reason": reason}
     target = RestoreTarget(
         data_dir or settings.storage.data_dir,
-        address or (settings.peer_address if settings.talks_to_members else ""),
+        address or (settings.peer_address if settings.has_peer_port else ""),
         settings.ensemble.zone,
         settings.ensemble.priority,
     )
@@ -247,4 +247,4 @@ def _skip_reason(settings: Config) -> str:
     if not ensemble.bootstrap or not ensemble.members:
         return "no ensemble is being bootstrapped (ensemble.members, ensemble.bootstrap)"
     first = min(int(item.partition("=")[0]) for item in ensemble.members)
-    return "" if settings.listed_as == first else f"only member {first} restores the backup"
+    return "" if settings.listed_member_id == first else f"only member {first} restores the backup"

@@ -20,7 +20,7 @@ from raftkeeper.server.state.forced_recovery import (
     RecoveryRejected,
     Survivor,
     is_due,
-    recover_alone,
+    recover_as_sole_member,
 )
 from raftkeeper.storage.layout import LOCK
 
@@ -90,7 +90,7 @@ def _recover(settings: Config, survivor: Survivor) -> dict[str, Any]:
                 "recovered": False,
                 "reason": f"recovery {survivor.epoch} has already been applied",
             }
-        return _describe(recover_alone(directory, build_engine(settings), survivor))
+        return _describe(recover_as_sole_member(directory, build_engine(settings), survivor))
     finally:
         directory.close()
 

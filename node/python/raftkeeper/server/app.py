@@ -19,14 +19,14 @@ from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
 from raftkeeper.server.clients import Clients, FourLetterCommands
 from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.ensemble.bootstrap import say_other_details
+from raftkeeper.server.ensemble.bootstrap import warn_on_member_config_mismatch
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import get_logger, report_suppressed, set_up_logging
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, DamagedData, NodeError
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
 from raftkeeper.server.peers import PeerTransport
-from raftkeeper.server.sasl import ClientLogins, open_mechanisms
+from raftkeeper.server.sasl import SaslAuthenticator, open_mechanisms
 from raftkeeper.server.settings.node_settings import (
     build_settings,
     build_transport,
@@ -37,7 +37,7 @@ from raftkeeper.server.startup import (
     OpenData,
     build_first_entry,
     lock_data,
-    mark_data_damaged,
+    mark_data_corrupt,
     open_data,
 )
 from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
@@ -123,7 +123,7 @@ class Node:
         self._fatal: BaseException | None = None
         self._notify_fd = -1
         self._mechanisms = open_mechanisms(config.auth)
-        self._authenticator: ClientLogins | None = None
+        self._authenticator: SaslAuthenticator | None = None
 
     async def run(self) -> int:
         """Start the node, serve until it is stopped, and return the exit code."""
@@ -134,11 +134,11 @@ class Node:
         clients = Clients(config, self._clock, view.scheduler)
         surfaces = self._bind_surfaces()
         peer_socket = None
-        if config.talks_to_members:
+        if config.has_peer_port:
             peer_socket = bind(config.peer.listen, config.peer.port, "peer")
         try:
             directory = view.directory = lock_data(config)
-        except DamagedData as error:
+        except CorruptData as error:
             return await self._report_corruption(error, surfaces, stop)
         transport = (
             build_transport(config, self._clock, view.scheduler)
@@ -165,7 +165,7 @@ class Node:
             monitor.cancel()
             clients.stop_accepting()
             return await self._shut_down(parts)
-        except DamagedData as error:
+        except CorruptData as error:
             return await self._report_corruption(error, [], stop)
         finally:
             clients.stop()
@@ -216,11 +216,11 @@ class Node:
         self._notify_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         writer = directory.start_writer(self._notify_fd)
         driver = self._make_driver(directory, data, writer, clients, stop=stop, transport=transport)
-        driver.installer.remember(directory)
+        driver.installer.load_faults(directory)
         if self._surfaces.reconfig is not None:
             driver.reconfigs.on_request = self._surfaces.reconfig(self._view)
         if any(self._mechanisms):
-            self._authenticator = ClientLogins(
+            self._authenticator = SaslAuthenticator(
                 data.engine,
                 self._mechanisms,
                 self._clock,
@@ -235,7 +235,7 @@ class Node:
                 data.identity,
                 PeerMessageHandler(driver),
                 directory.snapshots,
-                on_missing=snapshotter.start_for_another,
+                on_missing=snapshotter.start_for_peer,
                 why_no_snapshot=lambda: driver.installer.diverged,
             )
         parts = NodeParts(
@@ -267,10 +267,10 @@ class Node:
             clock=self._clock,
             metrics=driver.metrics,
             restored=data.snapshot,
-            why_held=driver.serving_gate.why_no_snapshot,
+            why_blocked=driver.serving_gate.why_no_snapshot,
             on_fatal=driver.runner.fail,
         )
-        driver.installer.on_replace = snapshotter.follow_install
+        driver.installer.on_replace = snapshotter.on_install
         return snapshotter
 
     def _make_driver(
@@ -346,12 +346,14 @@ class Node:
             zxid=f"0x{parts.engine.last_zxid:x}",
             start_ms=(self._view.serving_us - self._view.started_us) // 1000,
         )
-        say_other_details(self._config, parts.core.membership.member(self._view.member_id))
+        warn_on_member_config_mismatch(
+            self._config, parts.core.membership.member(self._view.member_id)
+        )
         return True
 
     async def _report_corruption(
         self,
-        corruption: DamagedData,
+        corruption: CorruptData,
         surfaces: list[tuple[HttpSurface, socket.socket]],
         stop: StopRequest,
     ) -> int:
@@ -361,7 +363,7 @@ class Node:
         standalone node, or one without HTTP ports, raises the error instead.
         """
         config = self._config
-        if not config.talks_to_members or not (config.admin.enabled or config.http.enabled):
+        if not config.has_peer_port or not (config.admin.enabled or config.http.enabled):
             raise corruption
         self._view.corruption = str(corruption)
         # The traceback references an engine, which must be dropped on this thread and not by a
@@ -375,7 +377,7 @@ class Node:
                 reason=str(corruption),
                 effect="this node serves no clients",
             )
-            await stop.wait_for_ever()
+            await stop.wait_forever()
         finally:
             for surface, _ in surfaces:
                 await surface.stop()
@@ -389,8 +391,8 @@ class Node:
         collect_at_us = self._clock.now_us() + collect_us
         wait_s = min(limits.HOUSEKEEPING_EVERY_S, collect_us / 1_000_000)
         while not await stop.wait(wait_s):
-            parts.snapshotter.maybe()
-            parts.clients.follow_certificate()
+            parts.snapshotter.start_if_due()
+            parts.clients.reload_certificate()
             if self._clock.now_us() >= collect_at_us and not parts.driver.propose_collection():
                 collect_at_us = self._clock.now_us() + collect_us
 
@@ -406,7 +408,7 @@ class Node:
             self._view.failure = str(failure)
             parts.clients.disconnect_all()
             if isinstance(failure, AcknowledgedEntryLost):
-                failure = mark_data_damaged(parts.data, failure)
+                failure = mark_data_corrupt(parts.data, failure)
         await parts.snapshotter.close()
         parts.driver.runner.stop()
         asyncio.get_running_loop().remove_reader(self._notify_fd)

@@ -140,7 +140,7 @@ class Clients:
         """Return the connection counters and gauges, which are all 0 before `serve`."""
         return self._server.metrics() if self._server is not None else Counter()
 
-    def follow_certificate(self) -> None:
+    def reload_certificate(self) -> None:
         """Use a renewed certificate for new connections. Call it about once a second."""
         if self._tls is None or self._server is None:
             return
@@ -220,7 +220,7 @@ class Clients:
             if output is None:
                 self._log("rejected", peer, f"{word!r} is not a four-letter command")
                 return
-            yield from cut_answer((output,) if isinstance(output, str) else output)
+            yield from chunk_response((output,) if isinstance(output, str) else output)
         except Exception as error:  # ending the response closes the connection
             log.critical("command.internal_error", command=word, exc_info=error)
 
@@ -257,18 +257,18 @@ def _deliver_nothing() -> None:
     """Do nothing, because the I/O threads are not running."""
 
 
-def cut_answer(pieces: Iterable[str]) -> Iterator[bytes]:
+def chunk_response(pieces: Iterable[str]) -> Iterator[bytes]:
     """Lazily group the pieces of a long response into bounded chunks, so that other work can run between them.
 
     An empty piece represents work that produced no text, and counts toward the limit.
     """
     chunk: list[str] = []
-    remaining = limits.ANSWER_BYTES
+    remaining = limits.RESPONSE_CHUNK_BYTES
     for piece in pieces:
         chunk.append(piece)
         remaining -= len(piece)
-        if remaining <= 0 or len(chunk) >= limits.ANSWER_PIECES:
+        if remaining <= 0 or len(chunk) >= limits.RESPONSE_CHUNK_PIECES:
             yield "".join(chunk).encode()
             chunk.clear()
-            remaining = limits.ANSWER_BYTES
+            remaining = limits.RESPONSE_CHUNK_BYTES
     yield "".join(chunk).encode()

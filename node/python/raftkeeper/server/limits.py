@@ -16,10 +16,10 @@ CERTIFICATE_EXPIRY_WARNING_DAYS: Final = 7
 ACCEPT_RETRY_S: Final = 0.25
 """Delay after a failed accept, which usually means that file descriptors are exhausted."""
 
-ANSWER_PIECES: Final = 200
+RESPONSE_CHUNK_PIECES: Final = 200
 """Pieces (usually lines) of a long admin response generated per loop iteration. At 15 µs each, this takes 3 ms."""
 
-ANSWER_BYTES: Final = 64 * 1024
+RESPONSE_CHUNK_BYTES: Final = 64 * 1024
 """Size at which a chunk of a long admin response ends. The next one is generated only after it has been sent."""
 
 HTTP_CONNECTIONS_MAX: Final = 32
@@ -120,14 +120,14 @@ SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 
 # ---- the ensemble -----------------------------------------------------------------------------
 
-BATCHES_UNDER_WAY: Final = 2
+BATCHES_IN_FLIGHT: Final = 2
 """Batches in flight before pacing applies to clients that pause between requests.
 
 With three nodes on two cores, one or two give twice the throughput of four, because batches grow
 larger.
 """
 
-BATCHES_UNDER_WAY_MAX: Final = 16
+BATCHES_IN_FLIGHT_MAX: Final = 16
 """Maximum number of batches in flight, reached on high-latency networks. More would only queue at the disks."""
 
 BATCH_LINK_LOSSES_MAX: Final = 3
@@ -136,7 +136,7 @@ BATCH_LINK_LOSSES_MAX: Final = 3
 BATCH_SPACING_US: Final = 3_000
 """Maximum wait for prompt clients after the previous batch. A round of 30 clients takes 2 ms on a busy CPU."""
 
-THINKERS_SPACING_US: Final = 1_000
+SLOW_CLIENT_SPACING_US: Final = 1_000
 """Maximum wait after the previous batch when clients pause between requests."""
 
 TIMER_US_MIN: Final = 1_000
@@ -148,20 +148,20 @@ STREAM_GAP_US: Final = 2_000
 COMMIT_NOTICE_WAIT_US: Final = 2_000
 """How long a commit notice may wait for the next append in a stream. Watches on followers can be delayed this much."""
 
-OWN_BARRIERS_MAX: Final = 1_000
+INTERNAL_BARRIERS_MAX: Final = 1_000
 """Maximum number of pending internal read barriers."""
 
 SLOW_TICK_S: Final = 0.25
 """Interval of the slow tick, which handles session expiry and maintenance."""
 
-RECONFIG_ANSWER_S: Final = 3.0
+RECONFIG_TIMEOUT_S: Final = 3.0
 """How long a follower waits for the result of a forwarded reconfig.
 
 The leader's own timeout is shorter, and a client with the minimum session timeout disconnects at
 about this point.
 """
 
-RECONFIGS_ASKED_MAX: Final = 16
+RECONFIGS_FORWARDED_MAX: Final = 16
 """Maximum number of forwarded reconfig requests. The leader executes only one at a time."""
 
 DISK_STALL_ELECTIONS: Final = 4
@@ -218,7 +218,7 @@ TRANSFER_PAUSE_S: Final = 10.0
 LEADER_TRANSFER_TIMEOUT_S: Final = 2.0
 """Time allowed for a leader to hand over at shutdown. After that, the others hold an election."""
 
-HEAL_RETRY_S: Final = 3.0
+SNAPSHOT_FETCH_RETRY_S: Final = 3.0
 """Delay before retrying a failed snapshot fetch. The sender may need time to take a snapshot."""
 
 DRAIN_PER_TICK: Final = 64
@@ -230,7 +230,7 @@ FOLLOWER_LOG_FACTOR: Final = 8
 A follower that is further behind receives a snapshot.
 """
 
-CLIENTS_GONE_POLL_S: Final = 0.005
+DISCONNECT_POLL_S: Final = 0.005
 """Polling interval while waiting for client connections to close before the state is replaced."""
 
 CATCH_UP_ENTRY_COST_BYTES: Final = 512
@@ -242,7 +242,7 @@ CATCH_UP_PAUSE_MIN_S: Final = 0.001
 CATCH_UP_PAUSE_MAX_S: Final = 0.025
 """Maximum catch-up delay before the allowance is recomputed, since new writes increase it."""
 
-CATCH_UP_TIMES_LOGGED: Final = 2
+CATCH_UP_WRITE_RATE_FACTOR: Final = 2
 """Extra catch-up allowance per member, as a multiple of the write rate. It must exceed 1 for catch-up to finish."""
 
 PEER_FRAME_BYTES_MIN: Final = 16 * 1024 * 1024
@@ -251,7 +251,7 @@ PEER_FRAME_BYTES_MIN: Final = 16 * 1024 * 1024
 DISCOVERY_TIMEOUT_S: Final = 2.0
 """Timeout for a discovery request during bootstrap."""
 
-GATHERING_SAID_EVERY_S: Final = 30.0
+MISSING_MEMBERS_LOG_INTERVAL_S: Final = 30.0
 """Interval between warnings about members that are missing during bootstrap."""
 
 DISCOVERY_EVERY_S: Final = 0.25

@@ -15,7 +15,7 @@ log = get_logger(__name__)
 
 T = TypeVar("T")
 
-EVERYWHERE, EVERYWHERE_4 = "::", "0.0.0.0"
+ANY_ADDRESS, ANY_ADDRESS_V4 = "::", "0.0.0.0"
 NO_IPV6_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
 """Errors from binding to `::` on a host without IPv6."""
 
@@ -43,8 +43,8 @@ def bind(address: str, port: int, section: str, key: str = "port") -> socket.soc
     try:
         sock = socket.socket(family, kind, protocol)
     except OSError as error:
-        if address == EVERYWHERE and error.errno in NO_IPV6_ERRNOS:
-            return bind(EVERYWHERE_4, port, section, key)
+        if address == ANY_ADDRESS and error.errno in NO_IPV6_ERRNOS:
+            return bind(ANY_ADDRESS_V4, port, section, key)
         raise NodeError(_describe_bind_error(error, address, port, section, key)) from error
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -55,8 +55,8 @@ def bind(address: str, port: int, section: str, key: str = "port") -> socket.soc
         sock.setblocking(False)
     except OSError as error:
         sock.close()
-        if address == EVERYWHERE and error.errno in NO_IPV6_ERRNOS:
-            return bind(EVERYWHERE_4, port, section, key)
+        if address == ANY_ADDRESS and error.errno in NO_IPV6_ERRNOS:
+            return bind(ANY_ADDRESS_V4, port, section, key)
         raise NodeError(_describe_bind_error(error, address, port, section, key)) from error
     return sock
 

@@ -13,5 +13,5 @@ class NodeError(Exception):
     """The node cannot start or continue. The message is one line and suggests a fix."""
 
 
-class DamagedData(NodeError):
+class CorruptData(NodeError):
     """The data directory is corrupt, and restarting will not help."""

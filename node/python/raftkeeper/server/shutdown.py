@@ -44,7 +44,7 @@ class StopRequest:
             return False
         return True
 
-    async def wait_for_ever(self) -> None:
+    async def wait_forever(self) -> None:
         """Wait until a stop is requested."""
         await self._event.wait()
 
@@ -80,7 +80,7 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
     try:
         await wait_until(
             driver,
-            lambda: driver.is_idle or not has_quorum_linked(driver),
+            lambda: driver.is_idle or not is_quorum_connected(driver),
             limits.DRAIN_TIMEOUT_S,
         )
     except TimeoutError:
@@ -103,7 +103,7 @@ async def _transfer_leadership(parts: NodeParts) -> None:
             driver,
             lambda: (
                 (core.role is not Role.LEADER and core.leader_id != NO_MEMBER)
-                or not has_quorum_linked(driver)
+                or not is_quorum_connected(driver)
             ),
             limits.LEADER_TRANSFER_TIMEOUT_S,
         )
@@ -113,7 +113,7 @@ async def _transfer_leadership(parts: NodeParts) -> None:
         )
 
 
-def has_quorum_linked(driver: Driver) -> bool:
+def is_quorum_connected(driver: Driver) -> bool:
     """Return whether a quorum is connected. If not, as when all members stop together, waiting is pointless."""
     core, links = driver.core, driver.links
     me = core.config.member_id

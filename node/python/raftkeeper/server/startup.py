@@ -19,13 +19,13 @@ from raftkeeper.server.ensemble.bootstrap import Discovery, find_identity, resum
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.budget import read_budget
-from raftkeeper.server.node_error import DamagedData, NodeError
+from raftkeeper.server.node_error import CorruptData, NodeError
 from raftkeeper.server.settings.recovery_setting import parse_recovery
 from raftkeeper.server.state.forced_recovery import (
     SECRET_BYTES,
     RecoveryRejected,
     Survivor,
-    recover_alone,
+    recover_as_sole_member,
 )
 from raftkeeper.server.state.recovered_state import build_core, restore_in_steps
 from raftkeeper.storage import (
@@ -177,7 +177,7 @@ async def open_data(
     if core.last_index == 0 and identity.bootstraps:
         bootstrap = bootstrap or await resume_bootstrap(config, identity, transport)
         if bootstrap is None:
-            raise DamagedData(
+            raise CorruptData(
                 "the nodes in ensemble.members already form an ensemble without this one: "
                 "start this node with an empty data directory and add it as a new member"
             )
@@ -188,7 +188,7 @@ async def open_data(
             reason="the data directory already has a membership in which this node is the only member",
             hint="add the others with `raftkeeper member add HOST:PORT`",
         )
-    if core.members and not config.talks_to_members:
+    if core.members and not config.has_peer_port:
         raise NodeError(
             "the data directory belongs to an ensemble with other members "
             f"{sorted(core.members)}: set peer.enabled"
@@ -232,9 +232,9 @@ def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
         return
     survivor = Survivor(recovery.epoch, config.peer_address, config.ensemble.zone)
     try:
-        outcome = recover_alone(directory, build_engine(config), survivor)
+        outcome = recover_as_sole_member(directory, build_engine(config), survivor)
     except RecoveryRejected as error:
-        raise DamagedData(str(error)) from error
+        raise CorruptData(str(error)) from error
     log.warning(
         "ensemble.recovered",
         epoch=outcome.epoch,
@@ -264,7 +264,7 @@ def build_first_entry(engine: Engine, identity: Identity, clock: Clock) -> bytes
     )
 
 
-def mark_data_damaged(directory: DataDirectory, lost: AcknowledgedEntryLost) -> NodeError:
+def mark_data_corrupt(directory: DataDirectory, lost: AcknowledgedEntryLost) -> NodeError:
     """Mark the directory corrupt because it lost acknowledged entries, and return the error to report.
 
     The next start then reports the corruption instead of crashing in the same way.
@@ -278,11 +278,11 @@ def mark_data_damaged(directory: DataDirectory, lost: AcknowledgedEntryLost) -> 
             reason=str(error),
             effect="the next start will detect the corruption again",
         )
-    return DamagedData(f"{directory.path}: {reason}. {CORRUPTION_HINT}")
+    return CorruptData(f"{directory.path}: {reason}. {CORRUPTION_HINT}")
 
 
 def _as_node_error(error: StorageError) -> NodeError:
-    return DamagedData(str(error)) if error.is_corruption else NodeError(str(error))
+    return CorruptData(str(error)) if error.is_corruption else NodeError(str(error))
 
 
 async def _restore(engine: Engine, directory: DataDirectory, snapshot: SnapshotMeta) -> None:
@@ -291,7 +291,7 @@ async def _restore(engine: Engine, directory: DataDirectory, snapshot: SnapshotM
         for _ in restore_in_steps(engine, directory.snapshots.read(snapshot)):
             await asyncio.sleep(0)
     except EngineError as error:
-        raise DamagedData(
+        raise CorruptData(
             f"snapshot {snapshot.index} is inconsistent: {error}; move it out of the snapshots "
             "directory to start from the previous snapshot"
         ) from error

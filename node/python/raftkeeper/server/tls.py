@@ -1,6 +1,6 @@
 """TLS configuration for the client, peer and admin ports.
 
-Certificates can be replaced at run time, and new connections pick them up (see `followed_files`).
+Certificates can be replaced at run time, and new connections pick them up (see `reloading_files`).
 Client handshakes run in `node/crates/client-io`. An expired certificate causes a warning but is
 still presented.
 """
@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING
 from raftkeeper._engine import TlsConfig, certificate_dates
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.followed_files import UNUSABLE, FollowedFiles, describe_unusable
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.client_sections import Client
@@ -41,7 +41,7 @@ class AdminTls:
         self._key = Path(key) if key else self._certificate
         self._client_ca = Path(client_ca) if client_ca else None
         paths = (self._certificate, self._key, self._client_ca)
-        self._files = FollowedFiles(
+        self._files = ReloadingFiles(
             [path for path in paths if path is not None], self._load, "admin.tls"
         )
         self.context = self._build()
@@ -58,7 +58,7 @@ class AdminTls:
 
     def _load(self) -> ssl.SSLContext:
         context = self._build()
-        warn_of_dates(self._certificate, "admin.tls")
+        check_certificate_dates(self._certificate, "admin.tls")
         return context
 
     def _build(self) -> ssl.SSLContext:
@@ -73,7 +73,7 @@ class AdminTls:
 
 
 class ClientTls:
-    """TLS for the client port. `Clients.follow_certificate` passes renewed certificates to the I/O threads."""
+    """TLS for the client port. `Clients.reload_certificate` passes renewed certificates to the I/O threads."""
 
     def __init__(self, settings: "Client") -> None:
         """Load the files, or raise NodeError if they are unusable."""
@@ -83,7 +83,7 @@ class ClientTls:
         self._client_auth = settings.tls_client_auth
         paths = [path for path in (self._certificate, self._key, self._ca) if path is not None]
         try:
-            self._files = FollowedFiles(paths, self._load, "client.tls")
+            self._files = ReloadingFiles(paths, self._load, "client.tls")
         except UNUSABLE as error:
             reason = describe_unusable(error, paths)
             raise NodeError(
@@ -101,7 +101,7 @@ class ClientTls:
             ca=self._ca.read_bytes() if self._ca is not None else None,
             client_auth=self._client_auth,
         )
-        warn_of_dates(self._certificate, "client.tls")
+        check_certificate_dates(self._certificate, "client.tls")
         return config
 
 
@@ -125,7 +125,7 @@ class PeerTls:
         self._settings = settings
         paths = (settings.certificate_file, settings.key_file, settings.ca_file)
         try:
-            self._files = FollowedFiles(paths, self._load, "peer.tls")
+            self._files = ReloadingFiles(paths, self._load, "peer.tls")
         except UNUSABLE as error:
             raise NodeError(f"peer.tls: {describe_unusable(error, paths)}") from error
 
@@ -168,7 +168,7 @@ class PeerTls:
             trust(context, settings.ca_file)
             context.load_cert_chain(settings.certificate_file, settings.key_file)
             contexts.append(context)
-        warn_of_dates(settings.certificate_file, "peer.tls")
+        check_certificate_dates(settings.certificate_file, "peer.tls")
         return contexts[0], contexts[1]
 
 
@@ -202,7 +202,7 @@ def build_client_context(ca: Path | str | None) -> ssl.SSLContext:
     return context
 
 
-def warn_of_dates(file: Path, setting: str, now_ms: int | None = None) -> None:
+def check_certificate_dates(file: Path, setting: str, now_ms: int | None = None) -> None:
     """Warn if the first certificate in a PEM file is expired, not yet valid or about to expire.
 
     This is not an error, because refusing to start would also take down the node's vote and its

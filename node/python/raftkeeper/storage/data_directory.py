@@ -150,7 +150,7 @@ class DataDirectory:
             write_fault(self._files, path, identity.incarnation, fault)
         self.diverged = fault
 
-    def mark_healed(self) -> None:
+    def clear_diverged(self) -> None:
         """Remove the divergence marker. Call this only after every file that holds the diverged state is gone."""
         if self.diverged is not None:
             with translate_os_errors(self.path / DIVERGED, "removing the divergence marker"):

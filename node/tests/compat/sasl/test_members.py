@@ -11,15 +11,15 @@ from tests.compat.sasl.kdc import REALM, Kdc, why_not
 from tests.compat.sasl.logins import python_path
 from tests.compat.sasl.packages import packages
 from tests.integration.peer_nodes import Node, on_uvloop, stop
-from tests.integration.test_peers_secret import OURS, THEIRS, hello, say, secret
+from tests.integration.test_peers_secret import OURS, THEIRS, hello, secret, write
 
 from harness.cluster import Ensemble
 from harness.polling import async_wait_until
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers.authentication import Tickets
 from raftkeeper.server.peers.codec import pack
-from raftkeeper.server.peers.handshake import Purpose, Refusal, RefusalCause, decode_hello
-from raftkeeper.server.sasl.mechanism import LoginRefused
+from raftkeeper.server.peers.handshake import Purpose, Rejection, RejectionCause, decode_hello
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 from raftkeeper.server.settings.ensemble_sections import Peer
 from raftkeeper.server.settings.node_settings import open_tickets
 
@@ -81,10 +81,10 @@ async def test_stranger_without_a_ticket_gets_a_refusal(kdc: Kdc, purpose: Purpo
     """Whatever it wants."""
     one = await Node(1, tickets=tickets(kdc, "keeper/a")).serve()
     for ticket in (b"", b"no ticket"):
-        _, refused = await say(one.port, hello(purpose), pack({"token": ticket}))
+        _, refused = await write(one.port, hello(purpose), pack({"token": ticket}))
         answer = decode_hello(refused)
-        assert isinstance(answer, Refusal)
-        assert answer.cause is RefusalCause.TICKET
+        assert isinstance(answer, Rejection)
+        assert answer.cause is RejectionCause.TICKET
     assert one.events == []
     await stop(one)
 
@@ -105,10 +105,10 @@ async def test_each_proof_is_needed_whoever_dials(
         2, tickets=tickets(kdc, name) if name else None, secret_file=secret(tmp_path, word)
     ).serve()
     for dialer, acceptor in ((one, two), (two, one)):
-        refusals = dialer.transport.metrics.refusals
-        refusals.clear()
+        rejections = dialer.transport.metrics.rejections
+        rejections.clear()
         dialer.knows(acceptor)
-        await async_wait_until(lambda refusals=refusals: refusals[cause] > 0)
+        await async_wait_until(lambda rejections=rejections: rejections[cause] > 0)
         dialer.knows()
     assert one.events == two.events == []
     await stop(one, two)
@@ -119,28 +119,28 @@ async def test_ticket_that_was_overheard_lets_nobody_in(kdc: Kdc) -> None:
     """Even if the acceptor has never seen it: only its owner can sign."""
     own = tickets(kdc, "keeper/a")
     one = await Node(1, tickets=own).serve()
-    ticket, _ = await tickets(kdc, "keeper/b").show(own.principal)
-    *_, refused = await say(
+    ticket, _ = await tickets(kdc, "keeper/b").get_ticket(own.principal)
+    *_, refused = await write(
         one.port, hello(Purpose.MESSAGES), pack({"token": ticket}), pack({"token": b"x"})
     )
     answer = decode_hello(refused)
-    assert isinstance(answer, Refusal)
-    assert answer.cause is RefusalCause.TICKET
+    assert isinstance(answer, Rejection)
+    assert answer.cause is RejectionCause.TICKET
     await stop(one)
 
 
 def test_proof_and_signature_are_good_for_one_connection(kdc: Kdc) -> None:
     """So somebody who listens, or only says the name of a member, gains nothing."""
     one, two = tickets(kdc, "keeper/a"), tickets(kdc, "keeper/b")
-    ticket, sign = asyncio.run(one.show(two.principal))
+    ticket, sign = asyncio.run(one.get_ticket(two.principal))
     proof, verify = two.accept(ticket)
     signature = sign(proof, b"first")
-    with pytest.raises(LoginRefused):
+    with pytest.raises(AuthenticationFailed):
         verify(signature, b"second")
     verify(signature, b"first")
     for forged in (proof, b""):
-        _, sign = asyncio.run(one.show(two.principal))
-        with pytest.raises(LoginRefused):
+        _, sign = asyncio.run(one.get_ticket(two.principal))
+        with pytest.raises(AuthenticationFailed):
             sign(forged, b"second")
 
 
@@ -151,11 +151,11 @@ async def test_kdc_that_hangs_is_named_and_asked_once(kdc: Kdc) -> None:
     with kdc.paused():
         before = set(threading.enumerate())
         for _ in range(3):
-            with pytest.raises(LoginRefused, match="KDC does not answer"):
-                await one.show(one.principal)
+            with pytest.raises(AuthenticationFailed, match="timed out waiting for the KDC"):
+                await one.get_ticket(one.principal)
         (asking,) = set(threading.enumerate()) - before
     await async_wait_until(lambda: not asking.is_alive())
-    assert await one.show(one.principal)
+    assert await one.get_ticket(one.principal)
 
 
 def test_keytab_without_the_key_ends_the_start(kdc: Kdc) -> None:

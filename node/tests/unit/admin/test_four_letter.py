@@ -28,7 +28,7 @@ COMMAND_CONNECTION = " /10.0.0.9:4000[0](queued=0,recved=1,sent=0)\n"
 
 def run_command(word: str) -> str:
     """Return the output of a command on a node with fixed metrics."""
-    answer = FourLetter(build_view()).answer(word.encode(), "10.0.0.9:4000")
+    answer = FourLetter(build_view()).execute(word.encode(), "10.0.0.9:4000")
     assert answer is not None
     return "".join(answer)
 
@@ -118,7 +118,7 @@ def test_csnp_returns_the_snapshot_index_or_a_failure_message() -> None:
     assert view.parts is not None
     view.parts.snapshotter.start = lambda: None  # type: ignore[method-assign]
     failed = "Failed to schedule snapshot creation task.\n"
-    assert FourLetter(view).answer(b"csnp") == failed
+    assert FourLetter(view).execute(b"csnp") == failed
 
 
 def test_lgif_reports_log_positions() -> None:
@@ -139,7 +139,7 @@ def test_conf_of_a_member_ends_with_the_membership() -> None:
     view = build_view()
     config = b"server.1=a:2888:3888:participant;a:2181\nversion=7"
     cast("Any", view.parts).driver.reconfigs.config = config
-    answer = FourLetter(view).answer(b"conf") or ""
+    answer = FourLetter(view).execute(b"conf") or ""
     assert answer.endswith(f"\nmembership: \n{config.decode()}")
 
 
@@ -152,20 +152,20 @@ def test_conf_of_a_member_ends_with_the_membership() -> None:
 )
 def test_crst_and_srst_reset_statistics(word: str, output: str, scope: str) -> None:
     view = build_view()
-    assert FourLetter(view).answer(word.encode()) == output
+    assert FourLetter(view).execute(word.encode()) == output
     assert view.parts is not None
     assert view.parts.engine.resets == [scope]  # type: ignore[attr-defined]
 
 
 @pytest.mark.parametrize("word", ["wchc", "stmk"])
 def test_disabled_or_unsupported_command_gets_the_whitelist_message(word: str) -> None:
-    answer = FourLetter(build_view(whitelist="srvr")).answer(word.encode())
+    answer = FourLetter(build_view(whitelist="srvr")).execute(word.encode())
     assert answer == f"{word} is not executed because it is not in the whitelist.\n"
 
 
 def test_unknown_bytes_are_not_treated_as_a_command() -> None:
     commands = FourLetter(build_view())
-    assert [commands.answer(word) for word in (b"\0\0\0\x2d", b"abcd", b"\xff\xff\xff\xff")] == [
+    assert [commands.execute(word) for word in (b"\0\0\0\x2d", b"abcd", b"\xff\xff\xff\xff")] == [
         None,
         None,
         None,
@@ -176,10 +176,10 @@ def test_stopping_node_reports_that_it_is_not_serving() -> None:
     view = build_view()
     view.stopping = "stopping"
     commands = FourLetter(view)
-    assert commands.answer(b"srvr") == (
+    assert commands.execute(b"srvr") == (
         "This ZooKeeper instance is not currently serving requests\n"
     )
-    assert commands.answer(b"isro") == "null"
+    assert commands.execute(b"isro") == "null"
 
 
 def test_clickhouse_commands_match_keeper_format() -> None:

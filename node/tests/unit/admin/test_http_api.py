@@ -110,7 +110,7 @@ async def test_long_lists_yield_to_the_event_loop(
 
     def rows() -> Iterator[Any]:
         nonlocal made
-        for _ in range(20 * limits.ANSWER_PIECES):
+        for _ in range(20 * limits.RESPONSE_CHUNK_PIECES):
             made += 1
             yield row
 
@@ -125,8 +125,8 @@ async def test_long_lists_yield_to_the_event_loop(
     watching = asyncio.create_task(watch_turns())
     status, body = await fetch(f"{address}/commands/{command}")
     watching.cancel()
-    assert (status, body["error"], made) == (200, None, 20 * limits.ANSWER_PIECES)
-    assert 0 < longest <= limits.ANSWER_PIECES
+    assert (status, body["error"], made) == (200, None, 20 * limits.RESPONSE_CHUNK_PIECES)
+    assert 0 < longest <= limits.RESPONSE_CHUNK_PIECES
 
 
 async def test_disconnect_during_a_long_list_is_not_logged(

@@ -63,7 +63,7 @@ def calls(view: NodeView) -> list[Any]:
 
 def monitor(view: NodeView) -> dict[str, str]:
     """Return the parsed output of `mntr`."""
-    text = FourLetter(view).answer(b"mntr") or ""
+    text = FourLetter(view).execute(b"mntr") or ""
     return dict(line.split("\t") for line in text.splitlines())
 
 
@@ -83,7 +83,7 @@ def test_follower_and_learner_report_their_mode() -> None:
     assert "zk_followers" not in values
     ensemble = FakeEnsemble(own=2)
     ensemble.status_role = "learner"
-    assert "Mode: observer\n" in (FourLetter(view_of(ensemble)).answer(b"srvr") or "")
+    assert "Mode: observer\n" in (FourLetter(view_of(ensemble)).execute(b"srvr") or "")
 
 
 def test_node_without_a_leader_is_read_only_and_not_ready() -> None:
@@ -91,8 +91,8 @@ def test_node_without_a_leader_is_read_only_and_not_ready() -> None:
     assert why_not_ready(view) == NO_LEADER
     assert why_not_ready(view_of(FakeEnsemble(own=2))) == ""
     cast("Any", view.parts).engine.read_only = True
-    assert FourLetter(view).answer(b"isro") == "ro"
-    lines = (FourLetter(view).answer(b"srvr") or "").splitlines()
+    assert FourLetter(view).execute(b"isro") == "ro"
+    lines = (FourLetter(view).execute(b"srvr") or "").splitlines()
     assert lines[1] == "READ-ONLY mode; serving only read-only clients"
     assert "Mode: read-only" in lines
 
@@ -119,10 +119,10 @@ async def test_metrics_report_replication_progress_per_member() -> None:
 
 def test_rqld_starts_a_campaign_on_a_caught_up_follower() -> None:
     view = view_of(FakeEnsemble(own=2))
-    assert FourLetter(view).answer(b"rqld") == "Sent leadership request to leader.\n"
+    assert FourLetter(view).execute(b"rqld") == "Sent leadership request to leader.\n"
     assert calls(view) == [TimeoutNow(1, 2, 3)]
     leader = view_of(FakeEnsemble(own=1))
-    assert FourLetter(leader).answer(b"rqld") == "Sent leadership request to leader.\n"
+    assert FourLetter(leader).execute(b"rqld") == "Sent leadership request to leader.\n"
     assert calls(leader) == []
 
 
@@ -130,13 +130,13 @@ def test_rqld_starts_a_campaign_on_a_caught_up_follower() -> None:
 def test_rqld_fails_on_a_learner_or_a_lagging_follower(core: dict[str, Any]) -> None:
     learner = FakeEnsemble(own=4, membership=Membership.of([1, 2], [4]))
     for view in (view_of(FakeEnsemble(own=2), **core), view_of(learner)):
-        assert FourLetter(view).answer(b"rqld") == "Failed to send leadership request to leader.\n"
+        assert FourLetter(view).execute(b"rqld") == "Failed to send leadership request to leader.\n"
         assert calls(view) == []
 
 
 def test_ydld_transfers_leadership_if_possible() -> None:
     view = view_of(FakeEnsemble())
-    assert FourLetter(view).answer(b"ydld") == "Sent yield leadership request.\n"
+    assert FourLetter(view).execute(b"ydld") == "Sent yield leadership request.\n"
     assert calls(view) == ["transfer"]
     alone = view_of(FakeEnsemble(), rejects=True)
-    assert FourLetter(alone).answer(b"ydld") == "Sent yield leadership request.\n"
+    assert FourLetter(alone).execute(b"ydld") == "Sent yield leadership request.\n"

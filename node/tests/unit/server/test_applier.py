@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.unit.server.ensemble.stand_ins import HandLoop
+from tests.unit.server.ensemble.fakes import HandLoop
 from tests.unit.server.fakes import FakeEngine
 
 from harness.memory_nodes import FakeClock

@@ -185,16 +185,16 @@ def test_a_port_for_members_is_not_open_to_strangers(tmp_path: Path, listen: str
     (problem,) = problems_of(tmp_path, f"[peer]\nenabled = true\nlisten = '{listen}'\n")
     assert "raftkeeper secret create" in problem
     flags = {"--peer-enabled": "true", "--peer-listen": listen}
-    assert load_config(None, {}, flags | {"--peer-secret-file": "s"}).talks_to_members
+    assert load_config(None, {}, flags | {"--peer-secret-file": "s"}).has_peer_port
     tls = {"--peer-tls-certificate": "c", "--peer-tls-ca": "a"}
-    assert load_config(None, {}, flags | tls).talks_to_members
+    assert load_config(None, {}, flags | tls).has_peer_port
 
 
 @pytest.mark.parametrize("listen", ["127.0.0.1", "::1", "localhost"])
 def test_members_on_one_machine_are_given_no_secret(listen: str) -> None:
     """They make one themselves."""
     flags = {"--peer-enabled": "true", "--peer-listen": listen}
-    assert load_config(None, {}, flags).talks_to_members
+    assert load_config(None, {}, flags).has_peer_port
 
 
 def test_wrong_toml_is_told_with_its_line(tmp_path: Path) -> None:
@@ -273,19 +273,19 @@ def founders(**flags: str) -> Config:
 def test_founder_is_found_by_its_address() -> None:
     """A pod knows its name and not its number."""
     config = founders(peer_address="b:2888")
-    assert (config.listed_as, config.peer_address) == (2, "b:2888")
+    assert (config.listed_member_id, config.peer_address) == (2, "b:2888")
 
 
 def test_founder_that_is_not_in_the_list_is_none_of_them() -> None:
     """It waits to be added, under its own address."""
     config = founders(peer_address="d:2888")
-    assert (config.listed_as, config.peer_address) == (0, "d:2888")
+    assert (config.listed_member_id, config.peer_address) == (0, "d:2888")
 
 
 def test_number_outranks_the_address() -> None:
     """The list may hold names that only the others use."""
     config = founders(ensemble_member="3", peer_address="b:2888")
-    assert (config.listed_as, config.peer_address) == (3, "b:2888")
+    assert (config.listed_member_id, config.peer_address) == (3, "b:2888")
     assert founders(ensemble_member="3").peer_address == "c:2888"
 
 
@@ -337,7 +337,7 @@ def test_nine_may_found_and_ten_may_not() -> None:
     """More only make writes slower."""
     lists = [",".join(f"{n}=h{n}:1" for n in range(1, count + 1)) for count in (9, 10)]
     given = {"--peer-address": "h9:1"}
-    assert load_config(None, {}, {"--ensemble-members": lists[0], **given}).listed_as == 9
+    assert load_config(None, {}, {"--ensemble-members": lists[0], **given}).listed_member_id == 9
     with pytest.raises(ConfigError, match="more than 9 voters"):
         load_config(None, {}, {"--ensemble-members": lists[1], **given})
 

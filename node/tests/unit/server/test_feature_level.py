@@ -5,7 +5,7 @@ from raftkeeper.server.ensemble.feature_level import (
     LEVELS,
     LOWEST_LEVEL,
     level_of_all,
-    why_apart,
+    why_incompatible,
     why_too_low,
 )
 
@@ -18,11 +18,11 @@ def test_the_table_of_levels_has_no_gaps() -> None:
 
 def test_only_neighbouring_releases_meet() -> None:
     """Members are updated one release at a time."""
-    meet = [not why_apart(FEATURE_LEVEL, other) for other in range(FEATURE_LEVEL + 3)]
+    meet = [not why_incompatible(FEATURE_LEVEL, other) for other in range(FEATURE_LEVEL + 3)]
     assert meet == [
         level > 0 and abs(level - FEATURE_LEVEL) <= 1 for level in range(FEATURE_LEVEL + 3)
     ]
-    assert why_apart(2, 4), "one that is held at a level is no more than that"
+    assert why_incompatible(2, 4), "one that is held at a level is no more than that"
 
 
 def test_who_speaks_less_than_what_is_in_use_is_told_what_to_start() -> None:

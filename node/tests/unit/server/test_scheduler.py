@@ -33,7 +33,7 @@ class Recorder:
         for address in addresses:
             self.scheduler.submit(lane, address, partial(self.step, address, cost_us))
 
-    def answer(self, word: bytes, peer: str) -> str:
+    def execute(self, word: bytes, peer: str) -> str:
         """Act as the four-letter commands."""
         self.step(word.decode())
         return peer

@@ -17,8 +17,8 @@ from raftkeeper.server.tls import (
     ClientTls,
     PeerTls,
     PeerTlsSettings,
+    check_certificate_dates,
     dates_of,
-    warn_of_dates,
 )
 
 SUBJECT = "/O=ZooKeeper/CN=zookeeper.apache.org"
@@ -107,7 +107,7 @@ def now_ms() -> int:
 def said(certificate: Path, days_on: float) -> list[Any]:
     """What is logged of it, so many days from now."""
     with capture_logs() as lines:
-        warn_of_dates(certificate, "client.tls", now_ms() + int(days_on * DAY_MS))
+        check_certificate_dates(certificate, "client.tls", now_ms() + int(days_on * DAY_MS))
     return lines
 
 

@@ -60,11 +60,11 @@ def test_divergence_persists_across_restarts_until_healed() -> None:
     directory = RestartableDirectory(member_id=2)
     data = directory.open()
     assert data.diverged is None
-    data.mark_healed()
+    data.clear_diverged()
     data.mark_diverged(DataFault("it differs", (1, 3)))
     for _ in range(2):
         data = directory.open()
         assert data.diverged == DataFault("it differs", (1, 3))
-    data.mark_healed()
+    data.clear_diverged()
     assert data.diverged is None
     assert directory.open().diverged is None

@@ -61,7 +61,7 @@ def stale_node_serves_sync(replace: Replace) -> None:
         else:
             self._core.read_index(token)
 
-    replace(Barriers, "_ask", complete_immediately)
+    replace(Barriers, "_read_index", complete_immediately)
 
 
 @mutation("a full node sends votes and acknowledgements before they are durable", level="node")
@@ -201,7 +201,7 @@ def healed_ahead_of_the_log(replace: Replace) -> None:
 
 @mutation("state digests from other members are never compared", level="node")
 def states_not_compared(replace: Replace) -> None:
-    replace(Digests, "_judge", lambda *_: frozenset())
+    replace(Digests, "_evaluate", lambda *_: frozenset())
 
 
 @mutation("a peer that sends no proof is accepted", level="node")

@@ -76,7 +76,7 @@ async def find_identity(
         return _bootstrap_alone(config, directory, identity)
     identity = _as_waiting(directory, identity, recovery.epoch if recovery else 0)
     listed = parse_members(settings.members)
-    me = config.listed_as
+    me = config.listed_member_id
     # After a forced recovery the ensemble exists, so an empty disk must not bootstrap another.
     bootstraps = bool(listed) and settings.bootstrap and me == min(listed) and recovery is None
     adopted: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
@@ -168,7 +168,7 @@ def _bootstrap_alone(
 def describe_self(config: "Config", identity: Identity) -> Member:
     """Return this node's membership record."""
     settings = config.ensemble
-    address = config.peer_address if config.talks_to_members else ""
+    address = config.peer_address if config.has_peer_port else ""
     return Member(
         identity.member_id,
         identity.incarnation,
@@ -179,7 +179,7 @@ def describe_self(config: "Config", identity: Identity) -> Member:
     )
 
 
-def say_other_details(config: "Config", member: Member | None) -> None:
+def warn_on_member_config_mismatch(config: "Config", member: Member | None) -> None:
     """Warn if the configured zone or priority differs from the membership.
 
     The membership takes precedence, so that a restart does not undo a change made through the admin
@@ -207,7 +207,7 @@ async def _wait_for_members(
     adopted: "asyncio.Future[Identity]",
 ) -> Membership | None:
     """Wait for all listed members. Return None if one belongs to an ensemble or this node is adopted."""
-    me = config.listed_as
+    me = config.listed_member_id
     reporter = _MissingMembersLog()
     while not adopted.done():
         others = sorted(member for member in listed if member != me)
@@ -263,7 +263,7 @@ class _MissingMembersLog:
         if missing != self._logged:
             log.info("ensemble.waiting_for_members", missing=names)
             self._logged, self._logged_at_s, self._since_s = missing, now_s, now_s
-        elif now_s - self._logged_at_s >= limits.GATHERING_SAID_EVERY_S:
+        elif now_s - self._logged_at_s >= limits.MISSING_MEMBERS_LOG_INTERVAL_S:
             log.warning(
                 "ensemble.waiting_for_members",
                 missing=names,

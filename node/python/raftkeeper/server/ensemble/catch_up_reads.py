@@ -94,7 +94,7 @@ class CatchUpReads:
         paid = (now_us - self._paid_us) * self._bytes_per_s / 1e6
         # Add a multiple of the write rate, or members could never catch up with writes faster than
         # the limit.
-        times = limits.CATCH_UP_TIMES_LOGGED * len(self._core.members)
+        times = limits.CATCH_UP_WRITE_RATE_FACTOR * len(self._core.members)
         paid += times * (logged - self._paid_logged)
         self._paid_us, self._paid_logged = now_us, logged
         saved_max = self._core.config.append_bytes_max

@@ -87,7 +87,7 @@ class ConsistencyCheck:
         membership = self._core.membership
         if sender not in membership.member_ids:
             return
-        majority = self._digests.hear(sender, index, zxid, digest, membership)
+        majority = self._digests.record_peer(sender, index, zxid, digest, membership)
         mine = self._digests.own_at(index)
         if majority:
             self._on_mismatch(majority)
@@ -107,7 +107,7 @@ class ConsistencyCheck:
     def _compare(self) -> None:
         self._due_us = self._clock.now_us() + self._every_us
         index, zxid, digest = self._engine.digest()
-        majority = self._digests.take(index, zxid, digest, self._core.membership)
+        majority = self._digests.record_own(index, zxid, digest, self._core.membership)
         for member in self._core.members:
             self._links.send_digest(member, index, zxid, digest)
         if majority:

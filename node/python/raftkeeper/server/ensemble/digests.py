@@ -34,7 +34,7 @@ class Digests:
         self._received: dict[MemberId, deque[int]] = {}
         self._disputed: set[int] = set()
 
-    def take(
+    def record_own(
         self, index: int, zxid: int, digest: int, membership: Membership
     ) -> frozenset[MemberId]:
         """Record this member's digest. Return the majority that disagrees with it, or an empty set."""
@@ -43,9 +43,9 @@ class Digests:
             self._own_order.append(index)
         if len(self._own_order) > limits.DIGESTS_KEPT:
             self._forget_to(self._own_order.popleft())
-        return self._judge(index, membership)
+        return self._evaluate(index, membership)
 
-    def hear(
+    def record_peer(
         self, sender: MemberId, index: int, zxid: int, digest: int, membership: Membership
     ) -> frozenset[MemberId]:
         """Record another member's digest. Return the majority that disagrees with this member, or an empty set."""
@@ -57,7 +57,7 @@ class Digests:
         if len(received) > limits.DIGESTS_KEPT:
             self._forget_one(received.popleft(), sender)
         self._states.setdefault(index, {})[sender] = State(zxid, digest)
-        return self._judge(index, membership)
+        return self._evaluate(index, membership)
 
     def own_at(self, index: int) -> State | None:
         """Return this member's recorded state at `index`, if any."""
@@ -76,7 +76,7 @@ class Digests:
             for index in self._received.pop(member):
                 self._forget_one(index, member)
 
-    def _judge(self, index: int, membership: Membership) -> frozenset[MemberId]:
+    def _evaluate(self, index: int, membership: Membership) -> frozenset[MemberId]:
         states = self._states[index]
         mine = states.get(self._me)
         if mine is None or len(states) == 1:

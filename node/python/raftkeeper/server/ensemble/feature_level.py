@@ -18,7 +18,7 @@ LOWEST_LEVEL: Final = max(FEATURE_LEVEL - 1, 1)
 """The lowest level of a member that this release can work with."""
 
 
-def why_apart(own: int, other: int) -> str:
+def why_incompatible(own: int, other: int) -> str:
     """Return why members at these two levels are incompatible, or '' if they are compatible."""
     if LOWEST_LEVEL <= other <= own + 1:
         return ""

@@ -68,7 +68,7 @@ class Leases:
         if is_due or engine.has_urgent_touches:
             self._report(now_us)
 
-    def follow_storage_health(self, now_us: int) -> None:
+    def apply_storage_health(self, now_us: int) -> None:
         """Act on the latest sample of `StorageHealth`. Called on every slow tick, before sessions expire."""
         self._engine.suspend_leases(bool(self._health.behind))
         if self._health.halted:
@@ -93,7 +93,7 @@ class Leases:
             self._links.drop(sender, f"sent malformed touches: {error}")
             return
         if self._may_grant:
-            self._barriers.ask(partial(self._grant, sender, data), wait_for_apply=False)
+            self._barriers.start(partial(self._grant, sender, data), wait_for_apply=False)
         else:
             self._deferred.append((sender, term, touches))
 

@@ -85,7 +85,7 @@ class Operations:
             if not result.done():
                 result.set_result(passed)
 
-        self._driver.barriers.ask(on_passed)
+        self._driver.barriers.start(on_passed)
         self._driver.runner.schedule()
         async with asyncio.timeout(timeout_s):
             if not await result:

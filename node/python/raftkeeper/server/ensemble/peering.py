@@ -105,7 +105,7 @@ class Peering:
         self._follow_membership(self._core.membership)
         if not self.is_alone:
             self._engine.set_leader(False, self._clock.now_us())
-        self.follow_role()
+        self.sync_role()
 
     def allow_own_batches(self, *, allowed: bool) -> None:
         """Allow or block this node's own batches.
@@ -128,7 +128,7 @@ class Peering:
             fetch = ready.snapshot_fetch
             self.links.fetch_snapshot(fetch.sender, fetch.covers_index)
 
-    def follow_role(self) -> bool:
+    def sync_role(self) -> bool:
         """React to a change of role, leader or term, and return whether there was one."""
         core = self._core
         now = (core.role, core.leader_id, core.term)
@@ -148,7 +148,7 @@ class Peering:
                 log.info("ensemble.leader", leader=core.leader_id, term=core.term)
         self._choose_batcher()
         if self.batcher is self._following:
-            self._following.send_again()
+            self._following.resend_pending()
         return True
 
     def tick(self) -> None:
@@ -212,7 +212,7 @@ class Peering:
         if self.batcher is not self._leading:
             self._following.count_reconnect(member)
         if member == self._core.leader_id and self.batcher is self._following:
-            self._following.send_again()
+            self._following.resend_pending()
 
     def link_lost(self, member: MemberId, *, reset: bool) -> None:
         """Drop the peer's queued batches. If the leader reset the connection, do not wait for the election timeout."""

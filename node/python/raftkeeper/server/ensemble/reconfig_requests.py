@@ -68,11 +68,11 @@ class ReconfigRequests:
                 self._respond(conn, UNIMPLEMENTED)
             elif leader in {NO_MEMBER, self._core.config.member_id}:
                 self.on_request(body, self._responder_for(conn))
-            elif len(self._forwarded) >= limits.RECONFIGS_ASKED_MAX:
+            elif len(self._forwarded) >= limits.RECONFIGS_FORWARDED_MAX:
                 self._respond(conn, RECONFIG_IN_PROGRESS)
             else:
                 self._number += 1
-                until_us = self._clock.now_us() + int(limits.RECONFIG_ANSWER_S * 1_000_000)
+                until_us = self._clock.now_us() + int(limits.RECONFIG_TIMEOUT_S * 1_000_000)
                 self._forwarded[self._number] = _Forwarded(conn, leader, until_us)
                 self._links.send_reconfig_request(leader, self._number, body)
 

@@ -27,20 +27,20 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, Protocol
 
-from raftkeeper.server.followed_files import UNUSABLE, FollowedFiles, describe_unusable
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
     Hello,
-    Refusal,
-    RefusalCause,
+    Rejection,
+    RejectionCause,
     decode_hello,
     encode_hello,
     printable,
 )
 from raftkeeper.server.peers.peer_connection import PeerConnection
-from raftkeeper.server.sasl.mechanism import LoginRefused
+from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 from raftkeeper.server.tls import PeerTls
 
 LENGTH_MIN: Final = 32
@@ -120,7 +120,7 @@ class SecretFile:
         """Load the file, or raise NodeError if it is unusable."""
         self._path = path
         try:
-            self._files = FollowedFiles((path,), self._load, "peer.secret_file")
+            self._files = ReloadingFiles((path,), self._load, "peer.secret_file")
         except UNUSABLE as error:
             raise NodeError(f"peer.secret_file: {describe_unusable(error, (path,))}") from error
 
@@ -205,7 +205,7 @@ class Tickets(Protocol):
 
     principal: str
 
-    async def show(self, principal: str) -> tuple[bytes, Sign]:
+    async def get_ticket(self, principal: str) -> tuple[bytes, Sign]:
         """Return a ticket for the peer's principal, and the dialer's next step."""
 
     def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
@@ -224,7 +224,7 @@ class Credentials:
         """Start the transcript of a new connection with the current secrets."""
         return Transcript(self.secret_file.newest() if self.secret_file else ())
 
-    def judge_name(self, connection: PeerConnection) -> Refusal | None:
+    def check_name(self, connection: PeerConnection) -> Rejection | None:
         """Return a rejection if the peer's certificate does not match peer.tls_names, otherwise None."""
         if self.tls is None or connection.transport is None:
             return None
@@ -232,7 +232,7 @@ class Credentials:
         mismatch = self.tls.wrong_name(tls_object.getpeercert() if tls_object else None)
         if not mismatch:
             return None
-        return Refusal(RefusalCause.NAME, f"{mismatch}, which peer.tls_names does not allow")
+        return Rejection(RejectionCause.NAME, f"{mismatch}, which peer.tls_names does not allow")
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +241,7 @@ class AcceptedPeer:
 
     connection: PeerConnection
     hello: Hello
-    refusal: Refusal | None
+    rejection: Rejection | None
     """Why authentication failed, or None. If it failed, nothing in `hello` can be trusted."""
     transcript: Transcript
     is_challenged: bool
@@ -249,9 +249,9 @@ class AcceptedPeer:
 
     def welcome(self, hello: Hello) -> None:
         """Send this node's hello and, if required, its proof."""
-        self.connection.say(self.transcript.add(encode_hello(hello)))
+        self.connection.write(self.transcript.add(encode_hello(hello)))
         if self.is_challenged:
-            self.connection.say(self.transcript.prove(Role.ACCEPTOR))
+            self.connection.write(self.transcript.prove(Role.ACCEPTOR))
 
 
 async def accept_handshake(connection: PeerConnection, credentials: Credentials) -> AcceptedPeer:
@@ -266,23 +266,23 @@ async def accept_handshake(connection: PeerConnection, credentials: Credentials)
     hello = decode_hello(body)
     if not isinstance(hello, Hello):
         raise CodecError("expected a hello frame")
-    refusal = credentials.judge_name(connection)
-    if refusal is None and credentials.tickets is not None:
-        refusal = await _verify_ticket(connection, transcript, credentials.tickets)
-    is_challenged = refusal is None and credentials.secret_file is not None
+    rejection = credentials.check_name(connection)
+    if rejection is None and credentials.tickets is not None:
+        rejection = await _verify_ticket(connection, transcript, credentials.tickets)
+    is_challenged = rejection is None and credentials.secret_file is not None
     if is_challenged:
-        connection.say(transcript.add(encode_challenge()))
+        connection.write(transcript.add(encode_challenge()))
         if not transcript.is_proven(await _receive(connection), Role.DIALER):
-            refusal = Refusal(
-                RefusalCause.SECRET,
+            rejection = Rejection(
+                RejectionCause.SECRET,
                 f"the dialing node does not know the ensemble's secret: {SAME_FILE_HINT}",
             )
-    return AcceptedPeer(connection, hello, refusal, transcript, is_challenged)
+    return AcceptedPeer(connection, hello, rejection, transcript, is_challenged)
 
 
 async def dial_handshake(
     connection: PeerConnection, hello: Hello, credentials: Credentials
-) -> tuple[Hello | Refusal, bool]:
+) -> tuple[Hello | Rejection, bool]:
     """Run the dialer's side of the handshake.
 
     Returns:
@@ -292,47 +292,47 @@ async def dial_handshake(
         ConnectionClosed: The peer disconnected or timed out.
         CodecError: The peer sent a malformed frame.
     """
-    if (refusal := credentials.judge_name(connection)) is not None:
-        return refusal, True
+    if (rejection := credentials.check_name(connection)) is not None:
+        return rejection, True
     transcript = credentials.begin_transcript()
-    connection.say(transcript.add(encode_hello(hello)))
+    connection.write(transcript.add(encode_hello(hello)))
     body = transcript.add(await _receive(connection))
     if credentials.tickets is not None or _field(body, "principal") is not None:
         try:
-            refusal = await _present_ticket(connection, transcript, credentials.tickets, body)
-        except LoginRefused as error:
-            return Refusal(RefusalCause.TICKET, printable(str(error))), True
-        if refusal is not None:
-            return refusal, False
+            rejection = await _present_ticket(connection, transcript, credentials.tickets, body)
+        except AuthenticationFailed as error:
+            return Rejection(RejectionCause.TICKET, printable(str(error))), True
+        if rejection is not None:
+            return rejection, False
         body = transcript.add(await _receive(connection))
     is_challenged = is_challenge(body)
     if is_challenged:
-        connection.say(transcript.prove(Role.DIALER))
+        connection.write(transcript.prove(Role.DIALER))
         body = transcript.add(await _receive(connection))
     response = decode_hello(body)
-    if isinstance(response, Refusal):
+    if isinstance(response, Rejection):
         return response, False
     is_proven = is_challenged and transcript.is_proven(await _receive(connection), Role.ACCEPTOR)
     if credentials.secret_file is not None and not is_proven:
-        return Refusal(
-            RefusalCause.SECRET, f"the peer does not know the ensemble's secret: {SAME_FILE_HINT}"
+        return Rejection(
+            RejectionCause.SECRET, f"the peer does not know the ensemble's secret: {SAME_FILE_HINT}"
         ), True
     return response, False
 
 
 async def _verify_ticket(
     connection: PeerConnection, transcript: Transcript, tickets: Tickets
-) -> Refusal | None:
+) -> Rejection | None:
     """Authenticate the dialer with Kerberos. Return a rejection on failure, otherwise None."""
     nonce = secrets.token_bytes(NONCE_BYTES)
-    connection.say(transcript.add(codec.pack({"principal": tickets.principal, "nonce": nonce})))
+    connection.write(transcript.add(codec.pack({"principal": tickets.principal, "nonce": nonce})))
     try:
         proof, verify = tickets.accept(await _receive_token(connection, transcript))
-        connection.say(transcript.add(codec.pack({"token": proof})))
+        connection.write(transcript.add(codec.pack({"token": proof})))
         digest = transcript.digest()
         verify(await _receive_token(connection, transcript), digest)
-    except LoginRefused as error:
-        return Refusal(RefusalCause.TICKET, printable(str(error)))
+    except AuthenticationFailed as error:
+        return Rejection(RejectionCause.TICKET, printable(str(error)))
     return None
 
 
@@ -346,7 +346,7 @@ async def _receive_token(connection: PeerConnection, transcript: Transcript) -> 
 
 async def _present_ticket(
     connection: PeerConnection, transcript: Transcript, tickets: Tickets | None, body: bytes
-) -> Refusal | None:
+) -> Rejection | None:
     """Run the dialer's side of the Kerberos exchange, given the acceptor's first frame.
 
     Returns:
@@ -356,19 +356,19 @@ async def _present_ticket(
         AuthenticationFailed: This side rejects the acceptor.
     """
     if tickets is None:
-        raise LoginRefused(f"the peer requires Kerberos: {KERBEROS_HINT}")
+        raise AuthenticationFailed(f"the peer requires Kerberos: {KERBEROS_HINT}")
     principal = _field(body, "principal")
     if type(principal) is str and principal.isprintable():
-        ticket, sign = await tickets.show(principal)
-        connection.say(transcript.add(codec.pack({"token": ticket})))
+        ticket, sign = await tickets.get_ticket(principal)
+        connection.write(transcript.add(codec.pack({"token": ticket})))
         body = transcript.add(await _receive(connection))
         if type(proof := _field(body, "token")) is bytes:
             signature = sign(proof, transcript.digest())
-            connection.say(transcript.add(codec.pack({"token": signature})))
+            connection.write(transcript.add(codec.pack({"token": signature})))
             return None
-    if not is_challenge(body) and isinstance(response := decode_hello(body), Refusal):
+    if not is_challenge(body) and isinstance(response := decode_hello(body), Rejection):
         return response
-    raise LoginRefused(f"the peer does not use Kerberos: {KERBEROS_HINT}")
+    raise AuthenticationFailed(f"the peer does not use Kerberos: {KERBEROS_HINT}")
 
 
 def _field(body: bytes, name: str) -> object:

@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Any, Final
 
 from raftkeeper.raft import BASE_LEVEL
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, why_apart, why_too_low
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, why_incompatible, why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX, is_address
 from raftkeeper.server.peers import codec, link_limits
 
@@ -29,7 +29,7 @@ class Purpose(Enum):
     """A query for the peer's identity, after which the connection is closed."""
 
 
-class RefusalCause(Enum):
+class RejectionCause(Enum):
     """The reason for rejecting a peer. The values are sent on the wire."""
 
     CLUSTER = "cluster"
@@ -45,16 +45,16 @@ class RefusalCause(Enum):
     CROSSED = "crossed"
     BUSY = "busy"
     MALFORMED = "malformed"
-    NONE_NEEDED = "no_snapshot"
+    NO_SNAPSHOT = "no_snapshot"
 
     @property
-    def is_trouble(self) -> bool:
+    def needs_attention(self) -> bool:
         """Whether the cause needs attention. The others are transient and are not logged."""
         return self not in {
-            RefusalCause.CROSSED,
-            RefusalCause.ADOPTED,
-            RefusalCause.NOT_READY,
-            RefusalCause.BUSY,
+            RejectionCause.CROSSED,
+            RejectionCause.ADOPTED,
+            RejectionCause.NOT_READY,
+            RejectionCause.BUSY,
         }
 
 
@@ -138,10 +138,10 @@ class Hello:
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class Rejection:
     """The rejection of a connection, with a human-readable reason."""
 
-    cause: RefusalCause
+    cause: RejectionCause
     reason: str
 
 
@@ -150,19 +150,19 @@ def encode_hello(hello: Hello) -> bytes:
     return codec.pack({**value, "purpose": hello.purpose.value})
 
 
-def encode_refusal(refusal: Refusal) -> bytes:
-    return codec.pack({"refused": refusal.cause.value, "reason": refusal.reason})
+def encode_rejection(rejection: Rejection) -> bytes:
+    return codec.pack({"rejected": rejection.cause.value, "reason": rejection.reason})
 
 
-def decode_hello(body: bytes) -> Hello | Refusal:
+def decode_hello(body: bytes) -> Hello | Rejection:
     """Decode a hello or a rejection. Raise CodecError if the frame is neither."""
     value = codec.unpack(body)
     if not isinstance(value, Mapping):
         raise codec.CodecError("handshake message is not a map")
-    if "refused" in value:
-        known = {cause.value: cause for cause in RefusalCause}
-        cause = known.get(_field(value, "refused", str), RefusalCause.MALFORMED)
-        return Refusal(cause, printable(_field(value, "reason", str)))
+    if "rejected" in value:
+        known = {cause.value: cause for cause in RejectionCause}
+        cause = known.get(_field(value, "rejected", str), RejectionCause.MALFORMED)
+        return Rejection(cause, printable(_field(value, "reason", str)))
     purposes = {purpose.value: purpose for purpose in Purpose}
     purpose = purposes.get(_field(value, "purpose", str))
     if purpose is None:
@@ -200,9 +200,9 @@ def protocol_of(hello: Hello) -> int | None:
     return version if version >= max(hello.protocol_min, link_limits.PROTOCOL_MIN) else None
 
 
-def judge_dialer(
+def check_dialer(
     hello: Hello, local: LocalMember, expected_incarnation: bytes, level_in_use: int
-) -> Refusal | None:
+) -> Rejection | None:
     """Check an incoming peer's hello. Return a rejection, or None to accept it.
 
     `expected_incarnation` is empty if the peer is not in the local membership. Such a peer is
@@ -211,35 +211,35 @@ def judge_dialer(
     if protocol_of(hello) is None:
         return _protocol_mismatch(hello)
     if (
-        other := judge_level(hello, local.member_id, local.feature_level, level_in_use)
+        other := check_level(hello, local.member_id, local.feature_level, level_in_use)
     ) is not None:
         return other
     if hello.cluster_id != local.cluster_id:
-        return Refusal(
-            RefusalCause.CLUSTER,
+        return Rejection(
+            RejectionCause.CLUSTER,
             f"the dialed node is a member of cluster {local.cluster_id.hex()}, not of "
             f"{hello.cluster_id.hex()}; check the peer addresses",
         )
     if hello.to_member != local.member_id:
-        return Refusal(
-            RefusalCause.MEMBER,
+        return Rejection(
+            RejectionCause.MEMBER,
             f"the dialed node is member {local.member_id}, not {hello.to_member}; correct the "
             f"address in the membership or, if member {local.member_id} was removed, restart it "
             "with an empty data directory",
         )
     if hello.to_incarnation and hello.to_incarnation != local.incarnation:
-        return Refusal(
-            RefusalCause.INCARNATION,
+        return Rejection(
+            RejectionCause.INCARNATION,
             f"member {local.member_id} has a different data directory than the membership "
             "records; remove the member and add it again",
         )
     if hello.member_id in {NO_MEMBER, local.member_id}:
-        return Refusal(
-            RefusalCause.MEMBER, f"the dialing node has the invalid member ID {hello.member_id}"
+        return Rejection(
+            RejectionCause.MEMBER, f"the dialing node has the invalid member ID {hello.member_id}"
         )
     if expected_incarnation and hello.incarnation != expected_incarnation:
-        return Refusal(
-            RefusalCause.INCARNATION,
+        return Rejection(
+            RejectionCause.INCARNATION,
             f"dialing member {hello.member_id} has a different data directory than the "
             "membership records; remove the member and add it again with an empty data "
             "directory",
@@ -247,31 +247,31 @@ def judge_dialer(
     return None
 
 
-def judge_acceptor(response: Hello, hello: Hello) -> Refusal | None:
+def check_acceptor(response: Hello, hello: Hello) -> Rejection | None:
     """Check that the responding peer is the member that was dialed. Return a rejection, or None to accept it."""
     if protocol_of(response) is None:
         return _protocol_mismatch(response)
     own = hello.member_id, hello.feature_level, hello.level_in_use
-    if (other := judge_level(response, *own)) is not None:
+    if (other := check_level(response, *own)) is not None:
         return other
     if response.cluster_id != hello.cluster_id or response.member_id != hello.to_member:
-        return Refusal(
-            RefusalCause.MEMBER,
+        return Rejection(
+            RejectionCause.MEMBER,
             f"expected member {hello.to_member}, but reached member {response.member_id} of "
             f"cluster {response.cluster_id.hex()}; correct the address in the membership",
         )
     if hello.to_incarnation and response.incarnation != hello.to_incarnation:
-        return Refusal(
-            RefusalCause.INCARNATION,
+        return Rejection(
+            RejectionCause.INCARNATION,
             f"member {response.member_id} has a different data directory than the membership "
             "records; remove the member and add it again",
         )
     return None
 
 
-def judge_level(
+def check_level(
     other: Hello, member_id: int, feature_level: int, level_in_use: int
-) -> Refusal | None:
+) -> Rejection | None:
     """Return a rejection unless both releases are compatible and each supports the other's level in use.
 
     Both directions are checked, because a newly added node has no membership yet and learns the
@@ -281,9 +281,9 @@ def judge_level(
     reason = (
         why_too_low(other.feature_level, level_in_use, f"member {other.member_id}")
         or why_too_low(feature_level, other.level_in_use, me)
-        or why_apart(feature_level, other.feature_level)
+        or why_incompatible(feature_level, other.feature_level)
     )
-    return Refusal(RefusalCause.PROTOCOL, reason) if reason else None
+    return Rejection(RejectionCause.PROTOCOL, reason) if reason else None
 
 
 def adopts(hello: Hello, incarnation: bytes) -> bool:
@@ -301,7 +301,7 @@ def adopts(hello: Hello, incarnation: bytes) -> bool:
 class LinkState:
     """The state of the local link to a member that has just dialed this node."""
 
-    greeting: bool = False
+    handshaking: bool = False
     """Whether this node has also dialed the member and is waiting for its hello."""
     linked: bool = False
     dialed_by_us: bool = False
@@ -318,7 +318,7 @@ def is_crossed(own_id: int, hello: Hello, link_state: LinkState) -> bool:
     if own_id < hello.member_id:
         return False
     if not link_state.linked:
-        return link_state.greeting
+        return link_state.handshaking
     return (
         link_state.dialed_by_us
         and link_state.run == hello.run
@@ -326,9 +326,9 @@ def is_crossed(own_id: int, hello: Hello, link_state: LinkState) -> bool:
     )
 
 
-def _protocol_mismatch(hello: Hello) -> Refusal:
-    return Refusal(
-        RefusalCause.PROTOCOL,
+def _protocol_mismatch(hello: Hello) -> Rejection:
+    return Rejection(
+        RejectionCause.PROTOCOL,
         f"no common protocol version: this node supports {link_limits.PROTOCOL_MIN} to "
         f"{link_limits.PROTOCOL_MAX} and the peer {hello.protocol_min} to {hello.protocol_max}; "
         "upgrade members one release at a time",

@@ -103,14 +103,14 @@ class Link(MessageStream, asyncio.Protocol):
         self.hello = hello
         self.member_id = hello.member_id
         self.dialed_by_us = dialed_by_us
-        self.made_us = self.received_us
+        self.established_us = self.received_us
         self._context = context
         self._reason = ""
         self._transport = transport
         self._window = SendWindow()
         self._queue: deque[memoryview] = deque()
         self._fragments = FrameReader(context.frame_bytes_max)
-        self._granted_bytes = self.credit_bytes = self._window.allowance(self.made_us)
+        self._granted_bytes = self.credit_bytes = self._window.allowance(self.established_us)
 
     def send_batch(self, batch: ForwardedBatch) -> None:
         """Queue a batch in order, or close the link if its queue is full."""
@@ -154,7 +154,7 @@ class Link(MessageStream, asyncio.Protocol):
                 )
 
     def _on_malformed(self, reason: str) -> None:
-        self._context.metrics.links_reset_garbage += 1
+        self._context.metrics.links_reset_malformed += 1
         self.end(reason)
 
     def _on_too_long(self, frame_bytes: int) -> None:

@@ -105,7 +105,7 @@ ROUND_TRIP_MEMORY_US: Final = 5_000_000
 SNAPSHOT_SENDS_MAX: Final = 2
 """Maximum number of concurrent snapshot sends, which compete with appends for disk and network."""
 
-SNAPSHOT_ANSWER_TIMEOUT_S: Final = 10.0
+SNAPSHOT_IDLE_TIMEOUT_S: Final = 10.0
 """Idle timeout of a snapshot transfer, long enough for a slow disk on either side."""
 
 SNAPSHOT_TRIES: Final = 8

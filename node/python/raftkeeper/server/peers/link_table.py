@@ -18,15 +18,15 @@ from raftkeeper.server.peers.handshake import (
     LinkState,
     LocalMember,
     Purpose,
-    Refusal,
-    RefusalCause,
+    Rejection,
+    RejectionCause,
+    check_acceptor,
+    check_dialer,
     is_crossed,
-    judge_acceptor,
-    judge_dialer,
     protocol_of,
 )
 from raftkeeper.server.peers.link import Link, LinkContext, Loss
-from raftkeeper.server.peers.listener import RefusalLog
+from raftkeeper.server.peers.listener import RejectionLog
 from raftkeeper.server.peers.peer_connection import (
     ConnectionClosed,
     Dialer,
@@ -48,10 +48,10 @@ class LinkEntry:
     dialer: Dialer | None = None
     """The dialer, or None if the peer is not in the membership or has no address."""
     link: Link | None = None
-    greeting: bool = False
+    handshaking: bool = False
     reset_reported: bool = False
     links: int = 0
-    trouble: str = ""
+    last_error: str = ""
 
 
 class LinkTable:
@@ -64,7 +64,7 @@ class LinkTable:
         handler: PeerHandler,
         credentials: Credentials,
         metrics: PeerMetrics,
-        refusals: RefusalLog,
+        rejections: RejectionLog,
         now_us: Callable[[], int],
         uniform: Callable[[float, float], float],
     ) -> None:
@@ -72,7 +72,7 @@ class LinkTable:
         self._handler = handler
         self._credentials = credentials
         self._metrics = metrics
-        self._refusals = refusals
+        self._rejections = rejections
         self._now_us = now_us
         self._uniform = uniform
         self._by_id: dict[int, LinkEntry] = {}
@@ -142,7 +142,7 @@ class LinkTable:
                 address=entry.member.address,
                 up=link is not None,
                 dialed_by_us=link is not None and link.dialed_by_us,
-                age_s=(now_us - link.made_us) / 1e6 if link else 0.0,
+                age_s=(now_us - link.established_us) / 1e6 if link else 0.0,
                 silent_s=(now_us - link.received_us) / 1e6 if link else 0.0,
                 software=link.hello.software if link else "",
                 protocol=link.protocol if link else 0,
@@ -151,7 +151,7 @@ class LinkTable:
                 sent_bytes=link.sent_bytes if link else 0,
                 received_bytes=link.received_bytes if link else 0,
                 links=entry.links,
-                trouble=entry.trouble,
+                last_error=entry.last_error,
             )
 
     def _add_member(self, member_id: int, member: Member) -> None:
@@ -184,31 +184,32 @@ class LinkTable:
 
     # ---- establishing links ----
 
-    def judge(self, hello: Hello) -> Refusal | None:
+    def check_incoming(self, hello: Hello) -> Rejection | None:
         """Check whether an incoming connection may become a link. Return a rejection, or None to accept it."""
         expected = self.incarnation_of(hello.member_id)
-        refusal = judge_dialer(hello, self._local, expected, self.level_in_use)
-        if refusal is not None:
-            return refusal
+        rejection = check_dialer(hello, self._local, expected, self.level_in_use)
+        if rejection is not None:
+            return rejection
         entry = self._by_id.get(hello.member_id)
         if entry is None:
             unknown_peers = self._by_id.keys() - self._members.keys()
             if len(unknown_peers) >= link_limits.ACCEPTED_PEERS_MAX:
-                return Refusal(
-                    RefusalCause.BUSY, "too many connections from unknown members; try again later"
+                return Rejection(
+                    RejectionCause.BUSY,
+                    "too many connections from unknown members; try again later",
                 )
             return None
         link = entry.link
         link_state = LinkState(
-            greeting=entry.greeting,
+            handshaking=entry.handshaking,
             linked=link is not None,
             dialed_by_us=link is not None and link.dialed_by_us,
             run=link.hello.run if link else 0,
-            age_s=(self._now_us() - link.made_us) / 1e6 if link else 0.0,
+            age_s=(self._now_us() - link.established_us) / 1e6 if link else 0.0,
         )
         if is_crossed(self._local.member_id, hello, link_state):
-            return Refusal(
-                RefusalCause.CROSSED,
+            return Rejection(
+                RejectionCause.CROSSED,
                 "both members dialed simultaneously; using the other connection",
             )
         return None
@@ -229,11 +230,11 @@ class LinkTable:
         entry.link = self.links[member_id] = link
         entry.links += 1
         entry.reset_reported = False
-        entry.trouble = ""
+        entry.last_error = ""
         if entry.dialer is not None:
             entry.dialer.linked()
-        self._metrics.links_made += 1
-        self._refusals.over(_name(member_id, connection))
+        self._metrics.links_established += 1
+        self._rejections.clear(_name(member_id, connection))
         log.info(
             "peer.connected",
             member=member_id,
@@ -252,19 +253,19 @@ class LinkTable:
             connection = await dial(member.address, self._credentials.tls, number)
         except DialFailed as error:
             self._metrics.connects_failed += 1
-            entry.trouble = str(error)
+            entry.last_error = str(error)
             if error.refused and not entry.reset_reported:
                 self._report_lost(entry, reset=True)
             return
         established = False
-        entry.greeting = True
+        entry.handshaking = True
         try:
             established = await self._handshake(entry, member, connection)
         except (ConnectionClosed, CodecError) as error:
             self._metrics.connects_failed += 1
-            entry.trouble = f"{member.address}: {error}"
+            entry.last_error = f"{member.address}: {error}"
         finally:
-            entry.greeting = False
+            entry.handshaking = False
             if not established:
                 connection.abort()
 
@@ -278,17 +279,17 @@ class LinkTable:
         if member.incarnation != entry.member.incarnation:
             raise ConnectionClosed("the member's incarnation changed during the handshake")
         if isinstance(response, Hello):
-            refusal = judge_acceptor(response, hello)
+            rejection = check_acceptor(response, hello)
             by_us = True
-            if refusal is None:
+            if rejection is None:
                 # If the peer's own dial had completed first, this attempt would already have been
                 # canceled.
                 self.establish(connection, response, dialed_by_us=True)
                 return True
         else:
-            refusal = response
-        entry.trouble = refusal.reason
-        self._refusals.note(_name(member.id, connection), refusal, by_us=by_us)
+            rejection = response
+        entry.last_error = rejection.reason
+        self._rejections.record(_name(member.id, connection), rejection, by_us=by_us)
         return False
 
     # ---- closed links ----
@@ -298,10 +299,10 @@ class LinkTable:
         if entry is None or entry.link is not link:
             return  # already replaced
         entry.link = None
-        entry.trouble = loss.reason
+        entry.last_error = loss.reason
         del self.links[link.member_id]
         self._link_closed.set()
-        lived_s = (self._now_us() - link.made_us) / 1e6
+        lived_s = (self._now_us() - link.established_us) / 1e6
         if entry.dialer is not None:
             entry.dialer.lost(lived_s)
         elif link.member_id not in self._members:

@@ -15,37 +15,37 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import AcceptedPeer, Credentials, accept_handshake
 from raftkeeper.server.peers.codec import CodecError
-from raftkeeper.server.peers.handshake import Refusal, RefusalCause, encode_refusal
+from raftkeeper.server.peers.handshake import Rejection, RejectionCause, encode_rejection
 from raftkeeper.server.peers.peer_connection import ConnectionClosed, PeerConnection, prepare
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.scheduler import Lane, Scheduler
 
 log = get_logger(__name__)
 
-AcceptHandler = Callable[[AcceptedPeer], Refusal | None]
+AcceptHandler = Callable[[AcceptedPeer], Rejection | None]
 """Takes ownership of an authenticated connection, or returns a rejection."""
 
 
-class RefusalLog:
+class RejectionLog:
     """Logs each peer's rejection once per cause until it connects, so that retries do not flood the log."""
 
     def __init__(self, metrics: PeerMetrics) -> None:
         self._metrics = metrics
-        self._logged: set[tuple[str, RefusalCause]] = set()
+        self._logged: set[tuple[str, RejectionCause]] = set()
 
-    def note(self, name: str, refusal: Refusal, *, by_us: bool) -> None:
+    def record(self, name: str, rejection: Rejection, *, by_us: bool) -> None:
         """Count a rejection, and log it unless it is transient or already logged."""
-        self._metrics.refusals[refusal.cause.value] += 1
-        key = (name, refusal.cause)
-        if not refusal.cause.is_trouble or key in self._logged:
+        self._metrics.rejections[rejection.cause.value] += 1
+        key = (name, rejection.cause)
+        if not rejection.cause.needs_attention or key in self._logged:
             return
         if len(self._logged) >= link_limits.CAUSES_KEPT:
             self._logged.clear()
         self._logged.add(key)
         event = "peer.rejected" if by_us else "peer.rejected_by_peer"
-        log.warning(event, peer=name, cause=refusal.cause.value, reason=refusal.reason)
+        log.warning(event, peer=name, cause=rejection.cause.value, reason=rejection.reason)
 
-    def over(self, name: str) -> None:
+    def clear(self, name: str) -> None:
         """Forget a peer's rejections after it has connected."""
         self._logged = {key for key in self._logged if key[0] != name}
 
@@ -59,7 +59,7 @@ class Listener:
         credentials: Credentials,
         on_accepted: AcceptHandler,
         metrics: PeerMetrics,
-        refusals: RefusalLog,
+        rejections: RejectionLog,
         *,
         scheduler: Scheduler,
     ) -> None:
@@ -69,7 +69,7 @@ class Listener:
         self._credentials = credentials
         self._on_accepted = on_accepted
         self._metrics = metrics
-        self._refusals = refusals
+        self._rejections = rejections
         self._scheduler = scheduler
         self._handshakes: dict[asyncio.Task[None], str] = {}
         """Handshakes in progress and their remote addresses, oldest first."""
@@ -149,20 +149,20 @@ class Listener:
 
     def _dispatch(self, peer: AcceptedPeer) -> None:
         transport = peer.connection.transport
-        if peer.refusal is None and transport is not None and transport.is_closing():
+        if peer.rejection is None and transport is not None and transport.is_closing():
             # The peer closed the connection while this step was queued. A link would never be
             # notified of that.
             raise ConnectionClosed("the connection was closed during the handshake")
-        refusal = peer.refusal or self._on_accepted(peer)
-        if refusal is None:
+        rejection = peer.rejection or self._on_accepted(peer)
+        if rejection is None:
             return
         connection = peer.connection
         host = connection.peer.rpartition(":")[0]
         # An unauthenticated peer can claim any member ID, which would defeat duplicate suppression
         # in the log.
-        name = "unauthenticated peer" if peer.refusal else f"member {peer.hello.member_id}"
-        self._refusals.note(f"{name} at {host}", refusal, by_us=True)
-        connection.say(encode_refusal(refusal))
+        name = "unauthenticated peer" if peer.rejection else f"member {peer.hello.member_id}"
+        self._rejections.record(f"{name} at {host}", rejection, by_us=True)
+        connection.write(encode_rejection(rejection))
         connection.close()
 
 

@@ -22,7 +22,7 @@ import gssapi
 
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import Sign, Verify
-from raftkeeper.server.sasl.mechanism import LoginRefused
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 
 KERBEROS = gssapi.MechType.kerberos
 MUTUAL = gssapi.RequirementFlag.mutual_authentication
@@ -54,7 +54,7 @@ class MemberTickets:
                 store={"keytab": str(keytab)},
             )
 
-    async def show(self, principal: str) -> tuple[bytes, Sign]:
+    async def get_ticket(self, principal: str) -> tuple[bytes, Sign]:
         self._check_member(principal)
         if self._overdue is None or self._overdue.done():
             result: Future[tuple[bytes, Sign]] = Future()
@@ -68,7 +68,7 @@ class MemberTickets:
                 )
             except TimeoutError:
                 self._overdue = result
-        raise LoginRefused("timed out waiting for the KDC")
+        raise AuthenticationFailed("timed out waiting for the KDC")
 
     def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
         with _translate_errors():
@@ -97,7 +97,7 @@ class MemberTickets:
         if principal != self.principal and not any(
             fnmatchcase(principal, pattern) for pattern in self._members
         ):
-            raise LoginRefused(f"{principal} is not in peer.kerberos_members")
+            raise AuthenticationFailed(f"{principal} is not in peer.kerberos_members")
 
 
 def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
@@ -106,7 +106,7 @@ def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
         result = context.step(token)
         # The library may defer an error from the step until these attributes are read.
         if not context.complete or MUTUAL not in context.actual_flags:
-            raise LoginRefused("mutual authentication did not complete")
+            raise AuthenticationFailed("mutual authentication did not complete")
     return result or b""
 
 
@@ -130,4 +130,4 @@ def _translate_errors() -> Iterator[None]:
     try:
         yield
     except (gssapi.exceptions.GSSError, UnicodeError) as error:
-        raise LoginRefused(str(error)) from error
+        raise AuthenticationFailed(str(error)) from error

@@ -56,7 +56,7 @@ class PeerConnection(asyncio.Protocol):
             raise ConnectionClosed(str(error)) from error
         return body
 
-    def say(self, body: bytes) -> None:
+    def write(self, body: bytes) -> None:
         """Send a frame without waiting for the buffer to drain."""
         if self.transport is not None and not self.transport.is_closing():
             self.transport.write(frame_body(body))
@@ -65,7 +65,7 @@ class PeerConnection(asyncio.Protocol):
         """Send a frame and wait for the write buffer to drain, or raise ConnectionClosed."""
         if self._closed:
             raise ConnectionClosed(self._close_reason())
-        self.say(body)
+        self.write(body)
         try:
             async with asyncio.timeout(timeout_s):
                 await self._may_write.wait()

@@ -18,23 +18,23 @@ class PeerMetrics:
     """Times that queued appends or batches had to wait for a link's send window."""
     frames_too_long: int = 0
     """Frames not sent because they exceeded the receiver's size limit."""
-    links_made: int = 0
+    links_established: int = 0
     links_lost: int = 0
     links_reset_full: int = 0
     """Links closed locally because the batch queue was full."""
-    links_reset_garbage: int = 0
+    links_reset_malformed: int = 0
     """Links closed locally because the peer sent invalid data."""
     connects_failed: int = 0
     handshakes_failed: int = 0
     """Incoming handshakes that failed because of malformed data, a timeout or a TLS error."""
     handshakes_overflowed: int = 0
     """Incoming handshakes evicted because too many were in progress."""
-    refusals: Counter[str] = field(default_factory=Counter)
+    rejections: Counter[str] = field(default_factory=Counter)
     """Handshakes rejected by either side, by cause."""
     snapshots_sent: int = 0
     snapshot_bytes_sent: int = 0
     snapshots_fetched: int = 0
-    snapshots_given_up: int = 0
+    snapshot_fetches_failed: int = 0
     snapshot_bytes_fetched: int = 0
 
 
@@ -58,5 +58,5 @@ class PeerView:
     received_bytes: int
     links: int
     """Number of links established to this member so far."""
-    trouble: str
+    last_error: str
     """Why there is no link, or empty if there is one."""

@@ -19,7 +19,7 @@ from typing import Protocol, TypeVar
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
-from raftkeeper.server.peers.handshake import Refusal, RefusalCause, encode_refusal
+from raftkeeper.server.peers.handshake import Rejection, RejectionCause, encode_rejection
 from raftkeeper.server.peers.peer_connection import ConnectionClosed, DialFailed, PeerConnection
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.peers.send_window import SendWindow
@@ -159,11 +159,11 @@ class SnapshotServer:
                 file = await loop.run_in_executor(self._thread, self._snapshots.newest)
             if file is None or file.index < covers_index:
                 self._on_missing()
-                refusal = Refusal(
-                    RefusalCause.NONE_NEEDED,
+                rejection = Rejection(
+                    RejectionCause.NO_SNAPSHOT,
                     f"no snapshot covering entry {covers_index} is available yet",
                 )
-                connection.say(encode_refusal(refusal))
+                connection.write(encode_rejection(rejection))
                 connection.close()
                 return
             await self._send(connection, member_id, file)
@@ -183,7 +183,7 @@ class SnapshotServer:
     async def _send(self, connection: PeerConnection, member_id: int, file: SnapshotFile) -> None:
         loop = asyncio.get_running_loop()
         header = {"index": file.index, "term": file.term, "size": file.size}
-        connection.say(codec.pack(header))
+        connection.write(codec.pack(header))
         offset = _number(await _receive_map(connection), "offset")
         log.info("peer.snapshot_send", member=member_id, offset=offset, **header)
         window = SendWindow()
@@ -201,7 +201,7 @@ class SnapshotServer:
                     f"the snapshot file is truncated at byte {offset + len(chunk)}"
                 )
             window.on_sent(length, self._now_us())
-            await connection.send(chunk, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S)
+            await connection.send(chunk, link_limits.SNAPSHOT_IDLE_TIMEOUT_S)
             offset += length
             self._metrics.snapshot_bytes_sent += length
         self._sent[member_id] = (file.index, file.term)
@@ -221,7 +221,7 @@ def _number(value: dict[object, object], name: str) -> int:
 async def _receive_map(connection: PeerConnection) -> dict[object, object]:
     """Receive a msgpack map, or raise CodecError or ConnectionClosed."""
     body = await connection.receive(
-        link_limits.HELLO_BYTES_MAX, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S
+        link_limits.HELLO_BYTES_MAX, link_limits.SNAPSHOT_IDLE_TIMEOUT_S
     )
     value = codec.unpack(body)
     if not isinstance(value, dict):
@@ -234,11 +234,11 @@ Connect = Callable[[int, int], Awaitable[PeerConnection]]
 """Opens an authenticated snapshot connection, given the member ID and the attempt number."""
 
 
-class FetchRefused(Exception):
+class FetchFailed(Exception):
     """Repeated connections to the sender made no progress."""
 
 
-class SnapshotNotYet(Exception):
+class SnapshotUnavailable(Exception):
     """The sender is busy or has no suitable snapshot yet. This is transient."""
 
 
@@ -302,16 +302,16 @@ class SnapshotFetcher:
             meta = await self._fetch(sender, covers_index)
             self._metrics.snapshots_fetched += 1
             log.info("peer.snapshot_fetched", member=sender, index=meta.index)
-        except SnapshotNotYet as error:
+        except SnapshotUnavailable as error:
             if self._is_new_failure(str(error), sender):
                 log.info("peer.snapshot_unavailable", member=sender, reason=str(error))
-        except (FetchRefused, StorageError, OSError) as error:
+        except (FetchFailed, StorageError, OSError) as error:
             if self._is_new_failure(str(error), sender):
                 log.error("peer.snapshot_fetch_aborted", member=sender, reason=str(error))
         except Exception as error:  # top-level handler; the core must still be notified
             log.critical("peer.snapshot_fetch_error", exc_info=error)
         if meta is None:
-            self._metrics.snapshots_given_up += 1
+            self._metrics.snapshot_fetches_failed += 1
             self._failures += 1
             await asyncio.sleep(decide_pause_s(self._failures))
         else:
@@ -344,14 +344,14 @@ class SnapshotFetcher:
                     connection.abort()
             if self._metrics.snapshot_bytes_fetched > bytes_before:
                 tries = 0
-        raise FetchRefused(f"no progress after {link_limits.SNAPSHOT_TRIES} connections: {reason}")
+        raise FetchFailed(f"no progress after {link_limits.SNAPSHOT_TRIES} connections: {reason}")
 
     async def _receive(self, connection: PeerConnection, covers_index: int) -> SnapshotMeta:
-        connection.say(codec.pack({"covers_index": covers_index}))
+        connection.write(codec.pack({"covers_index": covers_index}))
         header = await _receive_map(connection)
-        if "refused" in header:
-            if header["refused"] == RefusalCause.NONE_NEEDED.value:
-                raise SnapshotNotYet(str(header.get("reason")))
+        if "rejected" in header:
+            if header["rejected"] == RejectionCause.NO_SNAPSHOT.value:
+                raise SnapshotUnavailable(str(header.get("reason")))
             raise ConnectionClosed(str(header.get("reason")))
         index, term, size = (
             _number(header, "index"),
@@ -387,16 +387,16 @@ class SnapshotFetcher:
         self, connection: PeerConnection, incoming: IncomingSnapshot, size: int
     ) -> None:
         offset = incoming.offset
-        connection.say(codec.pack({"offset": offset}))
+        connection.write(codec.pack({"offset": offset}))
         while offset < size:
             chunk = await connection.receive(
-                link_limits.FRAGMENT_BYTES_MAX, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S
+                link_limits.FRAGMENT_BYTES_MAX, link_limits.SNAPSHOT_IDLE_TIMEOUT_S
             )
             if not chunk or offset + len(chunk) > size:
                 raise CodecError("received an empty chunk or more data than the snapshot's size")
             await self._in_thread(incoming.add, chunk)
             offset += len(chunk)
-            connection.say(codec.pack({"received": offset}))
+            connection.write(codec.pack({"received": offset}))
             self._metrics.snapshot_bytes_fetched += len(chunk)
 
     async def _in_thread(self, call: Callable[..., T], *arguments: object) -> T:

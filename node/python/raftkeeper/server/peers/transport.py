@@ -43,14 +43,14 @@ from raftkeeper.server.peers.handshake import (
     Hello,
     LocalMember,
     Purpose,
-    Refusal,
-    RefusalCause,
+    Rejection,
+    RejectionCause,
     adopts,
-    judge_dialer,
-    judge_level,
+    check_dialer,
+    check_level,
 )
 from raftkeeper.server.peers.link_table import LinkTable
-from raftkeeper.server.peers.listener import Listener, RefusalLog
+from raftkeeper.server.peers.listener import Listener, RejectionLog
 from raftkeeper.server.peers.peer_connection import (
     ConnectionClosed,
     DialFailed,
@@ -60,9 +60,9 @@ from raftkeeper.server.peers.peer_connection import (
 from raftkeeper.server.peers.peer_metrics import PeerMetrics, PeerView
 from raftkeeper.server.peers.peer_snapshots import (
     SnapshotFetcher,
-    SnapshotNotYet,
     Snapshots,
     SnapshotServer,
+    SnapshotUnavailable,
 )
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
@@ -135,7 +135,7 @@ class PeerTransport:
             SecretFile(settings.secret_file) if settings.secret_file else None,
             settings.tickets,
         )
-        self._refusals = RefusalLog(self.metrics)
+        self._rejections = RejectionLog(self.metrics)
         self._run = secrets.randbits(63)
         self._local: LocalMember | None = None
         self._on_adopted: Callable[[bytes, int], None] | None = None
@@ -154,7 +154,7 @@ class PeerTransport:
             self._credentials,
             self._on_accepted,
             self.metrics,
-            self._refusals,
+            self._rejections,
             scheduler=self._scheduler,
         )
 
@@ -189,7 +189,7 @@ class PeerTransport:
             handler=handler,
             credentials=self._credentials,
             metrics=self.metrics,
-            refusals=self._refusals,
+            rejections=self._rejections,
             now_us=self._clock.now_us,
             uniform=self._uniform,
         )
@@ -300,7 +300,7 @@ class PeerTransport:
     def drop(self, member: MemberId, reason: str) -> None:
         link = self._link_table and self._link_table.links.get(member)
         if link:
-            self.metrics.links_reset_garbage += 1
+            self.metrics.links_reset_malformed += 1
             link.end(reason)
 
     # ---- status and discovery ----
@@ -327,10 +327,10 @@ class PeerTransport:
             return None
         connection, response, by_us = result
         connection.abort()
-        if isinstance(response, Refusal):
-            self._refusals.note(address, response, by_us=by_us)
+        if isinstance(response, Rejection):
+            self._rejections.record(address, response, by_us=by_us)
             return None
-        self._refusals.over(address)
+        self._rejections.clear(address)
         return DiscoveredNode(
             response.cluster_id,
             response.member_id,
@@ -344,10 +344,10 @@ class PeerTransport:
 
     # ---- incoming connections ----
 
-    def _on_accepted(self, peer: AcceptedPeer) -> Refusal | None:
+    def _on_accepted(self, peer: AcceptedPeer) -> Rejection | None:
         local, hello = self._local, peer.hello
         if local is None:
-            return Refusal(RefusalCause.NOT_READY, "this node is starting")
+            return Rejection(RejectionCause.NOT_READY, "this node is starting")
         if hello.purpose is Purpose.DISCOVERY:
             peer.welcome(Hello.of(local, Purpose.DISCOVERY))
             peer.connection.close()
@@ -359,46 +359,46 @@ class PeerTransport:
         welcome = Hello.of(local, hello.purpose, hello.member_id, hello.incarnation, in_use)
         if hello.purpose is Purpose.SNAPSHOT:
             expected = link_table.incarnation_of(hello.member_id)
-            refusal = judge_dialer(hello, local, expected, in_use)
-            if refusal is None and server.is_busy:
-                refusal = Refusal(
-                    RefusalCause.BUSY, "too many snapshot transfers in progress; try again later"
+            rejection = check_dialer(hello, local, expected, in_use)
+            if rejection is None and server.is_busy:
+                rejection = Rejection(
+                    RejectionCause.BUSY, "too many snapshot transfers in progress; try again later"
                 )
-            if refusal is None and (reason := self._why_no_snapshot()):
-                refusal = Refusal(RefusalCause.BUSY, reason)
-            if refusal is None:
+            if rejection is None and (reason := self._why_no_snapshot()):
+                rejection = Rejection(RejectionCause.BUSY, reason)
+            if rejection is None:
                 peer.welcome(welcome)
                 server.serve(peer.connection, hello.member_id)
-            return refusal
-        refusal = link_table.judge(hello)
-        if refusal is None:
+            return rejection
+        rejection = link_table.check_incoming(hello)
+        if rejection is None:
             peer.welcome(welcome)
             link_table.establish(peer.connection, hello, dialed_by_us=False)
-        return refusal
+        return rejection
 
-    def _respond_before_serving(self, local: LocalMember, hello: Hello) -> Refusal:
+    def _respond_before_serving(self, local: LocalMember, hello: Hello) -> Rejection:
         on_adopted = self._on_adopted
         if on_adopted is None:
-            return Refusal(RefusalCause.NOT_READY, "this node is joining the ensemble")
+            return Rejection(RejectionCause.NOT_READY, "this node is joining the ensemble")
         if not adopts(hello, local.incarnation):
-            return Refusal(
-                RefusalCause.WAITING,
+            return Rejection(
+                RejectionCause.WAITING,
                 f"this node (incarnation {local.incarnation.hex()}) is waiting to be added with "
                 "`raftkeeper member add`",
             )
-        other = judge_level(hello, NO_MEMBER, local.feature_level, BASE_LEVEL)
+        other = check_level(hello, NO_MEMBER, local.feature_level, BASE_LEVEL)
         if other is not None:
             return other
         self._on_adopted = None
         log.info("peer.adopted", cluster=hello.cluster_id.hex(), member=hello.to_member)
         on_adopted(hello.cluster_id, hello.to_member)
-        return Refusal(RefusalCause.ADOPTED, "this node is joining the ensemble; dial again")
+        return Rejection(RejectionCause.ADOPTED, "this node is joining the ensemble; dial again")
 
     # ---- outgoing connections ----
 
     async def _dial_and_handshake(
         self, address: str, hello: Hello, attempt: int
-    ) -> tuple[PeerConnection, Hello | Refusal, bool]:
+    ) -> tuple[PeerConnection, Hello | Rejection, bool]:
         connection = await dial(address, self._credentials.tls, attempt)
         try:
             return connection, *await dial_handshake(connection, hello, self._credentials)
@@ -417,10 +417,10 @@ class PeerTransport:
         in_use = link_table.level_in_use
         hello = Hello.of(local, Purpose.SNAPSHOT, member, incarnation, in_use)
         connection, response, _ = await self._dial_and_handshake(address, hello, attempt)
-        if isinstance(response, Refusal):
+        if isinstance(response, Rejection):
             connection.abort()
-            if response.cause is RefusalCause.BUSY:
-                raise SnapshotNotYet(response.reason)
+            if response.cause is RejectionCause.BUSY:
+                raise SnapshotUnavailable(response.reason)
             raise ConnectionClosed(response.reason)
         return connection
 

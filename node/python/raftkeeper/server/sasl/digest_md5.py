@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from hashlib import md5
 from pathlib import Path
 
-from raftkeeper.server.followed_files import FollowedFiles
-from raftkeeper.server.sasl.mechanism import Answer, LoginRefused
+from raftkeeper.server.reloading_files import ReloadingFiles
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed, StepResult
 
 REALM = "zk-sasl-md5"
 """The realm and server name that ZooKeeper's clients have built in."""
@@ -34,7 +34,7 @@ class PasswordMechanism:
 
     def __init__(self, users_file: Path) -> None:
         """Load the credentials, or raise OSError or ValueError if the file is unusable."""
-        self._users = FollowedFiles(
+        self._users = ReloadingFiles(
             [users_file], lambda: read_users(users_file), "auth.sasl_users_file"
         )
 
@@ -51,31 +51,31 @@ class PasswordExchange:
         self._nonce = nonce
         self._is_challenged = False
 
-    def step(self, token: bytes) -> Answer:
+    def step(self, token: bytes) -> StepResult:
         """Return the challenge, or verify the client's response. Raise AuthenticationFailed if it is invalid."""
         if not self._is_challenged:
             self._is_challenged = True
-            return Answer(
+            return StepResult(
                 f'realm="{REALM}",nonce="{self._nonce}",qop="auth",charset=utf-8,algorithm=md5-sess'.encode()
             )
         fields = parse_fields(token)
         uri = fields.get("digest-uri", "")
         if fields.get("nonce") != self._nonce or fields.get("nc") != "00000001":
-            raise LoginRefused("DIGEST-MD5 response has the wrong nonce or nonce count")
+            raise AuthenticationFailed("DIGEST-MD5 response has the wrong nonce or nonce count")
         if fields.get("qop", "auth") != "auth" or not uri.startswith(SERVICE):
-            raise LoginRefused("DIGEST-MD5 response has an unsupported qop or digest-uri")
+            raise AuthenticationFailed("DIGEST-MD5 response has an unsupported qop or digest-uri")
         charset = "utf-8" if fields.get("charset") == "utf-8" else "latin-1"
         try:
             user = fields.get("username", "").encode("latin-1").decode(charset)
         except UnicodeDecodeError:
-            raise LoginRefused("user name is not valid in the declared charset") from None
+            raise AuthenticationFailed("user name is not valid in the declared charset") from None
         password = self._password_of(user)
         # An unknown user takes as long as a wrong password.
         expected = prove(user, password or "", fields, f"AUTHENTICATE:{uri}")
         is_proven = hmac.compare_digest(expected.encode(), fields.get("response", "").encode())
         if password is None or not is_proven:
-            raise LoginRefused(f"unknown user {user!r} or wrong password")
-        return Answer(f"rspauth={prove(user, password, fields, f':{uri}')}".encode(), user)
+            raise AuthenticationFailed(f"unknown user {user!r} or wrong password")
+        return StepResult(f"rspauth={prove(user, password, fields, f':{uri}')}".encode(), user)
 
 
 def prove(user: str, password: str, fields: Mapping[str, str], request: str) -> str:
@@ -94,7 +94,7 @@ def prove(user: str, password: str, fields: Mapping[str, str], request: str) -> 
 def parse_fields(token: bytes) -> dict[str, str]:
     """Parse the fields of a client's response as Latin-1, or raise AuthenticationFailed if it is malformed."""
     if len(token) > RESPONSE_BYTES_MAX:
-        raise LoginRefused(
+        raise AuthenticationFailed(
             f"DIGEST-MD5 response of {len(token)} bytes exceeds the limit of {RESPONSE_BYTES_MAX}"
         )
     text, at = token.decode("latin-1"), 0
@@ -102,7 +102,7 @@ def parse_fields(token: bytes) -> dict[str, str]:
     while at < len(text):
         found = _FIELD.match(text, at)
         if not found or found[1] in fields:
-            raise LoginRefused("malformed DIGEST-MD5 response")
+            raise AuthenticationFailed("malformed DIGEST-MD5 response")
         quoted, plain = found[2], found[3]
         fields[found[1]] = plain if quoted is None else _ESCAPED.sub(r"\1", quoted)
         at = found.end()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import gssapi
 
-from raftkeeper.server.sasl.mechanism import Answer, LoginRefused
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed, StepResult
 from raftkeeper.server.sasl.name_rules import NameRules
 
 NO_LAYER = b"\x01\0\0\0"
@@ -45,26 +45,28 @@ class KerberosExchange:
         self._rules = rules
         self._has_offered = False
 
-    def step(self, token: bytes) -> Answer:
+    def step(self, token: bytes) -> StepResult:
         """Process the client's next token, or raise AuthenticationFailed."""
         try:
             return self._step(token)
         except gssapi.exceptions.GSSError as error:
-            raise LoginRefused(str(error)) from error
+            raise AuthenticationFailed(str(error)) from error
 
-    def _step(self, token: bytes) -> Answer:
+    def _step(self, token: bytes) -> StepResult:
         context = self._context
         if not context.complete:
             output = context.step(token)
             if output or not context.complete:
-                return Answer(output or b"")
+                return StepResult(output or b"")
         if not self._has_offered:
             self._has_offered = True
-            return Answer(context.wrap(NO_LAYER, encrypt=False).message)
+            return StepResult(context.wrap(NO_LAYER, encrypt=False).message)
         chosen = context.unwrap(token).message
         # The rest of the token is the requested authorization ID. Like ZooKeeper, ignore it and use
         # the ticket's principal.
         if len(chosen) < LAYER_BYTES or chosen[0] != NO_LAYER[0]:
-            raise LoginRefused("client requested a Kerberos security layer, which is not supported")
+            raise AuthenticationFailed(
+                "client requested a Kerberos security layer, which is not supported"
+            )
         own_realm = str(context.target_name).rpartition("@")[2]
-        return Answer(None, self._rules.id_of(str(context.initiator_name), own_realm))
+        return StepResult(None, self._rules.id_of(str(context.initiator_name), own_realm))

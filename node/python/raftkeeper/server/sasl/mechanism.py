@@ -3,11 +3,11 @@
 from typing import NamedTuple, Protocol
 
 
-class LoginRefused(Exception):
+class AuthenticationFailed(Exception):
     """The peer's credentials or tokens are invalid. The message is meant for the log."""
 
 
-class Answer(NamedTuple):
+class StepResult(NamedTuple):
     """The server's response to one token."""
 
     token: bytes | None
@@ -19,7 +19,7 @@ class Answer(NamedTuple):
 class Exchange(Protocol):
     """One client's authentication exchange."""
 
-    def step(self, token: bytes) -> Answer:
+    def step(self, token: bytes) -> StepResult:
         """Process the client's next token, or raise AuthenticationFailed."""
 
 

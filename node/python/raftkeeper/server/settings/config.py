@@ -10,7 +10,7 @@ from typing import Literal, Self
 
 from pydantic import Field, computed_field, model_validator
 
-from raftkeeper.server.listening import EVERYWHERE, EVERYWHERE_4
+from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
 from raftkeeper.server.settings.client_sections import Auth, Client, Features, FourLetter, Session
 from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
@@ -219,7 +219,7 @@ class Config(Section):
 
     @computed_field  # type: ignore[prop-decorator]
     @property
-    def talks_to_members(self) -> bool:
+    def has_peer_port(self) -> bool:
         """Whether the peer port is opened."""
         ensemble = self.ensemble
         asked_for = bool(ensemble.members or ensemble.recovery)
@@ -239,7 +239,7 @@ class Config(Section):
 
     @computed_field  # type: ignore[prop-decorator]
     @property
-    def listed_as(self) -> int:
+    def listed_member_id(self) -> int:
         """This node's ID in ensemble.members, or 0 if it is not listed."""
         if self.ensemble.member:
             return self.ensemble.member
@@ -259,7 +259,7 @@ class Config(Section):
         """The address advertised to clients, or empty if it cannot be determined."""
         client = self.client
         host = client.listen
-        if host in {EVERYWHERE, EVERYWHERE_4} and self.talks_to_members:
+        if host in {ANY_ADDRESS, ANY_ADDRESS_V4} and self.has_peer_port:
             host = self.peer_address.rpartition(":")[0]
             if is_loopback(host.strip("[]")):
                 # Do not advertise a loopback address: Curator on another host would connect to that
@@ -291,7 +291,7 @@ class Config(Section):
         """Require peer authentication on non-loopback addresses, because a peer has full access to the data."""
         peer = self.peer
         has_proof = peer.secret_file or peer.tls_ca or peer.kerberos_keytab
-        if not self.talks_to_members or has_proof or is_loopback(peer.listen):
+        if not self.has_peer_port or has_proof or is_loopback(peer.listen):
             return self
         raise ValueError(
             f"peer.listen is {peer.listen} but peers are not authenticated, so anyone who can "
@@ -339,7 +339,7 @@ class Config(Section):
             ports.append(("http", "http.port", self.http.port))
         if self.admin.enabled:
             ports.append(("admin", "admin.port", self.admin.port))
-        if self.talks_to_members:
+        if self.has_peer_port:
             ports.append(("peer", "peer.port", self.peer.port))
         return ports
 

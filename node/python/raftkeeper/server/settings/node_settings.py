@@ -12,7 +12,7 @@ from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
-from raftkeeper.server.sasl.mechanism import LoginRefused
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.server.view import node_version
@@ -72,7 +72,7 @@ def open_tickets(peer: "Peer") -> Tickets:
         raise NodeError(
             f"peer.kerberos_keytab requires the gssapi package ({error}): pip install 'raftkeeper[kerberos]'"
         ) from error
-    except (OSError, LoginRefused) as error:
+    except (OSError, AuthenticationFailed) as error:
         raise NodeError(
             f"peer.kerberos_keytab has no key for {peer.kerberos_principal}: {error}"
         ) from error

@@ -102,7 +102,7 @@ def is_due(identity: Identity | None, epoch: int) -> bool:
     return identity.recovery_epoch < epoch
 
 
-def recover_alone(directory: DataDirectory, engine: Engine, survivor: Survivor) -> Outcome:
+def recover_as_sole_member(directory: DataDirectory, engine: Engine, survivor: Survivor) -> Outcome:
     """Turn a survivor's data directory into a new single-member ensemble.
 
     The result is durable on return. After a crash, the directory is either unchanged or completed
@@ -141,7 +141,7 @@ def recover_alone(directory: DataDirectory, engine: Engine, survivor: Survivor) 
         ) from error
 
 
-class WholeState(Protocol):
+class CompleteState(Protocol):
     """A complete state that can be written as a snapshot: an `Engine` or a `StateImport`."""
 
     def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None: ...
@@ -151,7 +151,7 @@ class WholeState(Protocol):
 
 def begin_successor(
     directory: DataDirectory,
-    engine: WholeState,
+    engine: CompleteState,
     identity: Identity,
     membership: Membership,
     term: int,
@@ -199,7 +199,7 @@ def begin_successor(
 
 
 def begin_in(
-    path: Path, state: WholeState, identity: Identity, membership: Membership, term: int
+    path: Path, state: CompleteState, identity: Identity, membership: Membership, term: int
 ) -> None:
     """Run `begin_successor` in an empty directory. It must be repeated after a crash."""
     directory = DataDirectory.open(path, StorageOptions(), restoring=True)

@@ -90,7 +90,7 @@ class SnapshotInstaller:
         """Whether the engine's state is being replaced and must not be used."""
         return self._step in {Step.INSTALLING, Step.RESTORING}
 
-    def remember(self, faults: DataFaults) -> None:
+    def load_faults(self, faults: DataFaults) -> None:
         """Load any divergence recorded by a previous run. Call it before the first tick."""
         self._faults = faults
         if faults.diverged is not None:
@@ -131,7 +131,7 @@ class SnapshotInstaller:
                 # The transport has logged the cause. The core ignores further snapshot offers until
                 # it is told of the failure.
                 self._loop.call_later(
-                    limits.HEAL_RETRY_S, self._runner.guarded, self._core.snapshot_failed
+                    limits.SNAPSHOT_FETCH_RETRY_S, self._runner.guarded, self._core.snapshot_failed
                 )
             return
         is_behind_commit = meta.index <= self._core.commit_index
@@ -201,7 +201,7 @@ class SnapshotInstaller:
 
         If none of it is still a member, use the leader.
         """
-        self._retry_at_us = self._clock.now_us() + int(limits.HEAL_RETRY_S * 1_000_000)
+        self._retry_at_us = self._clock.now_us() + int(limits.SNAPSHOT_FETCH_RETRY_S * 1_000_000)
         core, leader = self._core, self._core.leader_id
         majority = (self._majority & core.members) or (core.members & {leader})
         up = sorted(member for member in majority if self._links.is_up(member))
@@ -234,7 +234,7 @@ class SnapshotInstaller:
             log.error(
                 "digest.repair_failed",
                 reason=f"the snapshot ends at index {meta.index}, before the start of the local log",
-                retry_s=limits.HEAL_RETRY_S,
+                retry_s=limits.SNAPSHOT_FETCH_RETRY_S,
             )
             self._step, self._snapshot = Step.NONE, None
         elif self._step is Step.WAITING:
@@ -286,7 +286,7 @@ class SnapshotInstaller:
             return
         if self._clients.connected:
             # Wait for the disconnected clients' sockets to close.
-            pause_s = limits.CLIENTS_GONE_POLL_S
+            pause_s = limits.DISCONNECT_POLL_S
         elif self._run_for_a_slice(steps):
             self._finish(meta)
             return
@@ -304,7 +304,7 @@ class SnapshotInstaller:
         self._step, self._restoring = Step.NONE, None
         if self.diverged:
             if self._faults is not None:
-                self._faults.mark_healed()
+                self._faults.clear_diverged()
             log.warning("digest.repaired", applied_index=self._core.applied_index)
         self.diverged, self._is_marked, self._majority = "", False, frozenset()
         applier, applied_index = self._applier, self._core.applied_index

@@ -39,12 +39,12 @@ class Snapshotter:
         clock: Clock,
         metrics: DriverMetrics,
         restored: SnapshotMeta | None,
-        why_held: Callable[[], str],
+        why_blocked: Callable[[], str],
         on_fatal: Callable[[BaseException], None],
     ) -> None:
         """Create a snapshotter.
 
-        `why_held` returns why no snapshot may be taken now, or '' if one may. `on_fatal` stops the
+        `why_blocked` returns why no snapshot may be taken now, or '' if one may. `on_fatal` stops the
         node.
         """
         self.taken = 0
@@ -62,7 +62,7 @@ class Snapshotter:
         self._settings = settings
         self._clock = clock
         self._metrics = metrics
-        self._why_held = why_held
+        self._why_held = why_blocked
         self._on_fatal = on_fatal
         self._bytes_at_last = 0
         self._not_before_us = 0
@@ -75,7 +75,7 @@ class Snapshotter:
         """Whether a snapshot is in progress."""
         return self._task is not None and not self._task.done()
 
-    def maybe(self) -> None:
+    def start_if_due(self) -> None:
         """Start a snapshot if enough has been logged since the last one. Call it about once a second."""
         if self.running or self._why_held() or self._clock.now_us() < self._not_before_us:
             return
@@ -92,7 +92,7 @@ class Snapshotter:
         if self._job is not None:
             self._job.cancel()  # the worker thread may be about to finish it
 
-    def follow_install(self, meta: SnapshotMeta) -> None:
+    def on_install(self, meta: SnapshotMeta) -> None:
         """Record that a snapshot from another member is now the latest local one."""
         self.interrupt()
         self.last_index, self.last_zxid = meta.index, meta.zxid
@@ -111,7 +111,7 @@ class Snapshotter:
         self._task = asyncio.get_running_loop().create_task(self._take())
         return self._core.applied_index
 
-    def start_for_another(self) -> None:
+    def start_for_peer(self) -> None:
         """Start a snapshot that another member needs, unless a recent failure is still backing off."""
         if self._clock.now_us() >= self._not_before_us:
             self.start()

@@ -26,23 +26,23 @@ class Barriers:
         self.granted: list[tuple[int, OnPassed]] = []
         """Confirmed internal barriers, each waiting for an index to be applied."""
 
-    def gather(self) -> None:
+    def start_for_clients(self) -> None:
         """Start a barrier for the clients that are waiting for one."""
         token = self._engine.take_barrier()
         if token is not None:
-            self._ask(token)
+            self._read_index(token)
 
-    def ask(self, on_passed: OnPassed, *, wait_for_apply: bool = True) -> None:
+    def start(self, on_passed: OnPassed, *, wait_for_apply: bool = True) -> None:
         """Start a barrier for the node itself. `on_passed` may be called before this returns.
 
         Without `wait_for_apply`, it passes as soon as a quorum has confirmed the leader.
         """
-        if len(self._pending) >= limits.OWN_BARRIERS_MAX:
+        if len(self._pending) >= limits.INTERNAL_BARRIERS_MAX:
             on_passed(False)
             return
         self._last_own -= 1
         self._pending[self._last_own] = (on_passed, wait_for_apply)
-        self._ask(self._last_own)
+        self._read_index(self._last_own)
 
     def on_grants(self, grants: tuple[ReadGrant, ...]) -> None:
         """Handle barriers for which the core has confirmed a read index."""
@@ -64,11 +64,11 @@ class Barriers:
         for token in tokens:
             self._on_failed(token)
 
-    def ask_again(self) -> None:
+    def retry_failed(self) -> None:
         """Retry the latest failed client barrier if a leader is known."""
         if self._failed and self._core.leader_id:
             token, self._failed = self._failed, 0
-            self._ask(token)
+            self._read_index(token)
 
     def pass_applied(self) -> None:
         """Complete the internal barriers whose index has been applied."""
@@ -78,7 +78,7 @@ class Barriers:
         for on_passed in passed:
             on_passed(True)
 
-    def _ask(self, token: int) -> None:
+    def _read_index(self, token: int) -> None:
         try:
             self._core.read_index(token)
         except NotLeader:

@@ -13,9 +13,9 @@ own clients, and the leader also waits for the members whose prompt clients were
 entry.
 
 If most clients pause between requests, waiting gains nothing, so a batch is sent immediately while
-fewer than `BATCHES_UNDER_WAY` are in flight.
+fewer than `BATCHES_IN_FLIGHT` are in flight.
 
-In both cases the wait is limited, to `BATCH_SPACING_US` or `THINKERS_SPACING_US` after the previous
+In both cases the wait is limited, to `BATCH_SPACING_US` or `SLOW_CLIENT_SPACING_US` after the previous
 batch, in case a client, the network or a disk is slow.
 """
 
@@ -61,12 +61,12 @@ class _Pacer:
 
     def should_wait(self, in_flight: int, work: int) -> bool:
         """Return whether the next batch must wait. Call it if batches are in flight or prompt clients are missing."""
-        if in_flight >= limits.BATCHES_UNDER_WAY_MAX:
+        if in_flight >= limits.BATCHES_IN_FLIGHT_MAX:
             return True
         if work & WANTS_PROMPT_BATCH:
             spacing_us = limits.BATCH_SPACING_US
-        elif in_flight >= limits.BATCHES_UNDER_WAY:
-            spacing_us = limits.THINKERS_SPACING_US
+        elif in_flight >= limits.BATCHES_IN_FLIGHT:
+            spacing_us = limits.SLOW_CLIENT_SPACING_US
         else:
             return False
         wait_us = self.last_sent_us + spacing_us - self._clock.now_us()
@@ -195,7 +195,7 @@ class ForwardingBatcher:
         self._metrics.batches += 1
         return True
 
-    def send_again(self) -> None:
+    def resend_pending(self) -> None:
         """Resend all pending batches after a leader change or a reconnect."""
         core = self._core
         self._followed = (core.leader_id, core.term)

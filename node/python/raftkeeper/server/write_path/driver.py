@@ -42,8 +42,8 @@ from raftkeeper.server.write_path.interfaces import (
     WANTS_ACTIONS,
     WANTS_BARRIER,
     WANTS_BATCH,
-    WANTS_LOGINS,
     WANTS_RECONFIGS,
+    WANTS_SASL,
     Clients,
     PeerLinks,
 )
@@ -54,7 +54,7 @@ from raftkeeper.storage import Writer
 
 log = get_logger(__name__)
 
-WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_LOGINS
+WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_SASL
 """Pending engine work other than writes."""
 
 
@@ -161,10 +161,10 @@ class Driver:
         """Perform the engine's pending work other than writes, then advance."""
         self.check_disk_full()
         if self.engine.pending_work & WANTS_BARRIER:
-            self.barriers.gather()
+            self.barriers.start_for_clients()
         if self.engine.pending_work & WANTS_RECONFIGS:
             self.reconfigs.take_requests()
-        if self.engine.pending_work & WANTS_LOGINS and self.take_sasl_events is not None:
+        if self.engine.pending_work & WANTS_SASL and self.take_sasl_events is not None:
             self.take_sasl_events()
         if self.engine.pending_work & WANTS_ACTIONS:
             self.clients.deliver()
@@ -181,8 +181,8 @@ class Driver:
         self.peering.on_ready(ready)
         if ready.disk_reads:
             self.catch_up_reads.take(ready.disk_reads)
-        if self.peering.follow_role():
-            self.barriers.ask_again()
+        if self.peering.sync_role():
+            self.barriers.retry_failed()
         if ready.membership is not None:
             self._membership_uncommitted = True
             self.consistency.follow(ready.membership)

@@ -15,7 +15,7 @@ WANTS_BATCH = 1
 WANTS_ACTIONS = 2
 WANTS_BARRIER = 4
 WANTS_RECONFIGS = 8
-WANTS_LOGINS = 16
+WANTS_SASL = 16
 WANTS_WHOLE_BATCH = 32
 WANTS_PROMPT_BATCH = 64
 
@@ -111,7 +111,7 @@ class DataFaults(Protocol):
             StorageFull: There is no free space for the marker.
         """
 
-    def mark_healed(self) -> None:
+    def clear_diverged(self) -> None:
         """Remove the marker after the state has been repaired."""
 
 

@@ -75,7 +75,7 @@ class ServingGate:
                 self._serve(caught_up=True)
         elif not self._barrier_pending and core.leader_id != NO_MEMBER:
             self._barrier_pending = True
-            self._barriers.ask(self._on_caught_up)
+            self._barriers.start(self._on_caught_up)
             self._schedule()
         elif self._peering.leaderless and not self.serving.is_set():
             self._serve(caught_up=False)
@@ -103,7 +103,7 @@ class ServingGate:
             return "the state is being replaced"
         return self._installer.diverged
 
-    def follow_removal(self) -> None:
+    def check_removal(self) -> None:
         """Stop serving if this member was removed, because its state no longer receives updates."""
         core = self._core
         if self.removed or not core.is_removed:

@@ -50,8 +50,8 @@ class Ticker:
         driver = self._driver
         driver.core.tick()
         driver.peering.tick()
-        driver.serving_gate.follow_removal()
-        driver.barriers.ask_again()
+        driver.serving_gate.check_removal()
+        driver.barriers.retry_failed()
         driver.reconfigs.tick()
         driver.leases.tick(now_us)
         driver.advance()
@@ -65,7 +65,7 @@ class Ticker:
         driver.writer.tick()
         driver.check_disk_full()
         driver.storage_health.sample(driver.core, driver.writer.in_flight)
-        driver.leases.follow_storage_health(now_us)
+        driver.leases.apply_storage_health(now_us)
         if driver.serving.is_set():
             driver.engine.tick(now_us)
         if driver.peering.has_others:

@@ -1,6 +1,6 @@
 """Each read barrier completes exactly once, and the engine's barriers are retried until they pass."""
 
-from tests.unit.server.ensemble.stand_ins import BatchEngine, StandInCore
+from tests.unit.server.ensemble.fakes import BatchEngine, StandInCore
 
 from raftkeeper.raft import ReadGrant
 from raftkeeper.server import limits
@@ -16,7 +16,7 @@ def test_engine_barrier_is_completed_with_granted_index() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1]
-    barriers.gather()
+    barriers.start_for_clients()
     assert core.asked == [1]
     barriers.on_grants((ReadGrant(1, 40),))
     assert engine.passed == [(1, 40)]
@@ -25,14 +25,14 @@ def test_engine_barrier_is_completed_with_granted_index() -> None:
 def test_engine_barrier_is_retried_when_a_leader_is_known() -> None:
     barriers, engine, core = make()
     engine.barriers = [1]
-    barriers.gather()
-    barriers.ask_again()
+    barriers.start_for_clients()
+    barriers.retry_failed()
     assert core.asked == []
     core.follow(2, 1)
-    barriers.ask_again()
+    barriers.retry_failed()
     barriers.on_failed((1,))
-    barriers.ask_again()
-    barriers.ask_again()
+    barriers.retry_failed()
+    barriers.retry_failed()
     assert core.asked == [1, 1]
 
 
@@ -40,11 +40,11 @@ def test_later_grant_covers_earlier_failed_barrier() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1, 2]
-    barriers.gather()
-    barriers.gather()
+    barriers.start_for_clients()
+    barriers.start_for_clients()
     barriers.on_failed((1,))
     barriers.on_grants((ReadGrant(2, 40),))
-    barriers.ask_again()
+    barriers.retry_failed()
     assert core.asked == [1, 2]
 
 
@@ -52,7 +52,7 @@ def test_internal_barrier_passes_only_when_index_is_applied() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     results: list[bool] = []
-    barriers.ask(results.append)
+    barriers.start(results.append)
     barriers.on_grants((ReadGrant(core.asked[0], 40),))
     engine.applied_index = 39
     barriers.pass_applied()
@@ -66,10 +66,10 @@ def test_internal_barrier_passes_only_when_index_is_applied() -> None:
 def test_internal_barrier_fails_once_without_retry() -> None:
     barriers, _, core = make()
     results: list[bool] = []
-    barriers.ask(results.append)
+    barriers.start(results.append)
     assert results == [False]
     core.follow(2, 1)
-    barriers.ask(results.append)
+    barriers.start(results.append)
     token = core.asked[0]
     barriers.on_failed((token,))
     barriers.on_grants((ReadGrant(token, 1),))
@@ -81,6 +81,6 @@ def test_internal_barriers_are_bounded() -> None:
     barriers, _, core = make()
     core.follow(2, 1)
     results: list[bool] = []
-    for _ in range(limits.OWN_BARRIERS_MAX + 1):
-        barriers.ask(results.append)
+    for _ in range(limits.INTERNAL_BARRIERS_MAX + 1):
+        barriers.start(results.append)
     assert results == [False]

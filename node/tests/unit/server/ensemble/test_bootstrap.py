@@ -12,7 +12,11 @@ from structlog.testing import capture_logs
 from harness.faulty_files import FaultyFiles
 from raftkeeper.raft import Member
 from raftkeeper.server import limits
-from raftkeeper.server.ensemble.bootstrap import find_identity, resume_bootstrap, say_other_details
+from raftkeeper.server.ensemble.bootstrap import (
+    find_identity,
+    resume_bootstrap,
+    warn_on_member_config_mismatch,
+)
 from raftkeeper.server.peers import DiscoveredNode
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
@@ -58,10 +62,10 @@ def config_of(member: int, *, bootstrap: bool = True, **more: Any) -> Any:
     values = {"members": MEMBERS, "join": False, "zone": "z", "priority": 2, "recovery": "", **more}
     return SimpleNamespace(
         ensemble=SimpleNamespace(bootstrap=bootstrap, feature_level_max=2, **values),
-        listed_as=member,
+        listed_member_id=member,
         peer_address=f"own{member}:1",
         client_address=f"own{member}:2181",
-        talks_to_members=True,
+        has_peer_port=True,
     )
 
 
@@ -103,7 +107,7 @@ async def test_bootstrap_waits_for_all_members_and_records_incarnations(
 async def test_missing_members_are_logged_periodically(
     directory: DataDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "GATHERING_SAID_EVERY_S", 0.01)
+    monkeypatch.setattr(limits, "MISSING_MEMBERS_LOG_INTERVAL_S", 0.01)
     network = Network()
     network.identities = {"b:1": waiting(b"b")}
     with capture_logs() as lines:
@@ -150,15 +154,17 @@ def test_mismatch_between_config_and_membership_is_logged(
     zone: str, priority: int, is_logged: bool
 ) -> None:
     with capture_logs() as lines:
-        say_other_details(config_of(2), Member(2, b"", "b:1", zone, priority))
+        warn_on_member_config_mismatch(config_of(2), Member(2, b"", "b:1", zone, priority))
     assert [line["event"] for line in lines] == ["ensemble.member_config_mismatch"] * is_logged
 
 
 def test_default_zone_and_priority_are_not_a_mismatch() -> None:
     """The Kubernetes operator sets these in the membership, not in the node's configuration."""
     with capture_logs() as lines:
-        say_other_details(config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9))
-        say_other_details(config_of(2), None)
+        warn_on_member_config_mismatch(
+            config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9)
+        )
+        warn_on_member_config_mismatch(config_of(2), None)
     assert lines == []
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tests.unit.server.ensemble.stand_ins import StandInCore, StandInWriter
+from tests.unit.server.ensemble.fakes import StandInCore, StandInWriter
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import DiskRead

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.unit.server.ensemble.stand_ins import RecordingLinks, StandInWriter
+from tests.unit.server.ensemble.fakes import RecordingLinks, StandInWriter
 from tests.unit.server.ensemble.test_level_in_use import ChangingCore
 
 from raftkeeper.raft import UpdateClientAddresses

@@ -1,6 +1,6 @@
 """Members compare state digests at checkpoint indexes, after catching up, and when idle."""
 
-from tests.unit.server.ensemble.stand_ins import BatchEngine, RecordingLinks, StandInCore
+from tests.unit.server.ensemble.fakes import BatchEngine, RecordingLinks, StandInCore
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck

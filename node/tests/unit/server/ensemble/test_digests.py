@@ -11,66 +11,66 @@ EVERY = limits.DIGEST_EVERY_ENTRIES
 
 def test_matching_digests_advance_compared_index() -> None:
     digests = Digests(1)
-    assert not digests.hear(2, EVERY, 5, GOOD, THREE)
-    assert not digests.take(EVERY, 5, GOOD, THREE)
+    assert not digests.record_peer(2, EVERY, 5, GOOD, THREE)
+    assert not digests.record_own(EVERY, 5, GOOD, THREE)
     assert digests.compared_index == EVERY
 
 
 def test_majority_mismatch_is_detected_in_either_order() -> None:
     before, after = Digests(1), Digests(1)
     for member in (2, 3):
-        before.hear(member, EVERY, 5, GOOD, THREE)
-    assert before.take(EVERY, 5, BAD, THREE) == {2, 3}
-    after.take(EVERY, 5, BAD, THREE)
-    assert not after.hear(2, EVERY, 5, GOOD, THREE)
-    assert after.hear(3, EVERY, 5, GOOD, THREE) == {2, 3}
+        before.record_peer(member, EVERY, 5, GOOD, THREE)
+    assert before.record_own(EVERY, 5, BAD, THREE) == {2, 3}
+    after.record_own(EVERY, 5, BAD, THREE)
+    assert not after.record_peer(2, EVERY, 5, GOOD, THREE)
+    assert after.record_peer(3, EVERY, 5, GOOD, THREE) == {2, 3}
 
 
 def test_single_mismatch_is_inconclusive() -> None:
     digests = Digests(1)
-    digests.take(EVERY, 5, GOOD, THREE)
-    assert not digests.hear(2, EVERY, 5, BAD, THREE)
+    digests.record_own(EVERY, 5, GOOD, THREE)
+    assert not digests.record_peer(2, EVERY, 5, BAD, THREE)
     assert digests.compared_index == 0
 
 
 def test_learners_do_not_count_but_can_diverge() -> None:
     voter = Digests(1)
-    voter.take(EVERY, 5, GOOD, THREE)
-    voter.hear(2, EVERY, 5, BAD, THREE)
-    assert not voter.hear(4, EVERY, 5, BAD, THREE)
+    voter.record_own(EVERY, 5, GOOD, THREE)
+    voter.record_peer(2, EVERY, 5, BAD, THREE)
+    assert not voter.record_peer(4, EVERY, 5, BAD, THREE)
     learner = Digests(4)
-    learner.take(EVERY, 5, BAD, THREE)
-    learner.hear(1, EVERY, 5, GOOD, THREE)
-    assert learner.hear(2, EVERY, 5, GOOD, THREE) == {1, 2}
+    learner.record_own(EVERY, 5, BAD, THREE)
+    learner.record_peer(1, EVERY, 5, GOOD, THREE)
+    assert learner.record_peer(2, EVERY, 5, GOOD, THREE) == {1, 2}
 
 
 def test_peers_that_disagree_with_each_other_are_inconclusive() -> None:
     digests = Digests(1)
-    digests.take(EVERY, 5, GOOD, THREE)
-    digests.hear(2, EVERY, 5, BAD, THREE)
-    assert not digests.hear(3, EVERY, 5, BAD + 1, THREE)
+    digests.record_own(EVERY, 5, GOOD, THREE)
+    digests.record_peer(2, EVERY, 5, BAD, THREE)
+    assert not digests.record_peer(3, EVERY, 5, BAD + 1, THREE)
 
 
 def test_zxid_mismatch_counts_as_divergence() -> None:
     digests = Digests(1)
-    digests.take(EVERY, 5, GOOD, THREE)
-    digests.hear(2, EVERY, 6, GOOD, THREE)
-    assert digests.hear(3, EVERY, 6, GOOD, THREE) == {2, 3}
+    digests.record_own(EVERY, 5, GOOD, THREE)
+    digests.record_peer(2, EVERY, 6, GOOD, THREE)
+    assert digests.record_peer(3, EVERY, 6, GOOD, THREE) == {2, 3}
 
 
 def test_stored_digests_are_bounded() -> None:
     digests = Digests(1)
     for step in range(1, 500):
-        digests.hear(2, step * EVERY, 5, GOOD, THREE)
+        digests.record_peer(2, step * EVERY, 5, GOOD, THREE)
     for step in range(600, 1100):
-        digests.take(step * EVERY, 5, GOOD, THREE)
+        digests.record_own(step * EVERY, 5, GOOD, THREE)
     assert len(digests._states) <= 2 * limits.DIGESTS_KEPT + 1
-    assert not digests.hear(3, EVERY, 5, BAD, THREE)
+    assert not digests.record_peer(3, EVERY, 5, BAD, THREE)
 
 
 def test_digests_of_removed_member_are_dropped() -> None:
     digests = Digests(1)
-    digests.hear(2, EVERY, 5, GOOD, THREE)
+    digests.record_peer(2, EVERY, 5, GOOD, THREE)
     digests.keep_members({3})
-    digests.take(EVERY, 5, BAD, THREE)
-    assert not digests.hear(3, EVERY, 5, GOOD, THREE)
+    digests.record_own(EVERY, 5, BAD, THREE)
+    assert not digests.record_peer(3, EVERY, 5, GOOD, THREE)

@@ -2,7 +2,7 @@
 
 from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
-from tests.unit.server.ensemble.stand_ins import StandInCore
+from tests.unit.server.ensemble.fakes import StandInCore
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import NO_MEMBER, RaftCore

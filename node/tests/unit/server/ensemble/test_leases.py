@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 from typing import Any
 
-from tests.unit.server.ensemble.stand_ins import BatchEngine, RecordingLinks
+from tests.unit.server.ensemble.fakes import BatchEngine, RecordingLinks
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import ReadGrant

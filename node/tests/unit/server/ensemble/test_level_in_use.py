@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from tests.unit.server.ensemble.stand_ins import (
+from tests.unit.server.ensemble.fakes import (
     RecordingLinks,
     StandInCore,
     StandInWriter,

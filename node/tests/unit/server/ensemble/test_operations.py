@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from tests.unit.server.ensemble.stand_ins import StandInCore
+from tests.unit.server.ensemble.fakes import StandInCore
 
 from raftkeeper.raft import Membership, NotLeader
 from raftkeeper.server.ensemble.operations import Operations
@@ -34,7 +34,7 @@ class FakeDriver:
     def schedule(self) -> None:
         self.scheduled += 1
 
-    def ask(self, on_passed: Callable[[bool], None]) -> None:
+    def start(self, on_passed: Callable[[bool], None]) -> None:
         self.asked.append(on_passed)
 
     def drain(self, count: int) -> int:

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from tests.unit.server.ensemble.stand_ins import (
+from tests.unit.server.ensemble.fakes import (
     BatchEngine,
     HandLoop,
     RecordingLinks,
@@ -110,7 +110,7 @@ def fixture() -> Fixture:
 
 def test_follower_forwards_batches_with_current_term(fixture: Fixture) -> None:
     fixture.core.follow(2, term=5)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.propose(b"a")
     assert fixture.links.batches == [(2, ForwardedBatch(5, 1, b"a"))]
     assert fixture.core.proposed == []
@@ -118,15 +118,15 @@ def test_follower_forwards_batches_with_current_term(fixture: Fixture) -> None:
 
 def test_pending_batches_are_resent_to_new_leader_in_order(fixture: Fixture) -> None:
     fixture.core.follow(2, term=5)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.propose(b"a")
     fixture.propose(b"b")
     fixture.links.batches.clear()
     fixture.core.follow(NO_MEMBER, term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.links.batches == []
     fixture.core.follow(3, term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.links.batches == [
         (3, ForwardedBatch(6, 1, b"a")),
         (3, ForwardedBatch(6, 2, b"b")),
@@ -149,10 +149,10 @@ def test_new_batches_wait_until_pending_ones_are_resent(fixture: Fixture) -> Non
 
 def test_pending_batches_are_resent_to_same_leader_in_new_term(fixture: Fixture) -> None:
     fixture.core.follow(2, term=5)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.propose(b"a")
     fixture.core.follow(2, term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.links.batches == [
         (2, ForwardedBatch(5, 1, b"a")),
         (2, ForwardedBatch(6, 1, b"a")),
@@ -161,7 +161,7 @@ def test_pending_batches_are_resent_to_same_leader_in_new_term(fixture: Fixture)
 
 def test_pending_batches_are_resent_on_new_link_to_leader(fixture: Fixture) -> None:
     fixture.core.follow(2, term=5)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.propose(b"a")
     fixture.peering.link_up(3)
     assert len(fixture.links.batches) == 1
@@ -171,7 +171,7 @@ def test_pending_batches_are_resent_on_new_link_to_leader(fixture: Fixture) -> N
 
 def test_leader_combines_all_batches_in_one_entry(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.peering.on_batch(2, ForwardedBatch(6, 1, b"two"))
     assert fixture.peering.on_batch(3, ForwardedBatch(6, 4, b"three"))
     assert fixture.propose(b"own")
@@ -181,26 +181,26 @@ def test_leader_combines_all_batches_in_one_entry(fixture: Fixture) -> None:
 def test_batch_from_another_term_is_dropped(fixture: Fixture) -> None:
     """The sender resends it to the current leader, so proposing it here could reorder batches."""
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert not fixture.peering.on_batch(2, ForwardedBatch(5, 1, b"late"))
     fixture.core.follow(3, term=7)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert not fixture.peering.on_batch(2, ForwardedBatch(7, 1, b"lost"))
     assert not fixture.engine.queued
 
 
 def test_engine_is_notified_of_leadership_changes(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.peering.on_batch(2, ForwardedBatch(6, 1, b"two"))
     fixture.core.follow(3, term=7)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.engine.led == [False, True, False]
 
 
 def test_malformed_batch_drops_only_its_senders_link(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.peering.on_batch(2, ForwardedBatch(6, 1, b"good"))
     fixture.peering.on_batch(3, ForwardedBatch(6, 1, b"malformed"))
     assert fixture.propose()
@@ -210,7 +210,7 @@ def test_malformed_batch_drops_only_its_senders_link(fixture: Fixture) -> None:
 
 def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     for member in (2, 3):
         fixture.peering.on_batch(member, ForwardedBatch(6, 1, b"one"))
     fixture.peering.link_lost(2, reset=False)
@@ -221,20 +221,20 @@ def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
 
 def test_third_batch_in_flight_waits_for_spacing(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     for payload in (b"a", b"b"):
         assert fixture.propose(payload)
     assert not fixture.propose(b"c")
-    fixture.clock.us += limits.THINKERS_SPACING_US
+    fixture.clock.us += limits.SLOW_CLIENT_SPACING_US
     assert fixture.propose()
-    fixture.core.last_index = fixture.core.commit_index + limits.BATCHES_UNDER_WAY_MAX
-    fixture.clock.us += limits.THINKERS_SPACING_US
+    fixture.core.last_index = fixture.core.commit_index + limits.BATCHES_IN_FLIGHT_MAX
+    fixture.clock.us += limits.SLOW_CLIENT_SPACING_US
     assert not fixture.propose(b"d")
 
 
 def test_delayed_batch_schedules_one_timer(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.propose(b"a")
     fixture.core.commit_index = fixture.core.last_index
     fixture.engine.prompt_bits = WANTS_PROMPT_BATCH
@@ -249,7 +249,7 @@ def test_delayed_batch_schedules_one_timer(fixture: Fixture) -> None:
 
 def test_leader_waits_for_local_prompt_clients(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.engine.prompt_bits = WANTS_PROMPT_BATCH | WANTS_WHOLE_BATCH
     assert fixture.propose(b"a")
     assert not fixture.propose(b"b")
@@ -262,7 +262,7 @@ def test_leader_waits_for_local_prompt_clients(fixture: Fixture) -> None:
 
 def test_follower_waits_for_prompt_clients_and_flags_batch(fixture: Fixture) -> None:
     fixture.core.follow(2, 6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.propose(b"first")
     fixture.engine.unsettled.clear()
     fixture.engine.prompt_bits = WANTS_PROMPT_BATCH
@@ -274,7 +274,7 @@ def test_follower_waits_for_prompt_clients_and_flags_batch(fixture: Fixture) -> 
 
 def test_commit_notices_are_deferred_until_stream_ends(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.peering.on_batch(2, ForwardedBatch(6, 1, b"a"))
     assert fixture.propose(b"b")
     assert (fixture.core.awaited_by, fixture.core.holds_notices) == ([[2]], False)
@@ -294,20 +294,20 @@ def test_commit_notices_are_deferred_until_stream_ends(fixture: Fixture) -> None
 
 def test_leader_does_not_propose_during_transfer(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.core.may_propose = False
     assert not fixture.propose(b"a")
     assert list(fixture.engine.gathered) == [b"a"]
 
 
 def test_nothing_is_forwarded_without_leader(fixture: Fixture) -> None:
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert not fixture.propose(b"a")
     assert fixture.links.batches == []
 
 
 def test_member_is_leaderless_only_after_election_timeout(fixture: Fixture) -> None:
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     for _ in range(9):
         fixture.peering.tick()
     states = [fixture.peering.leaderless]
@@ -315,7 +315,7 @@ def test_member_is_leaderless_only_after_election_timeout(fixture: Fixture) -> N
         fixture.peering.tick()
     states.append(fixture.peering.leaderless)
     fixture.core.follow(2, term=3)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert [*states, fixture.peering.leaderless] == [False, True, False]
 
 
@@ -353,7 +353,7 @@ def test_only_link_reset_marks_leader_unreachable(fixture: Fixture) -> None:
 def test_sole_member_keeps_one_entry_in_flight() -> None:
     fixture = Fixture(voters=(1,))
     fixture.core.lead(term=2)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.propose(b"a")
     assert fixture.core.proposed == [b"a"]
     assert not fixture.propose(b"b")
@@ -366,7 +366,7 @@ def test_sole_member_keeps_one_entry_in_flight() -> None:
 def test_deposed_sole_member_does_not_propose() -> None:
     fixture = Fixture(voters=(1,))
     fixture.core.lead(term=2)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.core.may_propose = False
     assert not fixture.propose(b"a")
     assert list(fixture.engine.gathered) == [b"a"]

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 import pytest
-from tests.unit.server.ensemble.stand_ins import RecordingLinks, StandInCore
+from tests.unit.server.ensemble.fakes import RecordingLinks, StandInCore
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.server import limits
@@ -93,14 +93,14 @@ def test_lost_link_or_timeout_reports_unknown_outcome(fixture: Fixture) -> None:
     fixture.request(b"b")
     fixture.reconfigs.tick()
     assert len(fixture.engine.answers) == 1
-    fixture.clock.us += int(limits.RECONFIG_ANSWER_S * 1_000_000)
+    fixture.clock.us += int(limits.RECONFIG_TIMEOUT_S * 1_000_000)
     fixture.reconfigs.tick()
     assert fixture.engine.answers[1:] == [(100, -14)]
 
 
 def test_forwarded_requests_are_bounded(fixture: Fixture) -> None:
-    fixture.request(*[b"x"] * (limits.RECONFIGS_ASKED_MAX + 1))
-    assert len(fixture.links.asks) == limits.RECONFIGS_ASKED_MAX
+    fixture.request(*[b"x"] * (limits.RECONFIGS_FORWARDED_MAX + 1))
+    assert len(fixture.links.asks) == limits.RECONFIGS_FORWARDED_MAX
     assert [code for _, code in fixture.engine.answers] == [-14]
 
 

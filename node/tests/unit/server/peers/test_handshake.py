@@ -17,19 +17,19 @@ from raftkeeper.server.peers.handshake import (
     LinkState,
     LocalMember,
     Purpose,
-    Refusal,
-    RefusalCause,
+    Rejection,
+    RejectionCause,
     adopts,
+    check_acceptor,
+    check_dialer,
     decode_hello,
     encode_hello,
-    encode_refusal,
+    encode_rejection,
     is_crossed,
-    judge_acceptor,
-    judge_dialer,
     printable,
     protocol_of,
 )
-from raftkeeper.server.peers.listener import RefusalLog
+from raftkeeper.server.peers.listener import RejectionLog
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 
 CLUSTER = b"c" * 16
@@ -48,8 +48,8 @@ def hello(**changes: object) -> Hello:
 
 def test_hello_and_rejection_round_trip() -> None:
     assert decode_hello(encode_hello(hello())) == hello()
-    refusal = Refusal(RefusalCause.CLUSTER, "another one")
-    assert decode_hello(encode_refusal(refusal)) == refusal
+    rejection = Rejection(RejectionCause.CLUSTER, "another one")
+    assert decode_hello(encode_rejection(rejection)) == rejection
 
 
 def test_unknown_hello_fields_are_ignored() -> None:
@@ -90,39 +90,42 @@ def test_garbage_hello_raises_codec_error(body: bytes) -> None:
 
 
 def test_valid_hello_is_accepted_with_or_without_incarnation() -> None:
-    assert judge_dialer(hello(), member(2), DISKS[1], 1) is None
-    assert judge_dialer(hello(to_incarnation=b""), member(2), b"", 1) is None
+    assert check_dialer(hello(), member(2), DISKS[1], 1) is None
+    assert check_dialer(hello(to_incarnation=b""), member(2), b"", 1) is None
 
 
 @pytest.mark.parametrize(
     ("changes", "cause"),
     [
-        ({"cluster_id": b"x" * 16}, RefusalCause.CLUSTER),
-        ({"to_member": 3}, RefusalCause.MEMBER),
-        ({"to_incarnation": b"x" * 16}, RefusalCause.INCARNATION),
-        ({"incarnation": b"x" * 16}, RefusalCause.INCARNATION),
-        ({"member_id": 2}, RefusalCause.MEMBER),
-        ({"member_id": 0}, RefusalCause.MEMBER),
-        ({"protocol_min": link_limits.PROTOCOL_MAX + 1, "protocol_max": 99}, RefusalCause.PROTOCOL),
-        ({"protocol_min": 0, "protocol_max": 0}, RefusalCause.PROTOCOL),
-        ({"feature_level": FEATURE_LEVEL + 2}, RefusalCause.PROTOCOL),
+        ({"cluster_id": b"x" * 16}, RejectionCause.CLUSTER),
+        ({"to_member": 3}, RejectionCause.MEMBER),
+        ({"to_incarnation": b"x" * 16}, RejectionCause.INCARNATION),
+        ({"incarnation": b"x" * 16}, RejectionCause.INCARNATION),
+        ({"member_id": 2}, RejectionCause.MEMBER),
+        ({"member_id": 0}, RejectionCause.MEMBER),
+        (
+            {"protocol_min": link_limits.PROTOCOL_MAX + 1, "protocol_max": 99},
+            RejectionCause.PROTOCOL,
+        ),
+        ({"protocol_min": 0, "protocol_max": 0}, RejectionCause.PROTOCOL),
+        ({"feature_level": FEATURE_LEVEL + 2}, RejectionCause.PROTOCOL),
     ],
 )
 def test_mismatched_hello_is_rejected_with_cause(
-    changes: dict[str, object], cause: RefusalCause
+    changes: dict[str, object], cause: RejectionCause
 ) -> None:
-    refusal = judge_dialer(hello(**changes), member(2), DISKS[1], 1)
-    assert refusal is not None
-    assert refusal.cause is cause
-    assert refusal.reason
+    rejection = check_dialer(hello(**changes), member(2), DISKS[1], 1)
+    assert rejection is not None
+    assert rejection.cause is cause
+    assert rejection.reason
 
 
 def test_wrong_member_reason_covers_removal_and_wrong_address() -> None:
-    refusal = judge_dialer(hello(to_member=5), member(2), DISKS[1], 1)
-    assert refusal is not None
-    assert "correct the address" in refusal.reason
-    assert "if member 2 was removed, give its node an empty data folder" in refusal.reason
-    assert len(refusal.reason) < link_limits.REASON_BYTES_MAX
+    rejection = check_dialer(hello(to_member=5), member(2), DISKS[1], 1)
+    assert rejection is not None
+    assert "correct the address" in rejection.reason
+    assert "if member 2 was removed, give its node an empty data folder" in rejection.reason
+    assert len(rejection.reason) < link_limits.REASON_BYTES_MAX
 
 
 @pytest.mark.parametrize(
@@ -137,8 +140,8 @@ def test_wrong_member_reason_covers_removal_and_wrong_address() -> None:
 )
 def test_dialer_rejects_unexpected_acceptor(changes: dict[str, object]) -> None:
     welcome = Hello.of(member(2), Purpose.MESSAGES, 1, DISKS[1])
-    assert judge_acceptor(welcome, hello()) is None
-    assert judge_acceptor(replace(welcome, **changes), hello()) is not None  # type: ignore[arg-type]
+    assert check_acceptor(welcome, hello()) is None
+    assert check_acceptor(replace(welcome, **changes), hello()) is not None  # type: ignore[arg-type]
 
 
 def test_release_below_active_level_is_rejected_by_either_side() -> None:
@@ -147,27 +150,27 @@ def test_release_below_active_level_is_rejected_by_either_side() -> None:
     welcome = Hello.of(upgraded, Purpose.MESSAGES, 1, DISKS[1])
     raised = replace(welcome, level_in_use=new)
     of_one = [
-        judge_dialer(hello(feature_level=old), upgraded, DISKS[1], new),
-        judge_acceptor(raised, hello(feature_level=old)),
+        check_dialer(hello(feature_level=old), upgraded, DISKS[1], new),
+        check_acceptor(raised, hello(feature_level=old)),
     ]
     of_two = [
-        judge_dialer(
+        check_dialer(
             hello(feature_level=new, level_in_use=new),
             replace(member(2), feature_level=old),
             DISKS[1],
             old,
         ),
-        judge_acceptor(
+        check_acceptor(
             replace(welcome, feature_level=old), hello(feature_level=new, level_in_use=new)
         ),
     ]
-    for outdated, refusals in ((1, of_one), (2, of_two)):
-        for refusal in refusals:
-            assert refusal is not None
-            assert refusal.cause is RefusalCause.PROTOCOL
-            assert refusal.reason.startswith(f"feature level {new} is in use")
-            assert f"member {outdated} supports only {old}" in refusal.reason
-    assert judge_dialer(hello(feature_level=old), upgraded, DISKS[1], old) is None
+    for outdated, rejections in ((1, of_one), (2, of_two)):
+        for rejection in rejections:
+            assert rejection is not None
+            assert rejection.cause is RejectionCause.PROTOCOL
+            assert rejection.reason.startswith(f"feature level {new} is in use")
+            assert f"member {outdated} supports only {old}" in rejection.reason
+    assert check_dialer(hello(feature_level=old), upgraded, DISKS[1], old) is None
 
 
 def test_adjacent_releases_negotiate_common_protocol(
@@ -191,14 +194,14 @@ def test_waiting_node_is_adopted_only_with_matching_incarnation() -> None:
 def test_simultaneous_dials_keep_the_higher_members() -> None:
     to_low = replace(hello(), member_id=2, to_member=1)
     to_high = hello()
-    both = LinkState(greeting=True)
+    both = LinkState(handshaking=True)
     assert not is_crossed(1, to_low, both)
     assert is_crossed(2, to_high, both)
 
 
 def test_lower_member_always_accepts_dial_from_higher() -> None:
-    for greeting, linked, by_us in product((False, True), repeat=3):
-        state = LinkState(greeting=greeting, linked=linked, dialed_by_us=by_us, run=7)
+    for handshaking, linked, by_us in product((False, True), repeat=3):
+        state = LinkState(handshaking=handshaking, linked=linked, dialed_by_us=by_us, run=7)
         assert not is_crossed(1, replace(hello(), member_id=2), state)
 
 
@@ -227,22 +230,22 @@ def test_peer_text_is_sanitized_for_logging() -> None:
 
 def test_rejection_is_logged_once_until_peer_connects() -> None:
     metrics = PeerMetrics()
-    refusals = RefusalLog(metrics)
+    rejections = RejectionLog(metrics)
     decoded: list[str] = []
-    refusal = Refusal(RefusalCause.CLUSTER, "another cluster")
-    before = len(refusals._said)
+    rejection = Rejection(RejectionCause.CLUSTER, "another cluster")
+    before = len(rejections._said)
     for _ in range(3):
-        refusals.note("member 2 at host", refusal, by_us=True)
-        decoded.append(str(len(refusals._said)))
+        rejections.note("member 2 at host", rejection, by_us=True)
+        decoded.append(str(len(rejections._said)))
     assert before == 0
     assert decoded == ["1", "1", "1"]
-    refusals.over("member 2 at host")
-    assert not refusals._said
-    assert metrics.refusals == {"cluster": 3}
+    rejections.over("member 2 at host")
+    assert not rejections._said
+    assert metrics.rejections == {"cluster": 3}
 
 
 def test_rejection_log_is_bounded() -> None:
-    refusals = RefusalLog(PeerMetrics())
+    rejections = RejectionLog(PeerMetrics())
     for number in range(1000):
-        refusals.note(str(number), Refusal(RefusalCause.MEMBER, ""), by_us=True)
-    assert len(refusals._said) <= link_limits.CAUSES_KEPT
+        rejections.note(str(number), Rejection(RejectionCause.MEMBER, ""), by_us=True)
+    assert len(rejections._said) <= link_limits.CAUSES_KEPT

@@ -12,7 +12,7 @@ from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.peers.peer_snapshots import (
     Pacer,
     SnapshotFetcher,
-    SnapshotNotYet,
+    SnapshotUnavailable,
     decide_pause_s,
 )
 
@@ -30,7 +30,7 @@ class Sender:
     """A fake peer whose connections always fail with `reason`."""
 
     def __init__(self) -> None:
-        self.reason: Exception = SnapshotNotYet("enough snapshots are being sent")
+        self.reason: Exception = SnapshotUnavailable("enough snapshots are being sent")
         self.dialed = 0
 
     async def connect(self, _member: int, _attempt: int) -> PeerConnection:
@@ -56,7 +56,7 @@ async def test_unavailable_snapshot_is_retried_and_logged_once(
     events = [(line["event"], line["log_level"]) for line in lines]
     assert events.count(("peer.snapshot_unavailable", "info")) == 1
     assert events.count(("peer.snapshot_fetch_aborted", "error")) == 1
-    assert metrics.snapshots_given_up == 6
+    assert metrics.snapshot_fetches_failed == 6
     await fetcher.stop()
 
 

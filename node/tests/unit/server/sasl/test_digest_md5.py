@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.server.sasl.digest_md5 import PasswordExchange, parse_fields, prove, read_users
-from raftkeeper.server.sasl.mechanism import LoginRefused
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 
 USERS = {"chris": "secret", "zoë": "œuf"}
 
@@ -78,7 +78,7 @@ def test_others_are_refused(user: str, password: str, changed: dict[str, str]) -
     """A proof that was made for another login, or for another service, too."""
     login = exchange()
     sent = answer(login, user, password, **changed)
-    with pytest.raises(LoginRefused):
+    with pytest.raises(AuthenticationFailed):
         login.step(sent)
 
 
@@ -86,7 +86,7 @@ def test_fields_are_read_with_and_without_quotes() -> None:
     """Commas and quotes may be in a name; a field that stands twice is nobody's."""
     assert parse_fields(b'a="x, \\"y\\"", b=1,c=""') == {"a": 'x, "y"', "b": "1", "c": ""}
     for wrong in (b"a=1,a=2", b"a", b'a="x', b"=1", b"a=1;b=2 c"):
-        with pytest.raises(LoginRefused):
+        with pytest.raises(AuthenticationFailed):
             parse_fields(wrong)
 
 
@@ -103,5 +103,5 @@ def test_line_without_a_password_is_named(tmp_path: Path) -> None:
 def test_oversized_response_is_rejected_before_parsing() -> None:
     """The error reports the length, not the content."""
     assert parse_fields(b"a=" + b"x" * 4094)
-    with pytest.raises(LoginRefused, match=r"^DIGEST-MD5 response of 4097 bytes .* 4096$"):
+    with pytest.raises(AuthenticationFailed, match=r"^DIGEST-MD5 response of 4097 bytes .* 4096$"):
         parse_fields(b"a=" + b"x" * 4095)

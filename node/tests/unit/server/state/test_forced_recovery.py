@@ -20,7 +20,7 @@ from raftkeeper.server.state.forced_recovery import (
     RecoveryRejected,
     Survivor,
     is_due,
-    recover_alone,
+    recover_as_sole_member,
 )
 from raftkeeper.storage import DataDirectory, DataFault, Identity, StorageOptions
 
@@ -91,7 +91,7 @@ def directory(files: FaultyFiles) -> Iterator[DataDirectory]:
 
 
 def recover(directory: DataDirectory, survivor: Survivor = SURVIVOR) -> Outcome:
-    return recover_alone(directory, make_engine(), survivor)
+    return recover_as_sole_member(directory, make_engine(), survivor)
 
 
 def test_uncommitted_entries_are_kept(directory: DataDirectory) -> None:
@@ -116,7 +116,7 @@ def test_diverged_survivor_is_rejected_until_marker_is_removed(
     directory.mark_diverged(DataFault("it differs from that of members 1 and 3", (1, 3)))
     with pytest.raises(RecoveryRejected, match=r"known to be wrong: it differs.*/data/diverged"):
         recover(directory)
-    directory.mark_healed()
+    directory.clear_diverged()
     assert recover(directory).index == 4
 
 

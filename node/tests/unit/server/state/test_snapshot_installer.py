@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.unit.server.ensemble.stand_ins import (
+from tests.unit.server.ensemble.fakes import (
     HandLoop,
     RecordingLinks,
     StandInCore,
@@ -166,7 +166,7 @@ def test_failed_fetch_is_reported_to_core_after_delay() -> None:
     fixture.installer.on_core_fetch()
     fixture.installer.on_snapshot(None)
     assert fixture.core.failed_fetches == 0
-    assert fixture.loop.delays == [limits.HEAL_RETRY_S]
+    assert fixture.loop.delays == [limits.SNAPSHOT_FETCH_RETRY_S]
     fixture.loop.run()
     assert fixture.core.failed_fetches == 1
 
@@ -188,7 +188,7 @@ def test_repair_removes_local_snapshots_before_loading() -> None:
     fixture.installer.on_replace = reloads.append
     fixture.installer.on_snapshot(meta_of(50))
     assert (fixture.kept, reloads, fixture.loaded) == ([meta_of(50)], [meta_of(50)], [])
-    fixture.clock.us += int(limits.HEAL_RETRY_S * 1_000_000)
+    fixture.clock.us += int(limits.SNAPSHOT_FETCH_RETRY_S * 1_000_000)
     fixture.installer.tick()
     assert len(fixture.links.fetches) == 1
     fixture.on_kept(None)
@@ -238,7 +238,7 @@ def test_failed_repair_is_retried_after_delay() -> None:
     fixture.installer.on_snapshot(None)
     fixture.installer.tick()
     assert len(fixture.links.fetches) == 1
-    fixture.clock.us += int(limits.HEAL_RETRY_S * 1_000_000)
+    fixture.clock.us += int(limits.SNAPSHOT_FETCH_RETRY_S * 1_000_000)
     fixture.installer.tick()
     assert len(fixture.links.fetches) == 2
 
@@ -302,7 +302,7 @@ def test_no_new_fetch_while_snapshot_is_loading() -> None:
     fixture.installer.on_mismatch(MAJORITY)
     fixture.installer.on_snapshot(meta_of(50))
     fixture.on_kept(None)
-    fixture.clock.us += 100 * int(limits.HEAL_RETRY_S * 1_000_000)
+    fixture.clock.us += 100 * int(limits.SNAPSHOT_FETCH_RETRY_S * 1_000_000)
     fixture.installer.tick()
     assert len(fixture.links.fetches) == 1
 
@@ -327,13 +327,13 @@ class FakeMarker:
             raise StorageFull(Path("/data"), "no space", "Free some disk space")
         self.diverged = fault
 
-    def mark_healed(self) -> None:
+    def clear_diverged(self) -> None:
         self.diverged = None
 
 
 def test_divergence_marker_lasts_until_repair_completes() -> None:
     fixture, marker = Fixture(), FakeMarker()
-    fixture.installer.remember(marker)
+    fixture.installer.load_faults(marker)
     fixture.apply_up_to(60)
     fixture.installer.on_mismatch(MAJORITY)
     assert marker.diverged == DataFault(fixture.installer.diverged, (2, 3))
@@ -346,7 +346,7 @@ def test_divergence_marker_lasts_until_repair_completes() -> None:
 
 def test_divergence_marker_is_retried_on_full_disk() -> None:
     fixture, marker = Fixture(), FakeMarker()
-    fixture.installer.remember(marker)
+    fixture.installer.load_faults(marker)
     marker.is_full = True
     fixture.installer.on_mismatch(MAJORITY)
     assert (len(fixture.suspended), marker.diverged) == (1, None)
@@ -359,7 +359,7 @@ def test_restart_with_marker_fetches_from_majority_or_leader() -> None:
     for majority, expected in (((2, 3), [2]), ((8, 9), [3])):
         fixture = Fixture()
         fixture.core.leader_id = 3 if majority == (8, 9) else 0
-        fixture.installer.remember(FakeMarker(DataFault("it differs", majority)))
+        fixture.installer.load_faults(FakeMarker(DataFault("it differs", majority)))
         assert fixture.installer.diverged == "it differs"
         fixture.installer.tick()
         assert fixture.links.fetches == expected

@@ -63,7 +63,7 @@ class Fixture:
             clock=self.clock,
             metrics=DriverMetrics(),
             restored=None,
-            why_held=lambda: self.held,
+            why_blocked=lambda: self.held,
             on_fatal=self.fatal.append,
         )
 
@@ -212,9 +212,9 @@ async def test_snapshot_for_peer_backs_off_after_failure() -> None:
     fixture.newest_error = StorageError(Path("x"), "no space", "Free some disk space")
     assert not await fixture.snapshotter.take(DEADLINE_S)
     fixture.newest_error = None
-    fixture.snapshotter.start_for_another()
+    fixture.snapshotter.start_for_peer()
     assert not fixture.snapshotter.running
     fixture.clock.us += int(limits.SNAPSHOT_RETRY_S * 1_000_000)
-    fixture.snapshotter.start_for_another()
+    fixture.snapshotter.start_for_peer()
     assert fixture.snapshotter.running
     await fixture.snapshotter.close()

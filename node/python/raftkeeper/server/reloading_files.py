@@ -21,7 +21,7 @@ UNUSABLE = (OSError, ValueError, ssl.SSLError)
 """Exceptions raised when loading an unusable file."""
 
 
-class FollowedFiles(Generic[T]):
+class ReloadingFiles(Generic[T]):
     """The most recent value that loaded successfully. `name` identifies the setting in logs."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T], name: str) -> None:

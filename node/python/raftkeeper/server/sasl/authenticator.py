@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from raftkeeper._engine import Engine
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.followed_files import UNUSABLE
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.reloading_files import UNUSABLE
 from raftkeeper.server.sasl.digest_md5 import PasswordMechanism
-from raftkeeper.server.sasl.mechanism import Answer, Exchange, LoginRefused, Mechanism
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed, Exchange, Mechanism, StepResult
 from raftkeeper.server.sasl.name_rules import NameRules, parse_rules
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
 
@@ -71,7 +71,7 @@ class _PendingAuth:
     cancel: Cancel | None = None
 
 
-class ClientLogins:
+class SaslAuthenticator:
     """Authenticates the SASL clients of one node."""
 
     def __init__(
@@ -113,7 +113,7 @@ class ClientLogins:
 
     # ---- in the worker thread ----
 
-    def _verify(self, pending: _PendingAuth, token: bytes) -> Answer:
+    def _verify(self, pending: _PendingAuth, token: bytes) -> StepResult:
         """Process one token, or raise AuthenticationFailed."""
         if pending.exchange is None:
             pending.exchange = self._begin(token)
@@ -125,7 +125,9 @@ class ClientLogins:
         if mechanism is None:
             missing = "auth.kerberos_keytab" if token else "auth.sasl_users_file"
             kind = "Kerberos" if token else "DIGEST-MD5"
-            raise LoginRefused(f"client requested {kind} authentication, but {missing} is not set")
+            raise AuthenticationFailed(
+                f"client requested {kind} authentication, but {missing} is not set"
+            )
         return mechanism.begin()
 
     # ---- on the loop -----------------------------------------------------------------------------
@@ -143,7 +145,7 @@ class ClientLogins:
         if pending is not None and pending.cancel is not None:
             pending.cancel()
 
-    def _respond(self, conn: int, future: "asyncio.Future[Answer]") -> None:
+    def _respond(self, conn: int, future: "asyncio.Future[StepResult]") -> None:
         self._scheduler.resume(Lane.SASL)
         if future.cancelled():
             return
@@ -157,7 +159,7 @@ class ClientLogins:
             self._engine.send_sasl_response(conn, token, now_us, name=name, is_super=is_super)
         else:
             self._engine.fail_sasl(conn, now_us)
-            if not isinstance(error, LoginRefused):
+            if not isinstance(error, AuthenticationFailed):
                 log.critical("sasl.internal_error", exc_info=error)
             else:
                 log.warning("sasl.auth_failed", reason=str(error))

@@ -5,8 +5,8 @@ from typing import cast
 
 from raftkeeper._engine import Engine
 from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.sasl.client_logins import ClientLogins, Mechanisms
-from raftkeeper.server.sasl.mechanism import Answer, LoginRefused
+from raftkeeper.server.sasl.authenticator import Mechanisms, SaslAuthenticator
+from raftkeeper.server.sasl.mechanism import AuthenticationFailed, StepResult
 from raftkeeper.server.scheduler import Scheduler
 
 
@@ -19,13 +19,13 @@ class Echo:
     def begin(self) -> "Echo":
         return Echo()
 
-    def step(self, token: bytes) -> Answer:
+    def step(self, token: bytes) -> StepResult:
         self.steps += 1
         if token == b"wrong":
-            raise LoginRefused("it is wrong")
+            raise AuthenticationFailed("it is wrong")
         if token == b"broken":
             raise RuntimeError("a bug")
-        return Answer(b"more") if self.steps == 1 else Answer(None, token.decode())
+        return StepResult(b"more") if self.steps == 1 else StepResult(None, token.decode())
 
 
 class Tokens:
@@ -63,7 +63,7 @@ async def exchange(*tokens: tuple[int, bytes]) -> list[tuple[object, ...]]:
 async def run_bursts(*bursts: list[tuple[int, str | None, bytes]]) -> list[tuple[object, ...]]:
     """Send bursts of (conn, address, token) and return the responses. Without an address, the connection closes."""
     engine, done = Tokens(), asyncio.Event()
-    logins = ClientLogins(
+    logins = SaslAuthenticator(
         cast("Engine", engine),
         Mechanisms(password=Echo(), kerberos=None),
         SystemClock(),
