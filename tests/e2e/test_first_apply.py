@@ -9,7 +9,7 @@ def test_mistyped_storage_class_can_be_corrected(ensemble: Ensemble) -> None:
 
     def is_named() -> bool:
         message = ensemble.condition("StorageHealthy")["message"]
-        assert "there is no StorageClass fst" in message, message
+        assert "StorageClass fst (storage.data.storageClassName) does not exist" in message, message
         return True
 
     ensemble.wait("the status to name the storage class", is_named)

@@ -16,7 +16,7 @@ def test_duration_round_trips(text: str, milliseconds: int) -> None:
 
 @pytest.mark.parametrize("text", ["", "10", "m", "1d", "-1s", "1.5h", "1 h"])
 def test_invalid_duration_is_rejected(text: str) -> None:
-    with pytest.raises(ValueError, match="invalid duration .* expected a value such as"):
+    with pytest.raises(ValueError, match=r"invalid duration .* expected a value such as"):
         parse_duration_ms(text)
 
 
