@@ -1,4 +1,4 @@
-"""Writes docs/reference/compatibility.md when it is asked to: the tests that ran say what works (`make compat`)."""
+"""Adds `--write-page`, with which `make compat` updates docs/reference/compatibility.md."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ OPTION = "--write-page"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption(OPTION, action="store_true", help="write what was seen into the documents")
+    parser.addoption(
+        OPTION, action="store_true", help="record the results in docs/reference/compatibility.md"
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -20,7 +22,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 class Outcomes:
-    """How the tests of each file have ended."""
+    """A pytest plugin that counts test outcomes by file."""
 
     def __init__(self) -> None:
         self.by_file: dict[str, Counter[str]] = defaultdict(Counter)

@@ -1,6 +1,4 @@
-"""What the Grafana dashboard and the alerts that ZooKeeper's manual names ask Prometheus for: for each panel
-its title and the samples that its queries name. Facts about grafana.com's dashboard 10465.
-"""
+"""The metrics that ZooKeeper's Grafana dashboard (grafana.com ID 10465) and documented alerts query."""
 
 PANELS = """\
 znode_count: znode_count ephemerals_count
@@ -110,10 +108,10 @@ ALERTS = """\
 znode_count num_alive_connections approximate_data_size watch_count election_time_count open_file_descriptor_count
 fsynctime_sum snapshottime_sum avg_latency
 """.split()
-"""Beside `up`, and the memory of a Java machine."""
+"""Metrics used by the alerts, except `up` and the JVM's memory."""
 
 
 def panels() -> dict[str, set[str]]:
-    """The samples of each panel, by its title."""
+    """Return the metric names of each panel, by title."""
     pairs = (line.partition(": ") for line in PANELS.replace("\n  ", " ").splitlines())
     return {title: set(names.split()) for title, _, names in pairs}

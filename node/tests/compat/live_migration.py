@@ -1,9 +1,10 @@
-"""The way over from a live ZooKeeper, as docs/migrating/live.md tells it, with many znodes and clients that write.
+"""Measure a live migration from ZooKeeper under write load, following docs/migrating/live.md.
 
     python -m tests.compat.live_migration --znodes 1000000
 
-The clients stop for the cut-over and go on at the new address: the longest time in which one could not write is what
-an application would notice. Prints figures as JSON; exit code 1 when the trees are not the same.
+The clients pause for the cutover and resume on the target. Their longest gap between writes is the
+downtime that an application would see. Prints the measurements as JSON, and exits with 1 if the
+trees differ.
 """
 
 from __future__ import annotations
@@ -30,19 +31,19 @@ from raftkeeper.client.session import connected
 PER_PARENT = 1000
 DATA = bytes(100)
 SESSIONS = 16
-"""That create the znodes: one alone would take ten times the time."""
+"""Concurrent sessions for filling the tree. One would be ten times slower."""
 CLIENTS = 4
 WRITE_EVERY_S = 0.01
 DEADLINE_S = 3600.0
 
 
-async def fill(peer: Server, znodes: int) -> None:
-    """Parents with a thousand children each, and some data in all."""
+async def fill(server: Server, znodes: int) -> None:
+    """Create about `znodes` znodes, in groups of 1,000 under one parent."""
     parents = iter(range(-(-znodes // (PER_PARENT + 1))))
     znode = wire.Znode(DATA, wire.OPEN_ACL)
 
     async def create() -> None:
-        async with connected(Target(peer.address), 30) as session:
+        async with connected(Target(server.address), 30) as session:
             for parent in parents:
                 paths = [f"/p{parent}", *(f"/p{parent}/child-{n}" for n in range(PER_PARENT))]
                 replies = await session.send_batch(
@@ -55,7 +56,7 @@ async def fill(peer: Server, znodes: int) -> None:
 
 @dataclass
 class Writers:
-    """Clients of an application: they change, create and delete, and move when they are told."""
+    """Application clients that write continuously, and can be paused and pointed at another server."""
 
     address: str
     znodes: int
@@ -63,7 +64,7 @@ class Writers:
     longest_gap_s: float = 0.0
     may_write: threading.Event = field(default_factory=threading.Event)
     ended: threading.Event = field(default_factory=threading.Event)
-    quiet: threading.Barrier = field(default_factory=lambda: threading.Barrier(CLIENTS + 1))
+    paused: threading.Barrier = field(default_factory=lambda: threading.Barrier(CLIENTS + 1))
     threads: list[threading.Thread] = field(default_factory=list)
 
     def start(self) -> None:
@@ -73,11 +74,11 @@ class Writers:
             thread.start()
 
     def stop(self) -> None:
-        """Returns when nobody writes."""
+        """Pause the clients and wait until all have disconnected."""
         self.may_write.clear()
-        self.quiet.wait()
+        self.paused.wait()
 
-    def go_on_at(self, address: str) -> None:
+    def resume_at(self, address: str) -> None:
         self.address = address
         self.may_write.set()
 
@@ -92,7 +93,7 @@ class Writers:
             if not self.may_write.is_set():
                 client.stop()
                 client.close()
-                self.quiet.wait()
+                self.paused.wait()
                 self.may_write.wait()
                 client = self._connect()
             self._write(client, number, step)
@@ -124,7 +125,7 @@ class Writers:
 
 
 def wait_for_line(migration: MigrationProcess, line: str) -> float:
-    """When it has said so."""
+    """Wait until the migration prints `line`, and return the monotonic time."""
 
     def printed() -> bool:
         assert migration.process.poll() is None or line in migration.said(), migration.said()
@@ -135,11 +136,11 @@ def wait_for_line(migration: MigrationProcess, line: str) -> float:
 
 
 def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
-    """Copies while clients write, stops them, cuts over, and lets them go on."""
+    """Migrate under write load and return the measurements."""
     writers = Writers(old.address, znodes)
     writers.start()
     try:
-        began, cpu_before = time.monotonic(), os.times()
+        started, cpu_before = time.monotonic(), os.times()
         with MigrationProcess(old.address, new.address) as migration:
             copied = wait_for_line(migration, "following changes")
             time.sleep(5)
@@ -148,7 +149,7 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
             stopped = time.monotonic()
             migration.process.send_signal(migration.CUT_OVER)
             free = wait_for_line(migration, "writers may start on the target")
-            writers.go_on_at(new.address)
+            writers.resume_at(new.address)
             printed, _ = migration.process.communicate(timeout=DEADLINE_S)
             ended = time.monotonic()
             assert migration.process.returncode == 0, printed + migration.said()
@@ -157,12 +158,12 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
         writers.may_write.set()
         writers.end()
     return {
-        "copied_s": round(copied - began, 1),
+        "copied_s": round(copied - started, 1),
         "writes_at_the_source": written,
         "cut_over_s": round(free - stopped, 2),
         "longest_gap_of_a_client_s": round(writers.longest_gap_s, 2),
         "source_read_again_s": round(ended - free, 1),
-        "total_without_following_s": round(copied - began + ended - stopped, 1),
+        "total_without_following_s": round(copied - started + ended - stopped, 1),
         "tool_cpu_s": round(sum(cpu_after[2:4]) - sum(cpu_before[2:4]), 1),
         "report": report,
     }
@@ -176,9 +177,9 @@ def main() -> int:
     settings, znodes = ServerProfile(java_heap=arguments.java_heap), arguments.znodes
     with RaftKeeper(settings) as new, ZooKeeper(settings) as old:
         asyncio.run(fill(old, znodes))
-        figures = move(old, new, znodes)
-    print(json.dumps(figures, indent=1))
-    return 0 if figures["report"]["done"] else 1
+        measurements = move(old, new, znodes)
+    print(json.dumps(measurements, indent=1))
+    return 0 if measurements["report"]["done"] else 1
 
 
 if __name__ == "__main__":

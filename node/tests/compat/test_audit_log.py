@@ -1,4 +1,4 @@
-"""The audit log has the lines that a ZooKeeper writes for the same requests."""
+"""Differential test: the audit log contains the same lines as ZooKeeper's for the same requests."""
 
 from __future__ import annotations
 
@@ -24,30 +24,28 @@ SETTINGS = ServerProfile(
 EPHEMERAL, SEQUENTIAL = 1, 2
 
 
-def test_lines_are_those_of_zookeeper() -> None:
-    """In the same order."""
+def test_audit_log_matches_zookeeper() -> None:
     theirs, ours = (_audit(kind(SETTINGS)) for kind in (ZooKeeper, RaftKeeper))
     assert ours == theirs
     assert len(ours) == 18
 
 
-def test_ensemble_tells_each_write_once() -> None:
-    """At the member that was asked."""
-    alone = _audit(RaftKeeper(SETTINGS))
-    together = _audit(Ensemble(server=RaftKeeper, profile=SETTINGS))
-    assert sorted(line for line in together if "server" not in line) == sorted(
-        line for line in alone if "server" not in line
+def test_ensemble_audits_each_write_once() -> None:
+    standalone = _audit(RaftKeeper(SETTINGS))
+    clustered = _audit(Ensemble(server=RaftKeeper, profile=SETTINGS))
+    assert sorted(line for line in clustered if "server" not in line) == sorted(
+        line for line in standalone if "server" not in line
     )
 
 
-def _audit(peer: Server | Ensemble) -> Sequence[str]:
-    """The lines without times, sessions, and the order of users, which is by chance in a ZooKeeper."""
-    with peer:
-        run = Run(peer, Recording("audit", ""))
+def _audit(target: Server | Ensemble) -> Sequence[str]:
+    """Return the audit lines without timestamps and session IDs, with users sorted (ZooKeeper's order is arbitrary)."""
+    with target:
+        run = Run(target, Recording("audit", ""))
         _write(run)
         run.finish()
-        peer.stop()
-        members = peer.members if isinstance(peer, Ensemble) else (peer,)
+        target.stop()
+        members = target.members if isinstance(target, Ensemble) else (target,)
         files = [
             member.directory / FILE if isinstance(member, RaftKeeper) else member.log_path
             for member in members

@@ -1,4 +1,4 @@
-"""Settings of authentication that move with a server: both are asked the same under the same ones."""
+"""Differential tests: ZooKeeper and RaftKeeper behave the same under the same authentication settings."""
 
 from __future__ import annotations
 
@@ -15,11 +15,10 @@ from harness.cluster import RaftKeeper, ServerProfile, ZooKeeper
 pytestmark = pytest.mark.compat
 
 SUPER_DIGEST = "super:wjySwxg860UATFtciuZ1lpzrCHrPeov6SPu/ZD56uig="
-"""Of `super:test`, with SHA-256."""
+"""The SHA-256 digest of `super:test`."""
 
 
-def test_strangers_are_refused_and_others_known_by_the_same_ids() -> None:
-    """With `enforce.auth` and another `digestAlg`."""
+def test_enforced_authentication_with_sha256_matches_zookeeper() -> None:
     settings = ServerProfile(
         digest_algorithm="SHA-256", super_digest=SUPER_DIGEST, required_schemes="digest"
     )
@@ -28,14 +27,13 @@ def test_strangers_are_refused_and_others_known_by_the_same_ids() -> None:
     assert any("GA3CzuS2TTn9HMUKiPzSu8F7HEJ9dKK3t5Hb2Wp0sIQ=" in line for line in _lines(node))
 
 
-def test_digest_can_be_switched_off() -> None:
-    """Nobody authenticates by a password then."""
+def test_digest_authentication_can_be_disabled() -> None:
     node = _compare(ServerProfile(digest_algorithm="none"), _try_digest)
     assert any("AUTHFAILED" in line for line in _lines(node))
 
 
-def test_client_of_another_ensemble_is_sent_on() -> None:
-    """It gets no answer, so it tries its next address."""
+def test_client_of_another_ensemble_is_disconnected() -> None:
+    """The client receives no response, so it tries its next address."""
     node = _compare(ServerProfile(ensemble_names="blue,green"), _name_ensembles)
     assert _lines(node)
 
@@ -45,21 +43,21 @@ def _name_ensembles(run: Run) -> None:
     for name in (b"green", b""):
         client.auth("ensemble", name)
     client.get_acl("/")
-    stranger = run.client("stranger")
-    stranger.auth("ensemble", b"red")
-    stranger.await_hang_up()
+    rejected = run.client("stranger")
+    rejected.auth("ensemble", b"red")
+    rejected.await_hang_up()
 
 
 def _require_digest(run: Run) -> None:
-    asked: tuple[Callable[[Verbs], object], ...] = (
+    requests: tuple[Callable[[Verbs], object], ...] = (
         lambda client: client.ping(),
         lambda client: client.get_data("/"),
         lambda client: client.create("/x", b""),
     )
-    for number, ask in enumerate(asked):
-        stranger = run.client(f"stranger{number}")
-        ask(stranger)
-        stranger.await_hang_up()
+    for number, request in enumerate(requests):
+        rejected = run.client(f"stranger{number}")
+        request(rejected)
+        rejected.await_hang_up()
     owner = run.client("owner")
     owner.auth("digest", b"roger:muscadet")
     owner.create("/mine", b"1", acl=[(31, "auth", "")])
@@ -79,17 +77,17 @@ def _try_digest(run: Run) -> None:
     client.await_hang_up()
 
 
-def _compare(settings: ServerProfile, tell: Callable[[Run], None]) -> Sequence[Step]:
-    """The steps of the node, which are those of ZooKeeper."""
-    told = []
+def _compare(settings: ServerProfile, scenario: Callable[[Run], None]) -> Sequence[Step]:
+    """Assert that both servers produce the same transcript for a scenario, and return its steps."""
+    transcripts = []
     for kind in (ZooKeeper, RaftKeeper):
         recording = Recording(kind.kind, "")
         with kind(settings) as peer:
             run = Run(peer, recording)
-            tell(run)
+            scenario(run)
             run.finish()
-        told.append(recording.steps)
-    theirs, ours = told
+        transcripts.append(recording.steps)
+    theirs, ours = transcripts
     found = differences("authentication", theirs, ours)
     assert not found, "\n".join(difference.text() for difference in found)
     return ours

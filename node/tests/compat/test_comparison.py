@@ -1,4 +1,4 @@
-"""The comparison itself: what it lets pass and what it does not."""
+"""Tests for the transcript comparison."""
 
 from __future__ import annotations
 
@@ -26,66 +26,56 @@ STAT = {
 
 
 def test_equal_transcripts_have_no_differences() -> None:
-    """Nothing is found where nothing differs."""
     assert differences("story", ZOOKEEPER, ZOOKEEPER) == []
     assert judge("story", [], []) == []
 
 
-def test_an_unlisted_difference_fails() -> None:
-    """What nobody intended is a complaint, with both answers in it."""
-    (complaint,) = judge("story", differences("story", ZOOKEEPER, NODE), [])
-    assert "NONODE" in complaint
-    assert "data=x" in complaint
+def test_unlisted_difference_fails_with_both_responses() -> None:
+    (problem,) = judge("story", differences("story", ZOOKEEPER, NODE), [])
+    assert "NONODE" in problem
+    assert "data=x" in problem
 
 
-def test_a_listed_difference_passes() -> None:
-    """What is intended is none."""
+def test_listed_difference_passes() -> None:
     assert judge("story", differences("story", ZOOKEEPER, NODE), [LISTED]) == []
 
 
-def test_a_listed_difference_that_is_gone_fails() -> None:
-    """The list may not say more than is true."""
-    (complaint,) = judge("story", [], [LISTED])
-    assert "it does not" in complaint
+def test_listed_difference_that_no_longer_occurs_fails() -> None:
+    (problem,) = judge("story", [], [LISTED])
+    assert "it does not" in problem
 
 
-def test_a_difference_other_than_listed_fails() -> None:
-    """A step on the list is no licence to answer anything."""
+def test_difference_other_than_the_listed_one_fails() -> None:
     other = [NODE[0], Step(2, "a > get", ["a < SYSTEMERROR"])]
-    (complaint,) = judge("story", differences("story", ZOOKEEPER, other), [LISTED])
-    assert "otherwise" in complaint
+    (problem,) = judge("story", differences("story", ZOOKEEPER, other), [LISTED])
+    assert "otherwise" in problem
 
 
-def test_a_node_may_be_listed_as_saying_less() -> None:
-    """And then it may not say anything of its own."""
+def test_listed_omission_does_not_allow_extra_output() -> None:
     zookeeper = [Step(1, "a > setWatches", ["a < event Created", "a < OK"])]
     less = Divergence("why", "story", (1,), zookeeper="event Created", node=None)
-    for answer, complaints in ((["a < OK"], 0), (["a < event Deleted", "a < OK"], 1)):
-        found = differences("story", zookeeper, [Step(1, "a > setWatches", answer)])
-        assert len(judge("story", found, [less])) == complaints
+    for response, problem_count in ((["a < OK"], 0), (["a < event Deleted", "a < OK"], 1)):
+        found = differences("story", zookeeper, [Step(1, "a > setWatches", response)])
+        assert len(judge("story", found, [less])) == problem_count
 
 
-def test_a_listed_difference_of_another_story_does_not_count() -> None:
-    """Entries are by story."""
+def test_listed_difference_applies_only_to_its_scenario() -> None:
     assert judge("other", differences("other", ZOOKEEPER, NODE), [LISTED])
 
 
-def test_a_missing_step_is_a_difference() -> None:
-    """A transcript that ends early is not equal."""
+def test_missing_step_is_a_difference() -> None:
     (difference,) = differences("story", ZOOKEEPER, ZOOKEEPER[:1])
     assert difference.number == 2
 
 
-def test_a_transcript_reads_back_as_it_was_written() -> None:
-    """Golden files lose nothing."""
+def test_transcript_round_trips_through_text() -> None:
     recording = Recording("story", "about")
     for step in ZOOKEEPER:
         recording.begin(step.done).received.extend(step.received)
     assert parse_steps(recording.text()) == ZOOKEEPER
 
 
-def test_zxids_are_masked_to_where_they_were_first_seen() -> None:
-    """The number goes, the relation stays."""
+def test_zxids_are_masked_by_first_occurrence() -> None:
     masks = Masks()
     assert masks.header_zxid(10, "1") == "new"
     assert masks.header_zxid(20, "2") == "new"
@@ -97,8 +87,7 @@ def test_zxids_are_masked_to_where_they_were_first_seen() -> None:
     assert masks.header_zxid(-1, "4") == "-1"
 
 
-def test_times_are_masked_to_their_relation() -> None:
-    """A node that was never changed was modified when it was created, or it shows."""
+def test_mtime_is_masked_relative_to_ctime() -> None:
     assert "ctime=7 mtime=ctime " in Masks().stat(STAT)
     assert "mtime=ctime+1 " in Masks().stat({**STAT, "mtime": 8})
     assert "mtime=ctime-2 " in Masks().stat({**STAT, "mzxid": 6, "mtime": 5})

@@ -1,8 +1,8 @@
-"""The page of compatibility tells all that was tried, and of the versions that are tried now."""
+"""The compatibility page lists all tested software at the currently pinned versions."""
 
 from __future__ import annotations
 
-from tests.compat.compatibility_page import HERE, PAGE, list_rows, make_page, read_seen
+from tests.compat.compatibility_page import HERE, PAGE, list_rows, make_page, read_results
 
 NOT_ABOUT_SOFTWARE = {
     "test_authentication.py",
@@ -10,20 +10,19 @@ NOT_ABOUT_SOFTWARE = {
     "test_translation.py",
     "test_compatibility_page.py",
 }
-"""The first three compare what settings do."""
+"""Test files that need no row. The first three compare the effect of settings."""
 
 
-def test_page_is_what_the_tests_have_written() -> None:
-    """Whoever changes a version or a row runs its tests with `--write-page`."""
-    seen = read_seen()
-    assert PAGE.read_text() == make_page(seen)
-    assert {seen.get(row, "not yet").split(",")[0].split()[-1] for *_, row in list_rows()} == {
+def test_page_is_up_to_date_and_all_rows_passed() -> None:
+    """After changing a version or a row, run the row's tests with `--write-page`."""
+    results = read_results()
+    assert PAGE.read_text() == make_page(results)
+    assert {results.get(row, "not yet").split(",")[0].split()[-1] for *_, row in list_rows()} == {
         "passed"
     }
 
 
-def test_all_software_of_others_has_a_row() -> None:
-    """Each file of tests that needs some is in the list."""
+def test_every_third_party_test_file_has_a_row() -> None:
     files = {str(path.relative_to(HERE)): path.read_text() for path in HERE.rglob("test_*.py")}
     needing = {name for name, text in files.items() if "pytest.mark.compat" in text}
     assert needing - NOT_ABOUT_SOFTWARE == {tests for _, tests, _ in list_rows()}

@@ -1,7 +1,8 @@
-"""The four-letter words have ZooKeeper's text: what a tool reads there, it reads here.
+"""Differential test: the output of the four-letter words matches ZooKeeper's.
 
-Numbers, addresses and dates are masked, the lines are compared. Not compared: `envi`, whose lines name
-the runtime; the keys of `mntr` beyond those that ZooKeeper documents and a single node can know.
+Lines are compared after masking numbers, addresses and dates. `envi` is skipped because it
+describes the runtime. For `mntr`, only the keys that ZooKeeper documents for a standalone server
+are checked.
 """
 
 from __future__ import annotations
@@ -42,21 +43,21 @@ MONITOR_KEYS = {
     *("zk_avg_updatelatency", "zk_p99_updatelatency", "zk_auth_failed_count"),
     *("zk_bytes_received_count", "zk_commit_count", "zk_snap_count"),
 }
-"""What dashboards and alerts made for ZooKeeper look at on a server without peers."""
+"""The keys that ZooKeeper dashboards and alerts read from a standalone server."""
 
 
 @pytest.fixture(scope="module")
-def peers() -> Iterator[tuple[Server, Server]]:
-    """Both servers, each with two sessions, watches and an ephemeral znode."""
+def servers() -> Iterator[tuple[Server, Server]]:
+    """Start both servers, each with two sessions, watches and an ephemeral znode."""
     with ZooKeeper(SETTINGS) as zookeeper, RaftKeeper(SETTINGS) as node:
-        runs = [_furnish(zookeeper), _furnish(node)]
+        runs = [_populate(zookeeper), _populate(node)]
         yield zookeeper, node
         for run in runs:
             run.finish()
 
 
-def _furnish(peer: Server) -> Run:
-    run = Run(peer, Recording("four_letter_words", ""))
+def _populate(server: Server) -> Run:
+    run = Run(server, Recording("four_letter_words", ""))
     a, b = run.client("a"), run.client("b")
     a.create("/words", b"")
     a.create("/words/e", b"", flags=EPHEMERAL)
@@ -69,31 +70,29 @@ def _furnish(peer: Server) -> Run:
 
 
 @pytest.mark.parametrize("word", WORDS)
-def test_word_has_the_text_of_zookeeper(peers: tuple[Server, Server], word: str) -> None:
-    """The same lines, whatever the numbers in them."""
-    zookeeper, node = (_lines(peer.four_letter(word)) for peer in peers)
+def test_output_matches_zookeeper(servers: tuple[Server, Server], word: str) -> None:
+    zookeeper, node = (_lines(server.four_letter(word)) for server in servers)
     assert node == zookeeper
 
 
-def test_monitor_has_the_keys_of_zookeeper(peers: tuple[Server, Server]) -> None:
-    """Every key that is looked at is there, once, on both, with a value."""
-    for peer in peers:
-        rows = [line.partition("\t") for line in peer.four_letter("mntr").splitlines()]
+def test_mntr_reports_each_standard_key_once(servers: tuple[Server, Server]) -> None:
+    for server in servers:
+        rows = [line.partition("\t") for line in server.four_letter("mntr").splitlines()]
         keys = [key for key, _, _ in rows]
-        assert set(keys) >= MONITOR_KEYS, (peer.kind, MONITOR_KEYS - set(keys))
-        assert len(keys) == len(set(keys)), peer.kind
-        assert all(tab and value for _, tab, value in rows), peer.kind
+        assert set(keys) >= MONITOR_KEYS, (server.kind, MONITOR_KEYS - set(keys))
+        assert len(keys) == len(set(keys)), server.kind
+        assert all(tab and value for _, tab, value in rows), server.kind
 
 
 @pytest.mark.parametrize("word", ["xxxx", "RUOK", "rou\n"])
-def test_other_four_bytes_are_no_word(peers: tuple[Server, Server], word: str) -> None:
-    """They are the length of a frame, far too large: both hang up without a word."""
-    for peer in peers:
-        assert peer.four_letter(word) == ""
+def test_unknown_word_closes_connection(servers: tuple[Server, Server], word: str) -> None:
+    """Both servers parse the bytes as an oversized frame length and close the connection without a response."""
+    for server in servers:
+        assert server.four_letter(word) == ""
 
 
 def _lines(text: str) -> list[str]:
-    """The different lines, masked and sorted: sessions have no order, and more or fewer share a date."""
+    """Return the distinct masked lines, sorted, because session order and expiry grouping vary."""
     for pattern, mask in MASKS:
         text = pattern.sub(mask, text)
     return sorted(set(text.split("\n")))

@@ -1,5 +1,6 @@
-"""Dashboards and alerts made for ZooKeeper find their data on a node's metrics page: the names that their queries
-use, with ZooKeeper's types. What cannot be there is listed, with its reason, where people read about monitoring.
+"""The metrics that ZooKeeper's dashboard and alerts query are exported with ZooKeeper's names and types.
+
+The monitoring guide lists the exceptions and their reasons.
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ pytestmark = pytest.mark.compat
 MONITORING = Path(__file__).parents[3] / "docs" / "operating" / "monitoring.md"
 
 
-class Page:
-    """What an ensemble of three shows in all, after some requests."""
+class ScrapedMetrics:
+    """The combined metrics of a three-member ensemble after a few requests."""
 
     def __init__(self, kind: type[Server]) -> None:
         self.types: dict[str, str] = {}
@@ -39,45 +40,41 @@ class Page:
                 self._read(f"http://127.0.0.1:{member.metrics_port}/metrics")
 
     def _read(self, url: str) -> None:
-        with urllib.request.urlopen(url, timeout=10) as answer:
-            text: str = answer.read().decode()
+        with urllib.request.urlopen(url, timeout=10) as response:
+            text: str = response.read().decode()
         self.types |= dict(line.split()[2:] for line in text.splitlines() if "# TYPE" in line)
         lines = (line for line in text.splitlines() if not line.startswith("#"))
         self.samples |= {re.split(r"[{ ]", line)[0] for line in lines}
 
 
 @pytest.fixture(scope="module")
-def node() -> Page:
-    """Of RaftKeeper."""
-    return Page(RaftKeeper)
+def node() -> ScrapedMetrics:
+    return ScrapedMetrics(RaftKeeper)
 
 
-def test_panels_have_data_but_for_those_that_the_manual_lists(node: Page) -> None:
-    """And none of those has any: the reasons are up to date."""
+def test_empty_panels_are_exactly_the_documented_ones(node: ScrapedMetrics) -> None:
     empty = {title for title, names in panels().items() if not names & node.samples}
     assert empty == listed_as_empty()
 
 
-def test_alerts_have_data(node: Page) -> None:
-    """Whoever relies on one would never hear that it cannot fire."""
+def test_alerts_have_data(node: ScrapedMetrics) -> None:
     assert set(ALERTS) - node.samples == set()
 
 
-def test_names_have_the_types_of_zookeeper(node: Page) -> None:
-    """Where both have a name, it is the same kind of thing."""
-    zookeeper = Page(ZooKeeper)
+def test_shared_metrics_have_zookeeper_types(node: ScrapedMetrics) -> None:
+    zookeeper = ScrapedMetrics(ZooKeeper)
     shared = node.types.keys() & zookeeper.types.keys()
     assert {name: node.types[name] for name in shared} == {
         name: zookeeper.types[name] for name in shared
     }
-    asked = set().union(*panels().values()) - node.samples
-    assert asked & zookeeper.samples <= set().union(
+    missing = set().union(*panels().values()) - node.samples
+    assert missing & zookeeper.samples <= set().union(
         *(panels()[title] for title in listed_as_empty())
     )
 
 
 def listed_as_empty() -> set[str]:
-    """The first column of the table about panels without data."""
+    """Return the panels that the monitoring guide lists as having no data."""
     _, _, section = MONITORING.read_text().partition("## ZooKeeper's dashboard")
     rows = re.findall(r"^\| ((?:`\w+`(?:, )?)+) \|", section.partition("\n## ")[0], re.MULTILINE)
     return {name for row in rows for name in re.findall(r"`(\w+)`", row)}

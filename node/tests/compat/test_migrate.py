@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper migrate`, from real ZooKeepers that clients write to."""
+"""Tests for `raftkeeper migrate` from real ZooKeeper servers under write load."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from tests.integration.migration_process import MigrationProcess, read_tree
 
 from harness.cluster import RaftKeeper, Server, ServerProfile
 
-# The first run fetches the releases.
+# The first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 SETTINGS = ServerProfile(min_session_timeout_ms=4_000, super_digest=SUPER_DIGEST)
 WRITING_S = 5
 
 
-def served(peer: Server) -> dict[str, Any]:
+def tree_of(peer: Server) -> dict[str, Any]:
     with closing(connect(peer)) as client:
         tree: dict[str, Any] = read_tree(client)
         client.stop()
@@ -29,8 +29,8 @@ def served(peer: Server) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("release", ["3.9.7", "3.5.10", "3.4.14"])
-def test_a_zookeeper_moves_while_clients_write(release: str) -> None:
-    """Before 3.6 there are no recursive watches, so all znodes are looked at again and again."""
+def test_migrates_while_clients_write(release: str) -> None:
+    """Releases before 3.6 have no recursive watches, so the migration rescans all znodes repeatedly."""
     with OldZooKeeper(release, SETTINGS) as old, RaftKeeper(SETTINGS) as new:
         with closing(connect(old)) as client:
             client.create("/read-only/null", None, makepath=True)
@@ -41,13 +41,13 @@ def test_a_zookeeper_moves_while_clients_write(release: str) -> None:
                 migration.follow()
                 time.sleep(WRITING_S)
             report = migration.cut_over()
-        assert served(new) == served(old)
+        assert tree_of(new) == tree_of(old)
     assert report["done"]
     assert report["cut_over"]["znodes"] > 10
 
 
-def test_an_old_server_shows_acls_of_what_it_does_not_show() -> None:
-    """So it turns out late that a znode is closed, and it is named all the same."""
+def test_unreadable_znode_is_reported_on_zookeeper_3_4() -> None:
+    """ZooKeeper 3.4 returns the ACL of an unreadable znode, so only reading its data fails."""
     with OldZooKeeper("3.4.14", SETTINGS) as old, RaftKeeper(SETTINGS) as new:
         with closing(connect(old)) as client:
             client.create("/closed", b"2", acl=[make_digest_acl("another", "secret", all=True)])
@@ -56,4 +56,4 @@ def test_an_old_server_shows_acls_of_what_it_does_not_show() -> None:
         for option in ("--dry-run", "--cut-over"):
             with MigrationProcess(old.address, new.address, option) as migration:
                 assert list(migration.report(1)["unreadable"]["first"]) == ["/closed"]
-        assert list(served(new)) == ["/"]
+        assert list(tree_of(new)) == ["/"]

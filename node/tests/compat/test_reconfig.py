@@ -1,4 +1,4 @@
-"""ZooKeeper and nodes judge a new list of members alike, and show the same config afterwards."""
+"""Differential test: ZooKeeper and RaftKeeper validate a new member list and publish the new config in the same way."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ SETTINGS = ServerProfile(super_digest="super:D/InIHSb7yEEbrWz8b9l71RjZJU=", reco
 
 
 def roles(config: str) -> dict[str, str]:
-    """Of the members, by `server.N`."""
+    """Return each member's role, keyed by `server.N`."""
     servers = (line.split("=") for line in config.splitlines() if line.startswith("server."))
     return {name: text.partition(";")[0].rpartition(":")[2] for name, text in servers}
 
 
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_new_lists_have_the_same_outcome(kind: str) -> None:
-    """Wrong lists change nothing. What is taken has a higher version, also if it is the list as it was."""
+def test_non_incremental_reconfig_outcomes(kind: str) -> None:
+    """An invalid list changes nothing. An accepted list increases the version, even if it is unchanged."""
     with make(kind, SETTINGS, nodes=4) as peer:
         client = KazooClient(peer.address.partition(",")[0], timeout=30)
         client.start(timeout=30)
@@ -41,24 +41,24 @@ def test_new_lists_have_the_same_outcome(kind: str) -> None:
             assert client.get("/zookeeper/config")[0] == data
             return roles(data.decode())
 
-        every = client.get("/zookeeper/config")[0].decode().splitlines()[:4]
+        member_lines = client.get("/zookeeper/config")[0].decode().splitlines()[:4]
         absent = [f"server.{n}=127.0.0.1:{n}:1{n}:participant;127.0.0.1:2{n}" for n in (5, 6, 7)]
         assert outcome("what is this") == "BadArgumentsError"
-        assert outcome("\n".join([*every, "what=3"])) == "BadArgumentsError"
-        assert outcome(",".join([*every, "server.5=127.0.0.1"])) == "BadArgumentsError"
-        assert outcome(",".join([*every[:2], *absent])) == "NewConfigNoQuorumError"
-        assert outcome(",".join(every), version() + 1) == "BadVersionError"
+        assert outcome("\n".join([*member_lines, "what=3"])) == "BadArgumentsError"
+        assert outcome(",".join([*member_lines, "server.5=127.0.0.1"])) == "BadArgumentsError"
+        assert outcome(",".join([*member_lines[:2], *absent])) == "NewConfigNoQuorumError"
+        assert outcome(",".join(member_lines), version() + 1) == "BadVersionError"
         four = dict.fromkeys(("server.1", "server.2", "server.3", "server.4"), "participant")
         assert outcome("") == four
-        assert outcome("\n".join([*every, "version=1"]), version()) == four
-        # ZooKeeper's clients lose their connections when the leader gets another role. Member 2 never leads: an
-        # election needs three members here, and the highest wins.
-        observer = every[1].replace("participant", "observer")
-        assert outcome(",".join([every[0], observer, *every[2:]])) == {
+        assert outcome("\n".join([*member_lines, "version=1"]), version()) == four
+        # ZooKeeper drops client connections when the leader's role changes, so change member 2. It
+        # never leads: an election here needs three members, and the highest ID wins.
+        observer = member_lines[1].replace("participant", "observer")
+        assert outcome(",".join([member_lines[0], observer, *member_lines[2:]])) == {
             **four,
             "server.2": "observer",
         }
         del four["server.2"]
-        assert outcome("\n".join([every[0], *every[2:]])) == four
+        assert outcome("\n".join([member_lines[0], *member_lines[2:]])) == four
         client.stop()
         client.close()

@@ -22,7 +22,7 @@ SETTINGS = ServerProfile(
 
 
 class Migration(Lifetime):
-    """Owns the source, the target and the tool."""
+    """A migration's source ZooKeeper, target and tool, with their lifetimes."""
 
     def __init__(self, directory: Path) -> None:
         self.source = ZooKeeper(SETTINGS, directory=directory / "source")

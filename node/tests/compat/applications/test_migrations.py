@@ -46,8 +46,8 @@ def clickhouse(directory: Path, keeper: Server | Ensemble) -> Iterator[Engine]:
         yield engine
 
 
-@pytest.mark.skipif(not Engine.runs_here(), reason="for Linux on x86-64")
-def test_clickhouse_continues(migration: Migration, tmp_path: Path) -> None:
+@pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64")
+def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) -> None:
     """The schema number is a znode version, and block and mutation numbers are sequence counters."""
     mutate = "ALTER TABLE app.events UPDATE a = a + 1 WHERE 1 SETTINGS mutations_sync = 2"
     with clickhouse(tmp_path, migration.source) as engine:
@@ -77,7 +77,7 @@ def test_clickhouse_continues(migration: Migration, tmp_path: Path) -> None:
         engine.query("DROP TABLE app.events SYNC")
 
 
-def test_hbase_continues(migration: Migration, tmp_path: Path) -> None:
+def test_hbase_works_after_migration(migration: Migration, tmp_path: Path) -> None:
     """HBase rebuilds most of its znodes from its files, but not its replication peers."""
     with JavaApplication("hbase", tmp_path, migration.source.address) as hbase:
         hbase.run("create events a")
@@ -101,7 +101,7 @@ def test_hbase_continues(migration: Migration, tmp_path: Path) -> None:
         assert hbase.run("scan events b") == ["5", "6"]
 
 
-def test_kafka_continues(migration: Migration, tmp_path: Path) -> None:
+def test_kafka_works_after_migration(migration: Migration, tmp_path: Path) -> None:
     """Topics are znodes, the controller is fenced by a znode version, and a broker's epoch is a zxid."""
     epochs = []
     with JavaApplication("kafka", tmp_path, migration.source.address) as kafka:

@@ -1,1 +1,1 @@
-"""ClickHouse as a client: replicated tables whose only connection is the keeper under test."""
+"""Tests that run ClickHouse's replicated tables against the server under test."""

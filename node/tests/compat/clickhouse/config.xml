@@ -1,5 +1,5 @@
 <?xml version="1.0"?>
-<!-- One server whose ZooKeeper is the service under test. What stands in braces is filled in by who starts it. -->
+<!-- Configuration template for a ClickHouse server under test. The launcher fills in the placeholders. -->
 <yandex>
   <logger><level>information</level><console>1</console></logger>
   <listen_host>{listen_host}</listen_host>

@@ -1,4 +1,4 @@
-"""A current ClickHouse, by way of the library chDB, as a client of the keeper under test."""
+"""Runs a current ClickHouse, embedded through chDB, as a client of the server under test."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ NODE = "<node><host>{host}</host><port>{port}</port></node>"
 
 
 class Engine(InteractiveProcess):
-    """`with Engine(directory, ports) as engine:`; `engine.query("SELECT 1")` asks it."""
+    """An embedded ClickHouse in a child process. Use it as a context manager and call `query`."""
 
     kind = "chdb"
     timeout_s = 1800.0
@@ -41,7 +41,7 @@ class Engine(InteractiveProcess):
 
     @staticmethod
     def runs_here() -> bool:
-        """A part of its code is replaced, which is known for one kind of machine."""
+        """Return whether this is Linux on x86-64, the only platform that the chDB patch supports."""
         return sys.platform == "linux" and platform.machine() == "x86_64"
 
     def command(self) -> Sequence[str]:
@@ -54,11 +54,11 @@ class Engine(InteractiveProcess):
         return [str(word) for word in (python, HERE / "engine_process.py", *arguments)]
 
     def query(self, text: str) -> list[list[str]]:
-        """One query; its result as rows of columns. QueryError with ClickHouse's own words."""
-        is_good, answer = json.loads(self.exchange(json.dumps(text)))
-        if not is_good:
-            raise QueryError(f"{text}: {answer}")
-        return [line.split("\t") for line in answer.splitlines()]
+        """Run a query and return its rows. Raises QueryError with ClickHouse's message."""
+        succeeded, result = json.loads(self.exchange(json.dumps(text)))
+        if not succeeded:
+            raise QueryError(f"{text}: {result}")
+        return [line.split("\t") for line in result.splitlines()]
 
     def keeper_errors(self) -> list[str]:
         """Return the log lines, at any level, that report a failed Keeper request or a lost session."""
@@ -66,6 +66,6 @@ class Engine(InteractiveProcess):
         return [line[:500] for line in lines if KEEPER_ERROR.search(line)]
 
     def count(self, event: str) -> int:
-        """How often something happened in it, by its own name for that."""
+        """Return the value of a counter in `system.events`."""
         rows = self.query(f"SELECT value FROM system.events WHERE event = '{event}'")
         return int(rows[0][0]) if rows else 0

@@ -1,11 +1,12 @@
-"""A current ClickHouse in this process: `python engine_process.py DIRECTORY CONFIGURATION PORT`.
+"""Runs an embedded ClickHouse: `python engine_process.py DIRECTORY CONFIGURATION PORT`.
 
-It reads queries from standard input, each a line of JSON, and answers each with a line: [true, result] or [false, why
-not]. It runs in the environment that requirements.txt describes, and imports nothing of ours.
+Each input line is a query as a JSON string, and each output line is [true, result] or [false,
+error]. The script runs in the environment from requirements.txt and imports nothing from this
+project.
 
-chDB has replicated tables. But nobody can reach the engine from outside, so it has no address to register for its
-replicas, and without one such a table stays read-only. So the function that tells the address is replaced, in the
-memory of this process, by one that names a PORT where nobody listens. That is enough for a table with one replica.
+chDB supports replicated tables, but has no interserver address to register for its replicas, so
+such tables stay read-only. This script patches the function that returns the address, in memory, to
+return an unused PORT. That is enough for a table with one replica.
 """
 
 import ctypes
@@ -15,27 +16,27 @@ import struct
 import sys
 from pathlib import Path
 
-# Of chdb-core 26.11.1 for x86-64: where Context::getInterserverIOAddress is, and how it begins.
+# Offset and first bytes of Context::getInterserverIOAddress in chdb-core 26.11.1 for x86-64.
 OFFSET = 0x156D8E80
-BEGINNING = bytes.fromhex("4156534883ec48")
+PROLOGUE = bytes.fromhex("4156534883ec48")
 
 PAGE_BYTES = 4096
 READ_WRITE_EXECUTE = 7
 
 
-def name_address(port: int) -> None:
-    """Makes the function return ("127.0.0.1", port)."""
+def patch_interserver_address(port: int) -> None:
+    """Patch Context::getInterserverIOAddress to return ("127.0.0.1", port)."""
     maps = Path("/proc/self/maps").read_text().splitlines()
     base = min(int(line.split("-")[0], 16) for line in maps if "_chdb.abi3.so" in line)
     at = base + OFFSET
-    if ctypes.string_at(at, len(BEGINNING)) != BEGINNING:
-        raise SystemExit("this is another build of chdb-core: look for the function anew")
-    # A short std::string of libc++ is 23 bytes of text and one of its length; the port follows it.
+    if ctypes.string_at(at, len(PROLOGUE)) != PROLOGUE:
+        raise SystemExit("unexpected chdb-core build: update OFFSET and PROLOGUE for this version")
+    # A short libc++ std::string is 23 bytes of text and a length byte. The port follows it.
     text = b"127.0.0.1".ljust(23, b"\0") + bytes([len("127.0.0.1")])
     code = b""
-    for place in range(0, len(text), 8):
-        code += b"\x48\xb8" + text[place : place + 8]  # mov rax, the next 8 bytes
-        code += b"\x48\x89\x47" + bytes([place])  # mov [rdi + place], rax
+    for offset in range(0, len(text), 8):
+        code += b"\x48\xb8" + text[offset : offset + 8]  # mov rax, the next 8 bytes
+        code += b"\x48\x89\x47" + bytes([offset])  # mov [rdi + offset], rax
     code += b"\x66\xc7\x47\x18" + struct.pack("<H", port)  # mov word [rdi + 24], port
     code += b"\x48\x89\xf8\xc3"  # mov rax, rdi; ret
     libc = ctypes.CDLL(None, use_errno=True)
@@ -46,17 +47,17 @@ def name_address(port: int) -> None:
 
 
 def main(directory: str, configuration: str, port: str) -> None:
-    from chdb import session  # Its library must be loaded before it is changed
+    from chdb import session  # The library must be loaded before it is patched.
 
-    name_address(int(port))
+    patch_interserver_address(int(port))
     engine = session.Session(f"{directory}?config-file={configuration}")
     for line in sys.stdin:
         try:
-            answer = [True, str(engine.query(json.loads(line), "TSV"))]
-        except Exception as error:  # Whatever it is, the other side is told
-            answer = [False, str(error)]
-        print(json.dumps(answer), flush=True)
-    # Its threads do not survive the interpreter's end; nothing is left to be written.
+            result = [True, str(engine.query(json.loads(line), "TSV"))]
+        except Exception as error:  # Report every error to the parent process.
+            result = [False, str(error)]
+        print(json.dumps(result), flush=True)
+    # chDB's threads do not survive interpreter shutdown, so skip it.
     os._exit(0)
 
 

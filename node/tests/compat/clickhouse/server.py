@@ -1,7 +1,6 @@
-"""One ClickHouse server of the machine's own package (Debian's 18.16), in a directory of its own.
+"""Runs the system's ClickHouse server (Debian's 18.16) as a client of the server under test.
 
-It is a client of the keeper under test; everything about it that matters here stands in config.xml,
-which the end-to-end tests fill in for theirs.
+Its configuration template, config.xml, is shared with the end-to-end tests.
 """
 
 from __future__ import annotations
@@ -18,11 +17,11 @@ from harness.cluster.ports import HOST, free_port
 from harness.cluster.process import Process, ProcessError
 from harness.polling import wait_until
 
-MISSING = "clickhouse-server is missing; `apt-get install -y clickhouse-server` brings it (root)"
+MISSING = "clickhouse-server not found. Install it with: apt-get install -y clickhouse-server"
 
 QUERY_DEADLINE_S = 30.0
 RETRY_DEADLINE_S = 90.0
-"""After a restart of the keeper: a session may have to expire before the tables can be written again."""
+"""Long enough for the old session to expire after a keeper restart, so that tables become writable."""
 
 KEEPER_SESSION_TIMEOUT_MS = 15_000
 
@@ -32,11 +31,11 @@ USERS = (HERE / "users.xml").read_text()
 
 
 class QueryError(Exception):
-    """ClickHouse refused a query; the message is its own."""
+    """A query failed. The message comes from ClickHouse."""
 
 
 class ClickHouse(Process):
-    """`with ClickHouse(...) as server:` starts one; `server.query("SELECT 1")` asks it."""
+    """A ClickHouse server process. Use it as a context manager and call `query`."""
 
     kind = "clickhouse"
 
@@ -53,8 +52,8 @@ class ClickHouse(Process):
 
     def command(self) -> Sequence[str]:
         data = self.directory / "data"
-        for folder in (data, data / "tmp", data / "schemas"):
-            folder.mkdir(parents=True)
+        for directory in (data, data / "tmp", data / "schemas"):
+            directory.mkdir(parents=True)
         (self.directory / "users.xml").write_text(USERS)
         configuration = self.directory / "config.xml"
         configuration.write_text(
@@ -79,21 +78,21 @@ class ClickHouse(Process):
             super().close()
 
     def query(self, text: str) -> list[list[str]]:
-        """One query; its result as rows of columns. QueryError with ClickHouse's own words."""
+        """Run a query and return its rows. Raises QueryError with ClickHouse's message."""
         request = urllib.request.Request(
             f"http://{HOST}:{self._http_port}/", data=text.encode(), method="POST"
         )
         try:
-            with urllib.request.urlopen(request, timeout=QUERY_DEADLINE_S) as answer:
-                lines = answer.read().decode().splitlines()
-        except TimeoutError as late:
-            raise QueryError(f"{self.name}: {text}: no answer") from late
-        except urllib.error.HTTPError as refused:
-            raise QueryError(f"{self.name}: {text}: {refused.read().decode().strip()}") from refused
+            with urllib.request.urlopen(request, timeout=QUERY_DEADLINE_S) as response:
+                lines = response.read().decode().splitlines()
+        except TimeoutError as error:
+            raise QueryError(f"{self.name}: {text}: timed out") from error
+        except urllib.error.HTTPError as error:
+            raise QueryError(f"{self.name}: {text}: {error.read().decode().strip()}") from error
         return [line.split("\t") for line in lines]
 
     def query_until_accepted(self, text: str) -> None:
-        """Repeats a query that may be refused while the connection to the keeper is renewed."""
+        """Retry a query until it succeeds, for example while ClickHouse reconnects to the keeper."""
         wait_until(
             lambda: self.query(text) is not None,
             f"{self.name} accepts {text}",
@@ -103,17 +102,17 @@ class ClickHouse(Process):
         )
 
     def wait_for_result(self, text: str, expected: Sequence[Sequence[object]]) -> None:
-        """Waits until a query answers with these rows."""
-        wanted = [[str(value) for value in row] for row in expected]
+        """Wait until a query returns the expected rows."""
+        expected_rows = [[str(value) for value in row] for row in expected]
 
         def matches() -> bool:
             rows = self.query(text)
-            assert rows == wanted, f"got {rows}"
+            assert rows == expected_rows, f"got {rows}"
             return True
 
         wait_until(
             matches,
-            f"{text} on {self.name} returns {wanted}",
+            f"{text} on {self.name} returns {expected_rows}",
             timeout_s=RETRY_DEADLINE_S,
             retry_on=(QueryError, AssertionError),
         )

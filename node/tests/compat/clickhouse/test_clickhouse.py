@@ -1,4 +1,4 @@
-"""ClickHouse replicates its tables through a node as through ZooKeeper, and over the node's restart."""
+"""Replication between two ClickHouse servers, on ZooKeeper and on RaftKeeper."""
 
 from __future__ import annotations
 
@@ -21,8 +21,7 @@ ROWS = 1000
 
 
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_two_replicas_agree_over_a_restart_of_the_keeper(kind: str, tmp_path: Path) -> None:
-    """Insert on one, select on the other; restart the keeper; insert on the other; ALTER; DROP."""
+def test_two_replicas_stay_consistent_across_keeper_restarts(kind: str, tmp_path: Path) -> None:
     if not ClickHouse.installed():
         pytest.skip(MISSING)
     with (
@@ -51,7 +50,7 @@ def test_two_replicas_agree_over_a_restart_of_the_keeper(kind: str, tmp_path: Pa
 
 
 def insert(server: ClickHouse, batch: int) -> None:
-    """A batch of numbers; the same batch again changes nothing, so it may be repeated."""
+    """Insert a batch of rows. ClickHouse deduplicates it, so retrying is safe."""
     server.query_until_accepted(
         "INSERT INTO events (day, number, text) SELECT toDate('2024-01-01'), number, toString(number)"
         f" FROM system.numbers LIMIT {batch * ROWS}, {ROWS}"
@@ -64,17 +63,17 @@ def sums(batches: int) -> list[list[int]]:
 
 
 def check_alter(one: ClickHouse, two: ClickHouse) -> None:
-    """A column that is added on one replica is there on the other.
+    """Check that a column added on one replica appears on the other.
 
-    Before the restarts: after a lost session this ClickHouse leaves an ALTER waiting for long, with
-    ZooKeeper too.
+    Call this before any restart: after a lost session, this ClickHouse version stalls ALTERs for a
+    long time, even on ZooKeeper.
     """
     one.query("ALTER TABLE events ADD COLUMN extra UInt8 DEFAULT 7")
     two.wait_for_result("SELECT sum(extra) FROM events", [[7 * ROWS]])
 
 
 def check_merge(one: ClickHouse, two: ClickHouse) -> None:
-    """A merge that the leader orders happens on both replicas, and both count as alive."""
+    """Check that a merge runs on both replicas and that both are active."""
     two.query_until_accepted("OPTIMIZE TABLE events FINAL")
     active = "SELECT count() FROM system.parts WHERE table = 'events' AND active"
     for server in (one, two):
@@ -88,7 +87,7 @@ def check_merge(one: ClickHouse, two: ClickHouse) -> None:
 
 
 def check_drop(keeper: Server, one: ClickHouse, two: ClickHouse) -> None:
-    """A dropped replica takes its znodes along; the last one takes the table's."""
+    """Check that dropping a replica removes its znodes, and dropping the last removes the table's."""
     replicas = f"SELECT name FROM system.zookeeper WHERE path = '{TABLE_PATH}/replicas'"
     one.query("DROP TABLE events")
     two.wait_for_result(replicas, [["two"]])

@@ -1,4 +1,4 @@
-"""A current ClickHouse does through a node what it does through ZooKeeper, and what takes ClickHouse Keeper."""
+"""A current ClickHouse on RaftKeeper, including features that otherwise need ClickHouse Keeper."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from harness.cluster import Ensemble, RaftKeeper, Server, make
 pytestmark = [
     pytest.mark.compat,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(not Engine.runs_here(), reason="for Linux on x86-64"),
+    pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64"),
 ]
 
 KEYS = 200
@@ -31,8 +31,9 @@ def ports_of(keeper: Server | Ensemble) -> list[int]:
     return [member.port for member in members]
 
 
-def test_replicated_table_lives_its_life(keeper: Server | Ensemble, tmp_path: Path) -> None:
-    """Inserts, one of them twice; a merge, a mutation, another column, the end."""
+def test_replicated_table_supports_insert_merge_mutation_and_drop(
+    keeper: Server | Ensemble, tmp_path: Path
+) -> None:
     with Engine(tmp_path / "engine", ports_of(keeper)) as engine:
         use_table(engine)
 
@@ -57,8 +58,8 @@ def use_table(engine: Engine) -> None:
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_many_keys_are_read_by_one_request(nodes: int, tmp_path: Path) -> None:
-    """A KeeperMap asks for a hundred keys in each multiRead; the node counts no more requests either."""
+def test_keeper_map_reads_keys_in_batches(nodes: int, tmp_path: Path) -> None:
+    """KeeperMap reads 100 keys per multiRead, which the node counts as one request."""
     with (
         make("raftkeeper", nodes=nodes) as keeper,
         Engine(tmp_path / "engine", ports_of(keeper)[:1]) as engine,
@@ -75,14 +76,14 @@ def test_many_keys_are_read_by_one_request(nodes: int, tmp_path: Path) -> None:
 
 
 def received_by(keeper: Server | Ensemble) -> int:
-    """Requests that the first member has received."""
+    """Return the number of requests that the first member has received."""
     counts = dict(line.split("\t") for line in keeper.four_letter("mntr").splitlines())
     return int(counts["zk_packets_received"])
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_what_takes_clickhouse_keeper_starts(nodes: int, tmp_path: Path) -> None:
-    """Transactions and unique keys refuse to, where a keeper lacks one of four features."""
+def test_transactions_and_unique_keys_work(nodes: int, tmp_path: Path) -> None:
+    """ClickHouse enables these only if the keeper reports four ClickHouse Keeper feature flags."""
     with (
         make(RaftKeeper.kind, nodes=nodes) as keeper,
         Engine(tmp_path / "engine", ports_of(keeper)) as engine,

@@ -21,7 +21,7 @@ from raftkeeper.client import wire
 pytestmark = [
     pytest.mark.compat,
     pytest.mark.timeout(1800),
-    pytest.mark.skipif(not Engine.runs_here(), reason="for Linux on x86-64"),
+    pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64"),
 ]
 
 COUNT = 20_000
@@ -66,7 +66,7 @@ def engine(node: Node, tmp_path: Path) -> Iterator[Engine]:
 
 
 def test_table_with_many_parts(engine: Engine, node: Node) -> None:
-    """Cleanup removes one partition, and DROP the other. The parts are clones, because inserts take minutes."""
+    """Background cleanup removes one partition and DROP the other. Parts are cloned, as inserts take minutes."""
     engine.query(CREATE_TABLE)
     engine.query("INSERT INTO d.t VALUES (0), (1)")
     originals = engine.query("SELECT path FROM system.parts WHERE database = 'd'")
@@ -89,7 +89,7 @@ def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: Nod
 
 
 def test_replica_with_a_long_queue(engine: Engine, node: Node) -> None:
-    """The replica has fallen behind another one, whose entries the test writes."""
+    """Simulate a lagging replica by writing another replica's log entries directly."""
     engine.query(CREATE_TABLE)
     engine.query("SYSTEM STOP REPLICATION QUEUES d.t")
     append(node, "log/log-", map(LOG_ENTRY.format, range(COUNT)))
@@ -102,7 +102,7 @@ def test_replica_with_a_long_queue(engine: Engine, node: Node) -> None:
 
 
 def test_table_with_many_mutations(engine: Engine, node: Node) -> None:
-    """The test writes the entries itself, and they affect no parts."""
+    """The mutation entries are written directly and affect no parts."""
     engine.query(CREATE_TABLE)
     engine.query("DETACH TABLE d.t SYNC")
     append(node, "mutations/", map(MUTATION.format, range(COUNT)))

@@ -1,5 +1,5 @@
 <?xml version="1.0"?>
-<!-- Anybody who reaches the server may do anything: it lives for a test and listens to nobody else. -->
+<!-- No access control: the server exists only for the duration of a test. -->
 <yandex>
   <profiles><default/></profiles>
   <quotas><default/></quotas>

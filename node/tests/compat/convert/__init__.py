@@ -1,1 +1,1 @@
-"""Data of real servers are converted, and go back: what is served afterwards is compared field by field."""
+"""Round-trip conversion tests with data from real ZooKeeper servers."""

@@ -1,4 +1,4 @@
-"""Clients that write everything that can be in a tree, until their server is killed."""
+"""A random write workload that covers every kind of znode."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ from harness.cluster import Ensemble, Server
 
 SUPER = ("digest", "super:test")
 SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
-"""Of `super:test`, with SHA-1."""
+"""The SHA-1 digest of `super:test`."""
 
 CREATE_CONTAINER, CREATE_TTL = 19, 21
 TTL_MS = 3_600_000
 RECURSIVE = 0.1
-"""How many of the deletes of a parent take all that is below it."""
+"""Fraction of parent deletes that are recursive."""
 OPEN_ACL = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
 
 JOIN_S = 5
-"""A client that loses its server in a bad moment waits for an answer for ever. It is left behind."""
+"""How long to wait for a client thread. kazoo can hang when its server is killed, so it is then abandoned."""
 
 Tree = dict[str, tuple[bytes, Any, Any]]
 
 
 class Create(NamedTuple):
-    """A request that kazoo does not know."""
+    """A createContainer or createTTL request, which kazoo does not support."""
 
     type: int
     path: str
@@ -51,7 +51,7 @@ class Create(NamedTuple):
 
 
 def set_quota(client: KazooClient, path: str) -> None:
-    """As ZooKeeper's shell does."""
+    """Set a quota in the same way as ZooKeeper's shell."""
     client.ensure_path(f"/zookeeper/quota{path}")
     client.create(f"/zookeeper/quota{path}/zookeeper_limits", b"count=1000000,bytes=-1")
     client.create(f"/zookeeper/quota{path}/zookeeper_stats", b"count=0,bytes=0")
@@ -63,68 +63,68 @@ def create_special(client: KazooClient, kind: int, path: str) -> None:
     result.get(timeout=10)
 
 
-def connect(peer: Server | Ensemble) -> KazooClient:
-    """It may read everything, and does not connect again."""
+def connect(server: Server | Ensemble) -> KazooClient:
+    """Connect as the superuser, without retries."""
     retry = KazooRetry(max_tries=0)
     client = KazooClient(
-        peer.address, timeout=40, auth_data=[SUPER], connection_retry=retry, command_retry=retry
+        server.address, timeout=40, auth_data=[SUPER], connection_retry=retry, command_retry=retry
     )
     client.start(timeout=30)
     return client
 
 
-def write(client: KazooClient, chance: random.Random, *, extended: bool) -> None:
-    """One request of any kind. That it is refused is as good."""
-    parent = f"/load/{chance.choice('abcdef')}"
-    child = f"{parent}/{chance.randrange(100)}"
-    data = bytes(chance.randrange(200))
-    secret = [make_digest_acl("owner", str(chance.randrange(5)), all=True)]
+def write(client: KazooClient, rng: random.Random, *, extended: bool) -> None:
+    """Send one random write, ignoring errors."""
+    parent = f"/load/{rng.choice('abcdef')}"
+    child = f"{parent}/{rng.randrange(100)}"
+    data = bytes(rng.randrange(200))
+    secret = [make_digest_acl("owner", str(rng.randrange(5)), all=True)]
     kinds: list[Callable[[], Any]] = [
         lambda: client.create(parent, data),
         lambda: client.create(child, data),
         lambda: client.create(child, data, acl=secret),
-        lambda: client.create(f"{parent}/e{chance.randrange(9)}", data, ephemeral=True),
+        lambda: client.create(f"{parent}/e{rng.randrange(9)}", data, ephemeral=True),
         lambda: client.create(f"{parent}/n-", data, sequence=True),
         lambda: client.delete(child),
-        lambda: client.delete(parent, recursive=chance.random() < RECURSIVE),
+        lambda: client.delete(parent, recursive=rng.random() < RECURSIVE),
         lambda: client.set(child, data),
         lambda: client.set_acls(child, [*secret, make_acl("world", "anyone", read=True)]),
-        lambda: _multi(client, parent, chance),
-        lambda: client.delete(f"{parent}/{chance.choice(client.get_children(parent) or ['none'])}"),
+        lambda: _multi(client, parent, rng),
+        lambda: client.delete(f"{parent}/{rng.choice(client.get_children(parent) or ['none'])}"),
     ]
     if extended:
         kinds += [
-            lambda: create_special(client, CREATE_CONTAINER, f"{parent}/c{chance.randrange(9)}"),
-            lambda: create_special(client, CREATE_TTL, f"{parent}/t{chance.randrange(9)}"),
+            lambda: create_special(client, CREATE_CONTAINER, f"{parent}/c{rng.randrange(9)}"),
+            lambda: create_special(client, CREATE_TTL, f"{parent}/t{rng.randrange(9)}"),
         ]
     with suppress(KazooException):
-        chance.choice(kinds)()
+        rng.choice(kinds)()
 
 
-def _multi(client: KazooClient, parent: str, chance: random.Random) -> None:
+def _multi(client: KazooClient, parent: str, rng: random.Random) -> None:
     transaction = client.transaction()
-    for _ in range(chance.randrange(1, 5)):
-        path = f"{parent}/{chance.randrange(100)}"
-        chance.choice([transaction.create, transaction.delete])(path)
+    for _ in range(rng.randrange(1, 5)):
+        path = f"{parent}/{rng.randrange(100)}"
+        rng.choice([transaction.create, transaction.delete])(path)
     transaction.create(f"{parent}/m-", b"m", sequence=True)
     transaction.commit()
 
 
 @contextmanager
-def clients_writing(peer: Server | Ensemble, seed: int, *, extended: bool) -> Iterator[None]:
-    """Four clients write until the end of the block. A client that has lost its server connects anew."""
+def clients_writing(server: Server | Ensemble, seed: int, *, extended: bool) -> Iterator[None]:
+    """Run four writing clients for the duration of the block. They reconnect if they lose the server."""
     stop = threading.Event()
-    first = connect(peer)
+    first = connect(server)
     first.ensure_path("/load/a")
     set_quota(first, "/load/a")
 
     def run(number: int) -> None:
-        chance = random.Random(seed * 100 + number)
+        rng = random.Random(seed * 100 + number)
         while not stop.is_set():
-            # Whatever the client says when its server is killed.
-            with suppress(Exception), closing(connect(peer)) as client:
+            # kazoo raises various errors when its server is killed.
+            with suppress(Exception), closing(connect(server)) as client:
                 while not stop.is_set() and client.connected:
-                    write(client, chance, extended=extended)
+                    write(client, rng, extended=extended)
                 client.stop()
 
     threads = [threading.Thread(target=run, args=(number,), daemon=True) for number in range(4)]
@@ -141,7 +141,7 @@ def clients_writing(peer: Server | Ensemble, seed: int, *, extended: bool) -> It
 
 
 def read_tree(client: KazooClient, top: str = "/") -> Tree:
-    """Every znode with its data, Stat and ACL."""
+    """Return the data, Stat and ACL of every znode below `top`."""
     tree, open_paths = {}, [top]
     while open_paths:
         path = open_paths.pop()

@@ -1,4 +1,4 @@
-"""ZooKeeper in every release from 3.4 on, resolved from Maven Central like the newest one."""
+"""Runs any ZooKeeper release since 3.4, downloaded from Maven Central."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from harness.cluster.zookeeper import fetch_jars
 RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
 
 TRANSACTIONS_PER_SNAPSHOT = 200
-"""Few, so that there are always some snapshots that were written under load."""
+"""Low, so that some snapshots are always written under load."""
 
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -35,7 +35,7 @@ POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
 
 
 class OldZooKeeper(ZooKeeper):
-    """One server of a release."""
+    """A ZooKeeper server of a specific release."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class OldZooKeeper(ZooKeeper):
 
 
 def jars_of(version: str) -> Path:
-    """The folder with the jars of a release."""
+    """Return the directory with a release's JARs, downloading them if necessary."""
     pom = cache_directory() / f"zookeeper-{version}.xml"
     if not pom.exists():
         pom.parent.mkdir(parents=True, exist_ok=True)

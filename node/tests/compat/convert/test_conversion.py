@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper data convert` and `export`, with real servers of every release."""
+"""Tests of `raftkeeper data convert` and `data export` against every ZooKeeper release."""
 
 from __future__ import annotations
 
@@ -27,36 +27,36 @@ SETTINGS = ServerProfile(
     min_session_timeout_ms=40_000,
     super_digest=SUPER_DIGEST,
     java_heap="512m",
-    # These servers live for seconds, most of which would go into compiling them.
+    # These servers run for seconds, so limit JIT compilation to speed them up.
     environment={"JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"},
 )
 ROUNDS = int(os.environ.get("CONVERSION_ROUNDS", "1"))
-"""Each kills its server at another moment."""
+"""Rounds per case. Each kills the server at a different time."""
 
-OWN = ("/zookeeper", "/zookeeper/config")
+SYSTEM_PATHS = ("/zookeeper", "/zookeeper/config")
 
 CASES = [*((release, "") for release in RELEASES), ("3.9.7", "gz"), ("3.9.7", "snappy")]
 
 
 def run(*arguments: object) -> dict[str, object]:
-    """A command; the JSON that it prints."""
+    """Run a `raftkeeper data` command and return its JSON output."""
     command = [sys.executable, "-m", "raftkeeper", "data", *map(str, arguments), "--json"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
-    answer: dict[str, object] = json.loads(done.stdout)
-    return answer
+    report: dict[str, object] = json.loads(done.stdout)
+    return report
 
 
-def served(peer: Server) -> Tree:
-    """What a server serves. It names its members itself, and before 3.5 it did not."""
-    with closing(connect(peer)) as client:
+def read_served_tree(server: Server) -> Tree:
+    """Return a server's tree without `SYSTEM_PATHS`, which differ between servers and releases."""
+    with closing(connect(server)) as client:
         tree = read_tree(client)
         client.stop()
-    return {path: znode for path, znode in tree.items() if path not in OWN}
+    return {path: znode for path, znode in tree.items() if path not in SYSTEM_PATHS}
 
 
 def differences(tree: Tree, expected: Tree) -> dict[str, object]:
-    """Both sides of each znode that differs."""
+    """Return (actual, expected) for each znode that differs."""
     paths = sorted({*tree, *expected})
     both = {path: (tree.get(path), expected.get(path)) for path in paths}
     return {path: pair for path, pair in both.items() if pair[0] != pair[1]}
@@ -64,10 +64,10 @@ def differences(tree: Tree, expected: Tree) -> dict[str, object]:
 
 @pytest.mark.parametrize("round_number", range(ROUNDS))
 @pytest.mark.parametrize(("release", "compression"), CASES)
-def test_tree_is_served_as_before_and_goes_back(
+def test_convert_and_export_preserve_every_znode(
     tmp_path: Path, release: str, compression: str, round_number: int
 ) -> None:
-    """The server is killed under load. Every field of every znode is as after its own start."""
+    """ZooKeeper is killed under load, and the result is compared with what it serves after its own recovery."""
     seed = round_number * 1000 + CASES.index((release, compression))
     with OldZooKeeper(release, SETTINGS, compression=compression) as old:
         with clients_writing(old, seed, extended=release > "3.5.5"):
@@ -75,17 +75,16 @@ def test_tree_is_served_as_before_and_goes_back(
             old.kill()
         report = run("convert", old.data_directory, "--to", tmp_path / "new" / "data")
         old.start()
-        expected = served(old)
-    assert report["znodes"] == len(expected) + len(OWN)
+        expected = read_served_tree(old)
+    assert report["znodes"] == len(expected) + len(SYSTEM_PATHS)
     with RaftKeeper(SETTINGS, directory=tmp_path / "new") as new:
-        assert differences(served(new), expected) == {}
+        assert differences(read_served_tree(new), expected) == {}
     run("export", tmp_path / "new" / "data", "--to", tmp_path / "back" / "data")
     with ZooKeeper(SETTINGS, directory=tmp_path / "back") as back:
-        assert differences(served(back), expected) == {}
+        assert differences(read_served_tree(back), expected) == {}
 
 
-def test_clients_go_on_with_their_sessions(tmp_path: Path) -> None:
-    """A lock stays held while ZooKeeper is stopped, converted, and followed at its address."""
+def test_session_and_its_ephemerals_survive_conversion(tmp_path: Path) -> None:
     lost: list[str] = []
     client = KazooClient(timeout=40)
     client.add_listener(lambda state: lost.append(state) if state == KazooState.LOST else None)
@@ -107,14 +106,14 @@ def test_clients_go_on_with_their_sessions(tmp_path: Path) -> None:
 
 
 class Member(OldZooKeeper):
-    """One of an ensemble."""
+    """A ZooKeeper 3.9.7 ensemble member."""
 
     def __init__(self, profile: ServerProfile, **more: Any) -> None:
         super().__init__("3.9.7", profile, **more)
 
 
-def test_all_members_of_an_ensemble_have_the_same(tmp_path: Path) -> None:
-    """Their logs differ, and begin anew with each leader."""
+def test_all_members_of_an_ensemble_convert_to_the_same_state(tmp_path: Path) -> None:
+    """The leader is restarted, so the members' logs differ and span two epochs."""
     with Ensemble(server=Member, profile=SETTINGS) as old:
         with clients_writing(old, 1, extended=True):
             time.sleep(2)

@@ -1,1 +1,1 @@
-"""Go's ZooKeeper client."""
+"""Tests with the Go ZooKeeper client."""

@@ -1,4 +1,4 @@
-// Locks, watches and transactions, by the client of Go: main HOST:PORT,…
+// Exercises locks, watches and transactions with the Go client. Usage: main HOST:PORT,…
 package main
 
 import (
@@ -41,11 +41,11 @@ func main() {
 	case event := <-events:
 		must(event.Err)
 	case <-time.After(deadline):
-		panic("the watch does not fire")
+		panic("the watch did not fire")
 	}
 	select {
 	case <-locked:
-		panic("two hold one lock")
+		panic("two clients hold the lock")
 	default:
 	}
 	must(lock.Unlock())
@@ -53,7 +53,7 @@ func main() {
 	case err := <-locked:
 		must(err)
 	case <-time.After(deadline):
-		panic("the next does not get the lock")
+		panic("the waiting client did not get the lock")
 	}
 	fmt.Println("ok")
 }

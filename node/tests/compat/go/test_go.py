@@ -1,4 +1,4 @@
-"""Go's client holds locks, sees watches and writes transactions, on a node alone and on three."""
+"""Locks, watches and transactions with the Go client."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from harness.cluster import make
 
 HERE = Path(__file__).resolve().parent
 BUILD_DEADLINE_S = 300.0
-"""The first time fetches the client and compiles Go's own library."""
+"""The first build downloads the client and compiles the standard library."""
 RUN_DEADLINE_S = 120.0
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     go = shutil.which("go")
     if not go:
-        pytest.skip("no go: `apt-get install golang` brings it")
+        pytest.skip("go not found. Install it with: apt-get install golang")
     program = tmp_path_factory.mktemp("go") / "client"
     subprocess.run(
         [go, "build", "-o", program, "."], cwd=HERE, timeout=BUILD_DEADLINE_S, check=True
@@ -33,11 +33,10 @@ def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize(
     ("kind", "nodes"), [("zookeeper", 1), ("raftkeeper", 1), ("raftkeeper", 3)]
 )
-def test_gos_client_works(kind: str, nodes: int, program: Path) -> None:
-    """Two sessions, spread over the members."""
-    with make(kind, nodes=nodes) as peer:
+def test_go_client_supports_locks_watches_and_multi(kind: str, nodes: int, program: Path) -> None:
+    with make(kind, nodes=nodes) as server:
         done = subprocess.run(
-            [program, peer.address],
+            [program, server.address],
             capture_output=True,
             text=True,
             timeout=RUN_DEADLINE_S,

@@ -1,1 +1,1 @@
-"""Java clients: ZooKeeper's own shell and Curator, against both servers."""
+"""Tests with Java clients: ZooKeeper's shell, Curator and Flink."""

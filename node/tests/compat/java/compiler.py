@@ -1,4 +1,4 @@
-"""Compiles the few Java classes of a part; a build of Maven's own would need plugins."""
+"""Compiles test programs with javac directly, because a Maven build would need extra plugins."""
 
 from __future__ import annotations
 
@@ -12,13 +12,15 @@ COMPILE_DEADLINE_S = 120.0
 
 
 def compile_into(directory: Path, sources: Path, jars: Path) -> None:
-    """Compiles all below `sources` into `directory`. ProcessError with what the compiler says."""
+    """Compile all Java files below `sources` into `directory`. Raises ProcessError on failure."""
     javac = shutil.which("javac")
     if not javac:
-        raise ProcessError("javac is missing; `apt-get install openjdk-17-jdk-headless` brings it")
+        raise ProcessError(
+            "javac not found. Install it with: apt-get install openjdk-17-jdk-headless"
+        )
     files = sorted(str(path) for path in sources.rglob("*.java"))
     done = subprocess.run(
-        # What jars name and do not bring says nothing about our sources.
+        # Ignore warnings about classes and paths that third-party JARs refer to but do not include.
         [
             javac,
             "-Xlint:all,-path,-classfile",

@@ -1,4 +1,4 @@
-"""Compiles the Curator program once and runs it against a server, which it may ask to be restarted."""
+"""Compiles and runs the Curator program, and restarts the server when the program requests it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MAIN = "raftkeeper.compat.Recipes"
 RUN_DEADLINE_S = 240.0
 
 ASK, DONE = "RESTART", "RESTARTED"
-"""What the program prints when it wants the server restarted, and the answer."""
+"""The line with which the program requests a restart, and the confirmation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,52 +30,53 @@ class Outcome:
 
 
 def jars() -> Path:
-    """Curator's jars, and those of its tests."""
+    """Return the directory with Curator's JARs, including its tests."""
     return fetch_jars(HERE / "pom.xml", "curator")
 
 
 def compile_program(directory: Path) -> None:
-    """Compiles the program's classes into `directory`."""
     compile_into(directory, HERE, jars())
 
 
-def run(peer: Server | Ensemble, classes: Path) -> Outcome:
-    """Runs all checks; restarts the peer when the program asks for it."""
+def run(server: Server | Ensemble, classes: Path) -> Outcome:
+    """Run all checks against a server."""
     process = subprocess.Popen(
         [
             *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"),
-            *("-cp", f"{classes}:{jars()}/*", MAIN, peer.address),
+            *("-cp", f"{classes}:{jars()}/*", MAIN, server.address),
         ],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
     )
-    late = Timer(RUN_DEADLINE_S, process.kill)
-    late.start()
+    watchdog = Timer(RUN_DEADLINE_S, process.kill)
+    watchdog.start()
     try:
         assert process.stdin is not None
         assert process.stdout is not None
         lines = []
         for line in _stripped(process.stdout):
             if line == ASK:
-                peer.restart()
+                server.restart()
                 process.stdin.write(DONE + "\n")
                 process.stdin.flush()
             else:
                 lines.append(line)
         return Outcome(process.wait(), lines)
     finally:
-        late.cancel()
+        watchdog.cancel()
         process.kill()
         process.wait()
         process.stdin.close()
         process.stdout.close()
 
 
-def run_own_test(classes: Path, directory: Path, suite: str, method: str) -> str:
-    """Runs a method of one of Curator's own test classes on ensembles of this checkout's nodes, which keep
-    their data and logs in `directory`. Returns what the launcher printed, '' when it passed.
+def run_upstream_test(classes: Path, directory: Path, suite: str, method: str) -> str:
+    """Run one of Curator's own test methods against RaftKeeper, with data and logs in `directory`.
+
+    Returns:
+        The launcher's output if the test failed, and otherwise an empty string.
     """
     secret = directory / "secret"
     secret.write_text(SECRET)
@@ -91,7 +92,7 @@ def run_own_test(classes: Path, directory: Path, suite: str, method: str) -> str
             *(java(), *(f"-D{name}={value}" for name, value in properties.items())),
             *("-cp", f"{classes}:{jars()}/*", "org.junit.platform.console.ConsoleLauncher"),
             *("execute", "--disable-banner", "--disable-ansi-colors", "--fail-if-no-tests"),
-            # Curator has switched one off, which counts as passed.
+            # Also run a test that Curator has disabled, which would otherwise count as passed.
             "--config=junit.jupiter.conditions.deactivate=org.junit.*DisabledCondition",
             f"--select-method={suite}#{method}",
         ],

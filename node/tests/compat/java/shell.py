@@ -1,8 +1,8 @@
-"""Runs ZooKeeper's own shell with a list of commands, and makes two runs comparable.
+"""Runs a script in ZooKeeper's shell and normalizes the output for comparison.
 
-Times are masked; zxids and sessions are numbered in the order they appear, so that what must be equal
-within a run still must be. Watch events are printed by a thread of their own, amid the answers:
-they are taken out line by line and compared as a sequence.
+Timestamps are masked. Zxids and session IDs are numbered in order of appearance, which preserves
+equality within a run. A separate thread prints watch events between the results, so they are
+extracted and compared as their own sequence.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ COMMANDS = Path(__file__).with_name("shell_session.txt")
 SESSION_DEADLINE_S = 180.0
 
 MARK = "/no-such-znode-behind-command-"
-"""The shell prints no prompt to a pipe; its complaint about this path ends each answer."""
+"""The shell prints no prompt to a pipe, so a failing `get` of this path marks the end of each command."""
 
 _MARKED = re.compile(rf"^Node does not exist: {MARK}(\d+)$")
 _EVENT = "WatchedEvent "
-_NOT_ANSWERS = {"", "WATCHER::"}
+_IGNORED_LINES = {"", "WATCHER::"}
 _TIME = re.compile(r"^(\s*[cm]time = ).*$", re.MULTILINE)
 _ZXID = re.compile(r"^(\s*[cmp]Zxid = )(0x[0-9a-f]+)$|(zxid: )(-?\d+)", re.MULTILINE)
 _OWNER = re.compile(r"^(\s*ephemeralOwner = )(0x[0-9a-f]+)$", re.MULTILINE)
 _MEMBER_PORT = re.compile(r"(?<=127\.0\.0\.1):\d+(:\d+)?")
 _CONFIG_VERSION = re.compile(r"^version=[0-9a-f]+$", re.MULTILINE)
 _NOT_SESSIONS = re.compile(r"0x(?:0|8000000000000000|ff[0-9a-f]{14})$")
-"""Owner values of plain, container and TTL znodes: those are compared as they are."""
+"""Owner values of persistent, container and TTL znodes, which are compared unmasked."""
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """What the shell printed between one command and the next."""
+class CommandOutput:
+    """The shell's output for one command."""
 
     command: str
     text: str
@@ -43,7 +43,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Transcript:
-    answers: list[Answer]
+    outputs: list[CommandOutput]
     events: list[str]
 
 
@@ -53,7 +53,7 @@ def read_commands() -> list[str]:
 
 
 def run(address: str, commands: Sequence[str]) -> Transcript:
-    """One session of the shell against the server at `address`."""
+    """Run the commands in one shell session against `address`."""
     script = "".join(f"{command}\nget {MARK}{number}\n" for number, command in enumerate(commands))
     done = subprocess.run(
         [
@@ -73,23 +73,23 @@ def run(address: str, commands: Sequence[str]) -> Transcript:
 
 
 def parse(printed: str, commands: Sequence[str]) -> Transcript:
-    """Cuts what was printed at the marks. ValueError when one is missing."""
-    answers: list[Answer] = []
+    """Split the shell's output at the markers. Raises ValueError if one is missing."""
+    outputs: list[CommandOutput] = []
     events: list[str] = []
     lines: list[str] = []
-    greeting = printed.partition("JLine support is disabled")[2]
-    for line in greeting.splitlines():
+    body = printed.partition("JLine support is disabled")[2]
+    for line in body.splitlines():
         mark = _MARKED.match(line)
         if line.startswith(_EVENT):
             events.append(line)
-        elif mark and len(answers) == int(mark.group(1)):
-            answers.append(Answer(commands[len(answers)], "\n".join(lines)))
+        elif mark and len(outputs) == int(mark.group(1)):
+            outputs.append(CommandOutput(commands[len(outputs)], "\n".join(lines)))
             lines = []
-        elif line not in _NOT_ANSWERS:
+        elif line not in _IGNORED_LINES:
             lines.append(line)
-    if len(answers) != len(commands):
-        raise ValueError(f"{len(commands)} commands, {len(answers)} answers:\n{printed[-2000:]}")
-    return Transcript(answers, events)
+    if len(outputs) != len(commands):
+        raise ValueError(f"{len(commands)} commands, {len(outputs)} outputs:\n{printed[-2000:]}")
+    return Transcript(outputs, events)
 
 
 def _masked(transcript: Transcript) -> Transcript:
@@ -102,8 +102,8 @@ def _masked(transcript: Transcript) -> Transcript:
         text = _CONFIG_VERSION.sub("version=<version>", text)
         return _OWNER.sub(lambda found: sessions.name(found, unless=_NOT_SESSIONS), text)
 
-    answers = [Answer(one.command, mask(one.text)) for one in transcript.answers]
-    return Transcript(answers, [_masked_event(event) for event in transcript.events])
+    outputs = [CommandOutput(one.command, mask(one.text)) for one in transcript.outputs]
+    return Transcript(outputs, [_masked_event(event) for event in transcript.events])
 
 
 def _masked_event(event: str) -> str:
@@ -111,7 +111,7 @@ def _masked_event(event: str) -> str:
 
 
 class _Numbered:
-    """Gives each different value a number, in the order of appearance."""
+    """Numbers distinct values in order of appearance."""
 
     def __init__(self, kind: str) -> None:
         self._kind = kind
@@ -126,14 +126,14 @@ class _Numbered:
 
 
 UNORDERED = {"whoami"}
-"""Commands whose lines come in an order that ZooKeeper takes from a hash table."""
+"""Commands whose output order is unspecified, because ZooKeeper iterates over a hash table."""
 
 
 def differences(zookeeper: Transcript, node: Transcript) -> list[str]:
-    """In words, what the node answered otherwise than ZooKeeper."""
+    """Describe each difference between the two transcripts."""
     found = [
         f"`{theirs.command}`\n  ZooKeeper: {theirs.text}\n  node:      {ours.text}"
-        for theirs, ours in zip(zookeeper.answers, node.answers, strict=True)
+        for theirs, ours in zip(zookeeper.outputs, node.outputs, strict=True)
         if _comparable(theirs) != _comparable(ours)
     ]
     if zookeeper.events != node.events:
@@ -141,6 +141,6 @@ def differences(zookeeper: Transcript, node: Transcript) -> list[str]:
     return found
 
 
-def _comparable(answer: Answer) -> list[str]:
-    lines = answer.text.splitlines()
-    return sorted(lines) if answer.command in UNORDERED else lines
+def _comparable(output: CommandOutput) -> list[str]:
+    lines = output.text.splitlines()
+    return sorted(lines) if output.command in UNORDERED else lines

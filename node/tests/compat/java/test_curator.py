@@ -1,4 +1,4 @@
-"""Curator works with nodes as it does with ZooKeeper: its recipes, across a restart too, and changes of members."""
+"""Curator's recipes and its own reconfiguration tests."""
 
 from __future__ import annotations
 
@@ -12,12 +12,11 @@ from harness.cluster import make
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 ATTEMPTS = 5
-"""About one in five fails by the race that the test describes."""
+"""The race described in the test fails about one attempt in five."""
 
 
 @pytest.fixture(scope="module")
 def classes(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The program, compiled once."""
     directory = tmp_path_factory.mktemp("classes")
     curator_client.compile_program(directory)
     return directory
@@ -25,10 +24,9 @@ def classes(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_curators_recipes_hold(kind: str, nodes: int, classes: Path) -> None:
-    """Locks, latches, caches, ephemerals, transactions; the program's every line is `ok`."""
-    with make(kind, nodes=nodes) as peer:
-        outcome = curator_client.run(peer, classes)
+def test_curator_recipes_work(kind: str, nodes: int, classes: Path) -> None:
+    with make(kind, nodes=nodes) as server:
+        outcome = curator_client.run(server, classes)
     failed = [line for line in outcome.lines if not line.startswith("ok ")][:-1]
     assert outcome.exit_code == 0, "\n".join(failed)
     assert len(outcome.lines) > 10
@@ -47,17 +45,17 @@ def test_curators_recipes_hold(kind: str, nodes: int, classes: Path) -> None:
         "testNewMembersWithEmptyList",
     ],
 )
-def test_clients_follow_members_that_join_and_leave(
+def test_curator_upstream_reconfiguration_test_passes(
     method: str, classes: Path, tmp_path: Path
 ) -> None:
-    """By Curator's own TestReconfiguration.
+    """Retried, because these tests race with the client's event thread.
 
-    These tests end by comparing the new config with the client's list of addresses. The client's event thread may
-    still be changing that list, and nothing waits for it. So each test has to pass once in a few attempts.
+    They end by comparing the new configuration with the client's address list, without waiting for
+    the event thread to update it.
     """
     suite = "org.apache.curator.framework.imps.TestReconfiguration"
     for _ in range(ATTEMPTS):
-        failures = curator_client.run_own_test(classes, tmp_path, suite, method)
+        failures = curator_client.run_upstream_test(classes, tmp_path, suite, method)
         if not failures:
             break
     assert not failures, failures

@@ -1,4 +1,4 @@
-"""Flink's JobManagers choose their leader on an ensemble, and do not die of what they read there."""
+"""Flink's JobManager leader election, with its default settings."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(400)]
 
 
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_flinks_next_leader_follows(kind: str, tmp_path: Path) -> None:
-    """By the classes of Flink's own high availability, with its default settings."""
+def test_flink_leadership_passes_to_the_next_candidate(kind: str, tmp_path: Path) -> None:
     jars = fetch_jars(HERE / "pom.xml", "flink")
     compile_into(tmp_path, HERE, jars)
     with make(kind, nodes=3) as ensemble:

@@ -1,4 +1,4 @@
-"""ZooKeeper's own shell says the same of a node as of ZooKeeper."""
+"""Compares the output of ZooKeeper's shell on RaftKeeper and on ZooKeeper."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(300)]
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_the_shell_prints_the_same_for_nodes_as_for_zookeeper(nodes: int) -> None:
-    """Every command of shell_session.txt, answers and events; only times, zxids, sessions, ports masked."""
+def test_shell_output_matches_zookeeper(nodes: int) -> None:
     with make("zookeeper", nodes=nodes) as zookeeper:
         theirs = shell.run(zookeeper.address, COMMANDS)
     with make("raftkeeper", nodes=nodes) as ensemble:

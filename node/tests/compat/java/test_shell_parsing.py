@@ -1,4 +1,4 @@
-"""How the shell's output is cut up and compared, without a server."""
+"""Unit tests for parsing and comparing the shell's output."""
 
 from __future__ import annotations
 
@@ -19,21 +19,18 @@ Node does not exist: /no-such-znode-behind-command-1
 """
 
 
-def test_answers_and_events_are_told_apart() -> None:
-    """An event in the middle of an answer does not belong to it."""
+def test_watch_events_are_separated_from_command_output() -> None:
     transcript = shell.parse(PRINTED, ["create /a one", "get -w /a"])
-    assert [answer.text for answer in transcript.answers] == ["Created /a", "one"]
+    assert [output.text for output in transcript.outputs] == ["Created /a", "one"]
     assert len(transcript.events) == 1
 
 
-def test_a_missing_answer_is_an_error() -> None:
-    """A shell that ended early is not half a success."""
-    with pytest.raises(ValueError, match="3 commands, 2 answers"):
+def test_missing_command_output_is_an_error() -> None:
+    with pytest.raises(ValueError, match="3 commands, 2 outputs"):
         shell.parse(PRINTED, ["create /a one", "get -w /a", "ls /"])
 
 
-def test_one_other_answer_is_a_difference() -> None:
-    """And it is told with the command."""
+def test_difference_names_the_command() -> None:
     theirs = shell.parse(PRINTED, ["create /a one", "get -w /a"])
     ours = shell.parse(PRINTED.replace("\none", "\ntwo"), ["create /a one", "get -w /a"])
     (found,) = shell.differences(theirs, ours)

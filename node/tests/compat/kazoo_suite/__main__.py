@@ -1,9 +1,8 @@
-"""Runs kazoo's own tests: `python -m tests.compat.kazoo_suite [PEER]` from the folder node/.
+"""Run kazoo's own tests: `python -m tests.compat.kazoo_suite [SERVER]`, from node/.
 
-Without PEER both servers are run, ZooKeeper first, and compared: a test that passes there and not here
-fails the command. The suite has an environment of its own in the user's cache, made on first use.
-`--nodes 3` runs it on ensembles of three, whose addresses every client has; `-k EXPRESSION` runs some
-of the tests, as in pytest.
+Without SERVER, the suite runs on ZooKeeper and then on RaftKeeper, and the command fails if a test
+passes only on ZooKeeper. `--nodes 3` uses three-member ensembles, and `-k EXPRESSION` selects tests
+as in pytest. The suite's virtual environment is created in the user's cache on first use.
 """
 
 from __future__ import annotations
@@ -31,10 +30,10 @@ from .plugin_names import (
 from .skips import load_skips, names
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
-NODE_FOLDER = Path(__file__).parents[3]
+NODE_DIRECTORY = Path(__file__).parents[3]
 
 TEST_TIMEOUT_S = 120
-"""kazoo waits up to 60 s inside a test; beyond this a test hangs."""
+"""kazoo's tests wait for up to 60 s, so a longer one is hanging."""
 
 SUITE_TIMEOUT_S = 3_600
 
@@ -43,30 +42,31 @@ EXIT_TESTS_FAILED = 1
 
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="kazoo_suite", description=__doc__)
-    parser.add_argument("peer", nargs="?", choices=sorted(SERVERS))
+    parser.add_argument("server", nargs="?", choices=sorted(SERVERS))
     parser.add_argument("--nodes", type=int, default=1)
     parser.add_argument("-k", dest="expression", default="")
     parser.add_argument("--out", type=Path, default=Path("build/kazoo"))
-    chosen = parser.parse_args(arguments)
-    chosen.out.mkdir(parents=True, exist_ok=True)
-    if chosen.peer:
-        outcomes = run_suite(chosen.peer, chosen.out, chosen.expression, chosen.nodes)
+    options = parser.parse_args(arguments)
+    options.out.mkdir(parents=True, exist_ok=True)
+    if options.server:
+        outcomes = run_suite(options.server, options.out, options.expression, options.nodes)
         return 1 if "failed" in outcomes.values() else 0
-    theirs = run_suite("zookeeper", chosen.out, chosen.expression, chosen.nodes)
-    ours = run_suite("raftkeeper", chosen.out, chosen.expression, chosen.nodes)
-    complaints = compare(theirs, ours, chosen.nodes)
-    print(*complaints, sep="\n")
-    return 1 if complaints else 0
+    theirs = run_suite("zookeeper", options.out, options.expression, options.nodes)
+    ours = run_suite("raftkeeper", options.out, options.expression, options.nodes)
+    problems = compare(theirs, ours, options.nodes)
+    print(*problems, sep="\n")
+    return 1 if problems else 0
 
 
 def run_suite(kind: str, out: Path, expression: str = "", nodes: int = 1) -> dict[str, str]:
-    """Outcome by test. What failed is run once more by itself: several of kazoo's tests wait five
-    seconds for a server that is just coming back, and on a busy machine that is chance.
+    """Run the suite and return each test's outcome.
+
+    Failed tests are retried once, because several allow only five seconds for a server restart.
     """
     outcomes = _run(kind, out / kind, expression, nodes)
     again = _failed(outcomes)
     if again:
-        print(f"{kind}: run once more", *again, sep="\n  ")
+        print(f"{kind}: retrying", *again, sep="\n  ")
         outcomes |= _run(kind, out / f"{kind}-again", expression, nodes, again)
     print(f"{kind}: {dict(Counter(outcomes.values()))}", *_failed(outcomes), sep="\n  failed ")
     return outcomes
@@ -79,20 +79,20 @@ def _failed(outcomes: Mapping[str, str]) -> list[str]:
 def _run(
     kind: str, out: Path, expression: str, nodes: int, only: Sequence[str] = ()
 ) -> dict[str, str]:
-    """One run; pytest's own report goes to `<out>.log`."""
+    """Run pytest once, writing its report to `<out>.log`."""
     log_path, outcomes_path = out.with_suffix(".log").resolve(), out.with_suffix(".json").resolve()
     outcomes_path.unlink(missing_ok=True)
-    folder = environment("kazoo-suite", REQUIREMENTS, "--no-binary", "kazoo")
+    directory = environment("kazoo-suite", REQUIREMENTS, "--no-binary", "kazoo")
     command = [
-        *(str(folder / "bin" / "python"), "-m", "pytest", "--pyargs", "kazoo.tests"),
+        *(str(directory / "bin" / "python"), "-m", "pytest", "--pyargs", "kazoo.tests"),
         *("-p", PLUGIN, "-p", "no:cacheprovider", "-q", "--tb=short", "-rs"),
         *("--timeout", str(TEST_TIMEOUT_S)),
         *(("-k", expression) if expression else ()),
     ]
-    with tempfile.TemporaryDirectory() as folder, log_path.open("w") as log:
+    with tempfile.TemporaryDirectory() as directory, log_path.open("w") as log:
         done = subprocess.run(
             command,
-            cwd=folder,
+            cwd=directory,
             env=_variables(kind, outcomes_path, nodes, only),
             stdout=log,
             stderr=subprocess.STDOUT,
@@ -107,7 +107,8 @@ def _run(
 
 def _variables(kind: str, outcomes: Path, nodes: int, only: Sequence[str]) -> dict[str, str]:
     search = filter(
-        None, [str(NODE_FOLDER), str(NODE_FOLDER.parent / "tests"), os.environ.get("PYTHONPATH")]
+        None,
+        [str(NODE_DIRECTORY), str(NODE_DIRECTORY.parent / "tests"), os.environ.get("PYTHONPATH")],
     )
     return {
         **os.environ,
@@ -119,15 +120,15 @@ def _variables(kind: str, outcomes: Path, nodes: int, only: Sequence[str]) -> di
         "RAFTKEEPER_PYTHON": os.environ.get("RAFTKEEPER_PYTHON", sys.executable),
         "ZOOKEEPER_VERSION": "3.9.7",
         "ZOOKEEPER_CLUSTER_SIZE": str(nodes),
-        # Of its own accord kazoo skips a test of the server's version outside of CI.
+        # kazoo skips its server version test outside of CI.
         "CI": "true",
     }
 
 
 def compare(theirs: Mapping[str, str], ours: Mapping[str, str], nodes: int = 1) -> list[str]:
-    """What passes on ZooKeeper and not here; then what makes the comparison say less than it seems."""
+    """Return the regressions against ZooKeeper, followed by anything that weakens the comparison."""
     worse = [
-        f"passes on ZooKeeper, {ours[test]} here: {test}"
+        f"passes on ZooKeeper, {ours[test]} on RaftKeeper: {test}"
         for test, outcome in sorted(theirs.items())
         if outcome == "passed" and ours.get(test, "passed") != "passed"
     ]
@@ -138,7 +139,7 @@ def compare(theirs: Mapping[str, str], ours: Mapping[str, str], nodes: int = 1) 
         if outcome == "skipped" and not any(name in listed for name in names(test))
     ]
     failing = [
-        f"fails on ZooKeeper, so it shows nothing; skips.toml should say why: {test}"
+        f"fails on ZooKeeper; add it to skips.toml with a reason: {test}"
         for test, outcome in sorted(theirs.items())
         if outcome == "failed"
     ]

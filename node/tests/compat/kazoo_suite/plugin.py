@@ -1,8 +1,7 @@
-"""The adapter: gives kazoo's test harness our servers in the place of those it would start itself.
+"""A pytest plugin that makes kazoo's test harness use our server launchers.
 
-kazoo's harness asks the class `kazoo.testing.common.ZookeeperCluster` for servers to start, stop and
-destroy; this pytest plugin puts another module there before the harness is imported, so that the tests
-themselves stay as they are. Which server it is comes by the environment; outcomes go to a file.
+It replaces `kazoo.testing.common.ZookeeperCluster` before the harness is imported, so the tests run
+unmodified. Environment variables select the server and the file for the outcomes.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from .plugin_names import NODES_VARIABLE, ONLY_VARIABLE, OUTCOMES_VARIABLE, PEER
 from .skips import load_skips, names
 
 SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
-"""What kazoo's own harness gives its servers: the super user's password is `test`."""
+"""The digest of `super:test`, as configured by kazoo's own harness."""
 
 SETTINGS = ServerProfile(super_digest=SUPER_DIGEST, java_heap="512m", reconfig=True)
 
@@ -32,42 +31,43 @@ _outcomes: dict[str, str] = {}
 
 
 class ManagedServer:
-    """One server as kazoo's tests know it."""
+    """A server with the interface that kazoo's tests expect."""
 
-    def __init__(self, peer: Server) -> None:
-        self._peer = peer
+    def __init__(self, server: Server) -> None:
+        self._server = server
 
     @property
     def running(self) -> bool:
-        return self._peer.running
+        return self._server.running
 
     @property
     def address(self) -> str:
-        return self._peer.address
+        return self._server.address
 
     def run(self) -> None:
-        """Starts it again, on the port and data it had before it was stopped."""
-        if not self._peer.running:
-            self._peer.start()
+        """Start the server, or restart it with its previous port and data."""
+        if not self._server.running:
+            self._server.start()
 
     def stop(self) -> None:
-        self._peer.stop()
+        self._server.stop()
 
     def get_logs(self) -> list[str]:
-        return [self._peer.log_tail()]
+        return [self._server.log_tail()]
 
 
 class Cluster:
-    """One server, or several as an ensemble; what kazoo's harness may set is settled by SETTINGS.
+    """A standalone server or an ensemble, with the interface that kazoo's tests expect.
 
-    But for one thing: its test of clients that only read wants servers that allow it.
+    kazoo's settings are ignored in favor of `SETTINGS`, except for the one that enables read-only
+    mode.
     """
 
     def __init__(self, configuration_entries: Sequence[str] = (), **_settings: Any) -> None:
         self._settings = replace(
             SETTINGS, read_only_mode="localSessionsEnabled=true" in configuration_entries
         )
-        self._peer = self._make()
+        self._server = self._make()
 
     def __getitem__(self, number: int) -> ManagedServer:
         return self._servers[number]
@@ -76,38 +76,38 @@ class Cluster:
         return iter(self._servers)
 
     def start(self) -> None:
-        """Those that do not run; members of an ensemble need each other to serve."""
-        silent = [peer for peer in self._members if not peer.running]
-        for peer in silent:
-            peer.launch()
-        for peer in silent:
-            peer.wait_until_ready()
+        """Start all stopped members before waiting for any, because they need a quorum to become ready."""
+        stopped = [server for server in self._members if not server.running]
+        for server in stopped:
+            server.launch()
+        for server in stopped:
+            server.wait_until_ready()
 
     def terminate(self) -> None:
-        """Ends it, data and all; what is started next is a new one."""
-        self._peer.close()
-        self._peer = self._make()
+        """Stop the cluster and delete its data."""
+        self._server.close()
+        self._server = self._make()
 
     def get_logs(self) -> list[str]:
         return [log for server in self for log in server.get_logs()]
 
     def _make(self) -> Server | Ensemble:
         nodes = int(os.environ[NODES_VARIABLE])
-        peer = make(os.environ[PEER_VARIABLE], self._settings, nodes)
-        self._members = peer.members if isinstance(peer, Ensemble) else (peer,)
+        server = make(os.environ[PEER_VARIABLE], self._settings, nodes)
+        self._members = server.members if isinstance(server, Ensemble) else (server,)
         self._servers = [ManagedServer(member) for member in self._members]
-        return peer
+        return server
 
 
 def pytest_configure() -> None:
-    """Before anything of kazoo is imported."""
+    """Install the replacement module before kazoo is imported."""
     common = ModuleType("kazoo.testing.common")
     common.ZookeeperCluster = Cluster  # type: ignore[attr-defined]
     sys.modules["kazoo.testing.common"] = common
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Marks what skips.toml names; an entry that names nothing is an error, in a whole run."""
+    """Apply skips.toml. In a full run, an entry that matches no test is an error."""
     only = set(filter(None, os.environ.get(ONLY_VARIABLE, "").split("\n")))
     if only:
         items[:] = [item for item in items if names(item.nodeid)[0] in only]
@@ -119,11 +119,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                 item.add_marker(pytest.mark.skip(reason=skips[name]))
                 unused.discard(name)
     if unused and not only and not config.option.keyword:
-        raise pytest.UsageError(f"skips.toml names tests that are not there: {sorted(unused)}")
+        raise pytest.UsageError(f"skips.toml lists tests that do not exist: {sorted(unused)}")
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """A test passes if its call does and neither its setup nor its teardown fails."""
+    """Record a test as passed only if its setup, call and teardown all succeed."""
     name = names(report.nodeid)[0]
     if report.outcome == "failed":
         _outcomes[name] = "failed"

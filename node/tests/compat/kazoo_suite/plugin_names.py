@@ -1,15 +1,15 @@
-"""What the command that runs the suite and the plugin inside it agree on."""
+"""Names shared by the suite's runner and its pytest plugin."""
 
 PLUGIN = "tests.compat.kazoo_suite.plugin"
 
 PEER_VARIABLE = "RAFTKEEPER_SUITE_PEER"
-"""Which server, by its name in `peers.PEERS`."""
+"""The kind of server, a key of `harness.cluster.SERVERS`."""
 
 OUTCOMES_VARIABLE = "RAFTKEEPER_SUITE_OUTCOMES"
-"""Where the plugin writes the outcome of each test, as JSON."""
+"""The file to which the plugin writes each test's outcome, as JSON."""
 
 ONLY_VARIABLE = "RAFTKEEPER_SUITE_ONLY"
-"""The tests to run, one a line; all if it is empty."""
+"""The tests to run, one per line. Empty for all."""
 
 NODES_VARIABLE = "RAFTKEEPER_SUITE_NODES"
-"""How many servers: 1, or the size of an ensemble."""
+"""The number of servers: 1, or the size of the ensemble."""

@@ -1,4 +1,4 @@
-"""The tests of kazoo that run against neither server, as `skips.toml` lists them with their reasons."""
+"""Reads skips.toml, the list of kazoo tests that are skipped on both servers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ SKIPS = Path(__file__).with_name("skips.toml")
 
 
 def load_skips(nodes: int = 1) -> dict[str, str]:
-    """Test, class or file → why it runs against neither server, alone or in an ensemble."""
+    """Return the skip reasons by test, class or file, for a cluster of this size."""
     where = "alone" if nodes == 1 else "ensemble"
     return {
         entry["test"]: entry["reason"]
@@ -19,6 +19,6 @@ def load_skips(nodes: int = 1) -> dict[str, str]:
 
 
 def names(nodeid: str) -> list[str]:
-    """`file::class::test`, `file::class` and `file` of a test, whatever folder it is in."""
+    """Return a test's names, most specific first: `file::class::test`, `file::class` and `file`."""
     parts = nodeid.rpartition("/")[2].split("::")
     return ["::".join(parts[:count]) for count in range(len(parts), 0, -1)]

@@ -1,1 +1,1 @@
-"""Logins by SASL, beside a ZooKeeper and with a real Kerberos."""
+"""SASL authentication tests, compared with ZooKeeper and using a real Kerberos KDC."""

@@ -1,4 +1,7 @@
-"""Logs in with kazoo: address, mechanism, user, password, and a CA for TLS. Prints whose a znode is that it makes."""
+"""Authenticates with kazoo, creates a znode and prints the identity in its ACL.
+
+Arguments: address, mechanism, user, password, and the CA file for TLS.
+"""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""A Kerberos of its own on loopback: Debian's KDC with a new realm, and keytabs for who is in it."""
+"""A private Kerberos KDC on loopback, with a new realm and keytabs for its principals."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ kdc_tcp_listen = 127.0.0.1:{port}
 
 
 class Kdc(Process):
-    """`with Kdc(directory) as kdc:` runs it; `environment` makes a program of MIT's libraries use it."""
+    """An MIT Kerberos KDC process. Programs that run with its `environment` use it."""
 
     kind = "krb5kdc"
 
@@ -67,7 +67,7 @@ class Kdc(Process):
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """Inside, it takes connections and answers none."""
+        """Freeze the KDC for the duration of the block, so that requests to it hang."""
         self.freeze()
         try:
             yield
@@ -75,14 +75,14 @@ class Kdc(Process):
             self.thaw()
 
     def keytab(self, principal: str) -> Path:
-        """A file with the key of a new principal, which has no password."""
+        """Create a principal with a random key and return its keytab."""
         file = self.directory / f"{principal.replace('/', '-')}.keytab"
         self._run("kadmin.local", "-r", REALM, "addprinc", "-randkey", principal)
         self._run("kadmin.local", "-r", REALM, "ktadd", "-k", str(file), principal)
         return file
 
     def ticket(self, principal: str, keytab: Path) -> Path:
-        """A cache with a ticket, as a person has one after kinit."""
+        """Run kinit and return the path of the credential cache."""
         file = keytab.with_suffix(".cache")
         self._run("kinit", "-k", "-t", str(keytab), "-c", f"FILE:{file}", principal)
         return file
@@ -101,20 +101,20 @@ class Kdc(Process):
             raise ProcessError(f"{' '.join(command)}:\n{done.stdout}{done.stderr}")
 
 
-def why_not() -> str:
-    """What is missing on this machine; empty if nothing is."""
+def missing_requirement() -> str:
+    """Return a message that names the missing Kerberos program, or "" if all are installed."""
     missing = [name for name in PROGRAMS if not _path(name)]
     packages = "krb5-kdc krb5-admin-server krb5-user libkrb5-dev"
-    return f"{missing[0]} is missing; `apt-get install {packages}` brings it" if missing else ""
+    return f"{missing[0]} not found. Install it with: apt-get install {packages}" if missing else ""
 
 
 def _program(name: str) -> str:
     found = _path(name)
     if not found:
-        raise ProcessError(why_not())
+        raise ProcessError(missing_requirement())
     return found
 
 
 def _path(name: str) -> str | None:
-    """Debian puts the servers where only root looks."""
+    """Find a program, also searching the sbin directories in which Debian installs the servers."""
     return shutil.which(name, path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin")

@@ -1,4 +1,4 @@
-"""Who may log in at the servers of a test, and how a client in Java and both kinds of servers are told."""
+"""SASL test credentials, and the matching configuration for Java clients, ZooKeeper and RaftKeeper."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ PASSWORDS = {"roger": "muscadet", "root": 'a "top" secret', "zoë": "œuf"}
 
 @dataclass(slots=True)
 class Logins:
-    """Who may log in, and how a client and both kinds of servers are told."""
+    """Creates principals, JAAS files and server profiles for a test."""
 
     directory: Path
     kdc: Kdc
     keytabs: dict[str, Path] = field(default_factory=dict)
 
     def kerberos(self, principal: str) -> str:
-        """The options of Java's login module for it."""
+        """Return the JAAS module configuration for a Kerberos principal."""
         if principal not in self.keytabs:
             self.keytabs[principal] = self.kdc.keytab(principal)
         return (
@@ -33,7 +33,7 @@ class Logins:
         )
 
     def jaas(self, section: str, module: str) -> str:
-        """The Java properties that make a program use this module. With fips-mode there are no passwords."""
+        """Return the Java properties that select a JAAS module. FIPS mode is off, because it disables DIGEST-MD5."""
         file = self.directory / f"{section}-{abs(hash(module))}.jaas"
         file.write_text(f"{section} {{ {module} }};\n", encoding="utf-8")
         return (
@@ -42,7 +42,10 @@ class Logins:
         )
 
     def settings(self, mechanism: str, *, short: bool = False) -> ServerProfile:
-        """Of both kinds of servers. `short`: hosts and realms are left out of names, and a rule changes one."""
+        """Return a server profile for a mechanism.
+
+        With `short`, names lose their host and realm, and one is mapped by a rule.
+        """
         rules = "RULE:[2:$1;$2](.*;worker)s/;.*/x/DEFAULT" if short else "DEFAULT"
         users = self.directory / "users"
         users.write_text("".join(f"{user}:{word}\n" for user, word in PASSWORDS.items()))
@@ -80,5 +83,5 @@ class Logins:
 
 
 def python_path() -> str:
-    """That of this process, and the packages for SASL."""
+    """Return this process's PYTHONPATH with the SASL packages prepended."""
     return os.pathsep.join([str(packages()), *os.environ.get("PYTHONPATH", "").split(os.pathsep)])

@@ -1,4 +1,4 @@
-"""The Python packages of `requirements.txt`, in a folder for PYTHONPATH. They are compiled, so it is done once."""
+"""Install the packages of `requirements.txt` into a cached directory for PYTHONPATH, so they are compiled only once."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 
 
 def packages() -> Path:
-    """The folder; it appears whole or not at all."""
+    """Return the package directory, installing it atomically on first use."""
     version = hashlib.sha256(REQUIREMENTS.read_bytes()).hexdigest()[:12]
-    folder = cache_directory() / f"sasl-{version}"
-    if not folder.exists():
-        folder.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=folder.parent) as aside:
-            target = Path(aside) / "packages"
+    directory = cache_directory() / f"sasl-{version}"
+    if not directory.exists():
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=directory.parent) as staging:
+            target = Path(staging) / "packages"
             subprocess.run(
                 [
                     *(sys.executable, "-m", "pip", "install", "--quiet", "--require-hashes"),
@@ -28,5 +28,5 @@ def packages() -> Path:
                 ],
                 check=True,
             )
-            target.rename(folder)
-    return folder
+            target.rename(directory)
+    return directory

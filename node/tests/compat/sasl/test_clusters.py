@@ -1,4 +1,4 @@
-"""HBase and Kafka log in with Kerberos, and lose nothing when the member that they speak to is killed."""
+"""HBase and Kafka authenticate with Kerberos and lose no data when the member they are connected to is killed."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from subprocess import PIPE
 
 import pytest
 from tests.compat.java.compiler import compile_into
-from tests.compat.sasl.kdc import REALM, Kdc, why_not
+from tests.compat.sasl.kdc import REALM, Kdc, missing_requirement
 from tests.compat.sasl.logins import Logins
 
 from harness.cluster import Ensemble, Server, make
@@ -18,7 +18,7 @@ from harness.cluster.zookeeper import fetch_jars, java
 pytestmark = [
     pytest.mark.compat,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(bool(why_not()), reason=why_not()),
+    pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement()),
 ]
 
 HERE = Path(__file__).resolve().parent
@@ -27,8 +27,8 @@ READABLE = "1,s{'world,'anyone}"
 
 
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_hbase_goes_on(kind: str, tmp_path: Path) -> None:
-    """A table is written to before, while and after a member is killed; another is made after that."""
+def test_hbase_survives_member_failure(kind: str, tmp_path: Path) -> None:
+    """Write to a table before, during and after the failure, then create a second table."""
     own = "31,s{'sasl,'hbase}"
     assert run(kind, tmp_path, "hbase", "Rows") == [
         "lost: 0 and 0",
@@ -38,8 +38,8 @@ def test_hbase_goes_on(kind: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_kafka_goes_on(kind: str, tmp_path: Path) -> None:
-    """A topic is written to before, while and after a member is killed; another is made after that."""
+def test_kafka_survives_member_failure(kind: str, tmp_path: Path) -> None:
+    """Write to a topic before, during and after the failure, then create a second topic."""
     own = "31,s{'sasl,'kafka}"
     assert run(kind, tmp_path, "kafka", "Records") == [
         "lost: 0 and 0",
@@ -49,7 +49,7 @@ def test_kafka_goes_on(kind: str, tmp_path: Path) -> None:
 
 
 def run(kind: str, directory: Path, user: str, program: str) -> list[str]:
-    """What the program says at its end. It logs in as `user`; whoever does not log in is refused."""
+    """Run the program as `user` against an ensemble that requires SASL, and return its output."""
     jars = fetch_jars(HERE / user / "pom.xml", user)
     compile_into(directory, HERE / user, jars)
     log_path = directory / "program.log"

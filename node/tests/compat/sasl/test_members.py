@@ -1,4 +1,4 @@
-"""Members that prove who they are by Kerberos, with a real KDC."""
+"""Kerberos authentication between members, tested with a real KDC."""
 
 import asyncio
 import threading
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.compat.sasl.kdc import REALM, Kdc, why_not
+from tests.compat.sasl.kdc import REALM, Kdc, missing_requirement
 from tests.compat.sasl.logins import python_path
 from tests.compat.sasl.packages import packages
 from tests.integration.peer_nodes import Node, on_uvloop, stop
@@ -32,7 +32,7 @@ MEMBERS = f"keeper/*@{REALM}"
 def _kdc(
     tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Kdc]:
-    if missing := why_not():
+    if missing := missing_requirement():
         pytest.skip(missing)
     monkeypatch.syspath_prepend(packages())
     with Kdc(tmp_path_factory.mktemp("kdc")) as kdc:
@@ -42,7 +42,7 @@ def _kdc(
 
 
 def tickets(kdc: Kdc, name: str) -> Tickets:
-    """Of a new principal, which takes members."""
+    """Create a principal and return its Kerberos credentials, configured to accept members."""
     principal = f"{name}@{REALM}"
     keytab = str(kdc.keytab(principal))
     return open_tickets(
@@ -50,8 +50,10 @@ def tickets(kdc: Kdc, name: str) -> Tickets:
     )
 
 
-def test_ensemble_needs_no_secret_and_outlives_the_kdc(kdc: Kdc, tmp_path: Path) -> None:
-    """A killed leader comes back. Links that are up need the KDC no more."""
+def test_kerberos_ensemble_needs_no_secret_and_survives_kdc_outage(
+    kdc: Kdc, tmp_path: Path
+) -> None:
+    """A killed leader rejoins, and established connections do not need the KDC."""
     ensemble = Ensemble(tmp_path, peer_kerberos_members=MEMBERS)
     for number, node in ensemble.nodes.items():
         principal = f"keeper/host-{number}@{REALM}"
@@ -77,8 +79,7 @@ def test_ensemble_needs_no_secret_and_outlives_the_kdc(kdc: Kdc, tmp_path: Path)
 
 @pytest.mark.parametrize("purpose", list(Purpose))
 @on_uvloop
-async def test_stranger_without_a_ticket_gets_a_refusal(kdc: Kdc, purpose: Purpose) -> None:
-    """Whatever it wants."""
+async def test_peer_without_ticket_is_rejected(kdc: Kdc, purpose: Purpose) -> None:
     one = await Node(1, tickets=tickets(kdc, "keeper/a")).serve()
     for ticket in (b"", b"no ticket"):
         _, refused = await write(one.port, hello(purpose), pack({"token": ticket}))
@@ -94,10 +95,10 @@ async def test_stranger_without_a_ticket_gets_a_refusal(kdc: Kdc, purpose: Purpo
     [("hbase/b", OURS, "ticket"), ("", OURS, "ticket"), ("keeper/b", THEIRS, "secret")],
 )
 @on_uvloop
-async def test_each_proof_is_needed_whoever_dials(
+async def test_ticket_and_secret_are_required_in_both_directions(
     kdc: Kdc, tmp_path: Path, name: str, word: str, cause: str
 ) -> None:
-    """Another principal of the realm, a node without Kerberos, and a member with a wrong secret."""
+    """Cover another principal of the realm, a node without Kerberos and a member with the wrong secret."""
     one = await Node(
         1, tickets=tickets(kdc, "keeper/a"), secret_file=secret(tmp_path, OURS)
     ).serve()
@@ -115,8 +116,8 @@ async def test_each_proof_is_needed_whoever_dials(
 
 
 @on_uvloop
-async def test_ticket_that_was_overheard_lets_nobody_in(kdc: Kdc) -> None:
-    """Even if the acceptor has never seen it: only its owner can sign."""
+async def test_intercepted_ticket_is_rejected(kdc: Kdc) -> None:
+    """Only the ticket's owner can sign the handshake, so this holds even if the ticket was never used."""
     own = tickets(kdc, "keeper/a")
     one = await Node(1, tickets=own).serve()
     ticket, _ = await tickets(kdc, "keeper/b").get_ticket(own.principal)
@@ -129,8 +130,7 @@ async def test_ticket_that_was_overheard_lets_nobody_in(kdc: Kdc) -> None:
     await stop(one)
 
 
-def test_proof_and_signature_are_good_for_one_connection(kdc: Kdc) -> None:
-    """So somebody who listens, or only says the name of a member, gains nothing."""
+def test_proof_and_signature_are_bound_to_one_connection(kdc: Kdc) -> None:
     one, two = tickets(kdc, "keeper/a"), tickets(kdc, "keeper/b")
     ticket, sign = asyncio.run(one.get_ticket(two.principal))
     proof, verify = two.accept(ticket)
@@ -145,8 +145,8 @@ def test_proof_and_signature_are_good_for_one_connection(kdc: Kdc) -> None:
 
 
 @on_uvloop
-async def test_kdc_that_hangs_is_named_and_asked_once(kdc: Kdc) -> None:
-    """Attempts to dial go on, and must not pile up threads."""
+async def test_unresponsive_kdc_is_reported_and_queried_once(kdc: Kdc) -> None:
+    """Repeated connection attempts must not accumulate threads."""
     one = tickets(kdc, "keeper/a")
     with kdc.paused():
         before = set(threading.enumerate())
@@ -158,8 +158,7 @@ async def test_kdc_that_hangs_is_named_and_asked_once(kdc: Kdc) -> None:
     assert await one.get_ticket(one.principal)
 
 
-def test_keytab_without_the_key_ends_the_start(kdc: Kdc) -> None:
-    """With the name of the setting."""
+def test_keytab_without_key_fails_startup(kdc: Kdc) -> None:
     keytab = str(kdc.keytab(f"other@{REALM}"))
     with pytest.raises(NodeError, match=r"peer\.kerberos_keytab"):
         open_tickets(Peer(kerberos_keytab=keytab, kerberos_principal=f"keeper/a@{REALM}"))

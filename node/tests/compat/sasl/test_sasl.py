@@ -1,4 +1,4 @@
-"""Clients that log in by SASL, with a password or by Kerberos, find what they find at a ZooKeeper."""
+"""Clients that authenticate with SASL (password or Kerberos) get the same results as from ZooKeeper."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from tests.compat.java.compiler import compile_into
-from tests.compat.sasl.kdc import REALM, Kdc, why_not
+from tests.compat.sasl.kdc import REALM, Kdc, missing_requirement
 from tests.compat.sasl.logins import PASSWORDS, SERVICE, Logins, python_path
 
 from harness.cluster import Node, make
@@ -24,7 +24,7 @@ RUN_DEADLINE_S = 120.0
 
 @pytest.fixture(name="logins", scope="module")
 def _logins(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Logins]:
-    if missing := why_not():
+    if missing := missing_requirement():
         pytest.skip(missing)
     directory = tmp_path_factory.mktemp("kdc")
     with Kdc(directory) as kdc:
@@ -38,12 +38,21 @@ def _classes(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-def ask(classes: Path, address: str, options: str, mine: str, theirs: str) -> str:
-    """What ZooKeeper's own client is told."""
+def run_java_client(
+    classes: Path, address: str, options: str, own_path: str, other_path: str
+) -> str:
+    """Run ZooKeeper's Java client and return its output."""
     done = subprocess.run(
         [
             *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", *options.split()),
-            *("-cp", f"{classes}:{jars()}/*", "raftkeeper.compat.Login", address, mine, theirs),
+            *(
+                "-cp",
+                f"{classes}:{jars()}/*",
+                "raftkeeper.compat.Login",
+                address,
+                own_path,
+                other_path,
+            ),
         ],
         capture_output=True,
         text=True,
@@ -54,8 +63,8 @@ def ask(classes: Path, address: str, options: str, mine: str, theirs: str) -> st
     return done.stdout
 
 
-def password_of(user: str, password: str) -> str:
-    """The options of ZooKeeper's login module."""
+def digest_login_module(user: str, password: str) -> str:
+    """Return the JAAS entry for ZooKeeper's DigestLoginModule."""
     escaped = password.replace('"', '\\"')
     return (
         f'org.apache.zookeeper.server.auth.DigestLoginModule required username="{user}" '
@@ -64,40 +73,50 @@ def password_of(user: str, password: str) -> str:
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_passwords(logins: Logins, classes: Path, nodes: int) -> None:
-    """Of known users, of the one who passes every ACL, wrong ones, and none."""
-    told = {}
+def test_password_authentication_matches_zookeeper(
+    logins: Logins, classes: Path, nodes: int
+) -> None:
+    """Cover known users, the superuser, wrong credentials and no credentials."""
+    outputs = {}
     for kind in ("zookeeper", "raftkeeper"):
         with make(kind, logins.settings("password"), nodes) as servers:
             address = servers.address.replace("127.0.0.1", "localhost")
-            told[kind] = [
-                ask(classes, address, logins.jaas("Client", password_of(*who)), f"/{n}", "/0")
-                for n, who in enumerate([*PASSWORDS.items(), ("roger", "guess"), ("x", "y")])
-            ] + [ask(classes, address, "-Dnobody", "/nobody", "/0")]
-    assert told["raftkeeper"] == told["zookeeper"]
-    assert "roger" in told["raftkeeper"][0]
+            outputs[kind] = [
+                run_java_client(
+                    classes,
+                    address,
+                    logins.jaas("Client", digest_login_module(*identity)),
+                    f"/{n}",
+                    "/0",
+                )
+                for n, identity in enumerate([*PASSWORDS.items(), ("roger", "guess"), ("x", "y")])
+            ] + [run_java_client(classes, address, "-Dnobody", "/nobody", "/0")]
+    assert outputs["raftkeeper"] == outputs["zookeeper"]
+    assert "roger" in outputs["raftkeeper"][0]
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("short", [False, True])
-def test_tickets(logins: Logins, classes: Path, nodes: int, *, short: bool) -> None:
-    """Of a service on a host, and of a person."""
-    told = {}
-    modules = [logins.kerberos(f"{who}@{REALM}") for who in ("hbase/worker", "alice")]
+def test_kerberos_authentication_matches_zookeeper(
+    logins: Logins, classes: Path, nodes: int, *, short: bool
+) -> None:
+    """Cover a service principal and a user principal."""
+    outputs = {}
+    modules = [logins.kerberos(f"{identity}@{REALM}") for identity in ("hbase/worker", "alice")]
     for kind in ("zookeeper", "raftkeeper"):
         with make(kind, logins.settings("kerberos", short=short), nodes) as servers:
             address = servers.address.replace("127.0.0.1", "localhost")
-            told[kind] = [
-                ask(classes, address, logins.jaas("Client", module), f"/{number}", "/0")
+            outputs[kind] = [
+                run_java_client(classes, address, logins.jaas("Client", module), f"/{number}", "/0")
                 for number, module in enumerate(modules)
             ]
-    assert told["raftkeeper"] == told["zookeeper"]
-    assert ("hbase/worker@" in told["raftkeeper"][0]) is not short
+    assert outputs["raftkeeper"] == outputs["zookeeper"]
+    assert ("hbase/worker@" in outputs["raftkeeper"][0]) is not short
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_kazoo_logs_in(logins: Logins, nodes: int) -> None:
-    """By both ways at the same servers, which a ZooKeeper cannot."""
+def test_kazoo_authenticates_with_password_and_kerberos(logins: Logins, nodes: int) -> None:
+    """The same servers accept both mechanisms, which ZooKeeper does not support."""
     logins.kerberos(f"alice@{REALM}")
     ticket = logins.kdc.ticket(f"alice@{REALM}", logins.keytabs[f"alice@{REALM}"])
     logins.kerberos(SERVICE)
@@ -110,13 +129,14 @@ def test_kazoo_logs_in(logins: Logins, nodes: int) -> None:
     assert f"'alice@{REALM}'" in by_ticket
 
 
-def test_kazoo_logs_in_over_tls(logins: Logins, tmp_path: Path) -> None:
-    """With a CA and no certificate of its own."""
+def test_kazoo_authenticates_over_tls_without_client_certificate(
+    logins: Logins, tmp_path: Path
+) -> None:
     settings = logins.settings("password")
     with Node(tmp_path, tls=True, auth_sasl_users_file=logins.directory / "users") as node:
         address, ca = f"localhost:{node.tls_port}", str(node.authority.file)
-        who = _kazoo(settings.environment, address, "DIGEST-MD5", "roger", "muscadet", ca)
-    assert "'roger'" in who
+        identity = _kazoo(settings.environment, address, "DIGEST-MD5", "roger", "muscadet", ca)
+    assert "'roger'" in identity
 
 
 def _kazoo(environment: Mapping[str, str], *arguments: str) -> str:

@@ -1,1 +1,1 @@
-"""Clients of others over TLS: kazoo, and ZooKeeper's own C client."""
+"""TLS tests with third-party clients: kazoo and ZooKeeper's C client."""

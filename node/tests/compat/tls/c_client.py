@@ -1,6 +1,7 @@
-"""Builds a program with ZooKeeper's C client and OpenSSL.
+"""Build a test program with ZooKeeper's C client and OpenSSL.
 
-Debian's library is built without TLS, so its source is compiled once more, into the user's cache.
+Debian's library is built without TLS, so the client is recompiled from Debian's source package,
+which is cached in the user's cache directory.
 """
 
 import os
@@ -14,9 +15,9 @@ from harness.cluster.process import cache_directory
 
 PROGRAM = Path(__file__).with_name("client.c")
 BUILD_DEADLINE_S = 600.0
-NEEDED = ("apt-get", "dpkg", "dpkg-source", "gcc")
+REQUIRED_TOOLS = ("apt-get", "dpkg", "dpkg-source", "gcc")
 
-# What the source's configure would find on any Linux. OpenSSL 3 has no FIPS_mode any more.
+# The definitions that `configure` would generate on Linux. OpenSSL 3 removed FIPS_mode.
 CONFIG = """
 #define PACKAGE_STRING "ZooKeeper's C client with TLS"
 #define FIPS_mode() 0
@@ -38,28 +39,32 @@ CONFIG = """
 )
 
 
-def why_not() -> str:
-    """What is missing to build it; '' for nothing."""
-    if missing := [name for name in NEEDED if not shutil.which(name)]:
-        return f"no {missing[0]}: the C client is built from Debian's source package"
+def missing_requirement() -> str:
+    """Return the missing build requirement, or an empty string if there is none."""
+    if missing := [name for name in REQUIRED_TOOLS if not shutil.which(name)]:
+        return f"{missing[0]} is not installed; it is needed to build the C client from Debian's source package"
     if not Path("/usr/include/openssl/ssl.h").exists():
-        return "OpenSSL's headers are missing; `apt-get install libssl-dev` brings them"
+        return "OpenSSL headers are missing; run `apt-get install libssl-dev`"
     return ""
 
 
 def build(into: Path) -> Path:
-    """The program, for this run. Raises ProcessError."""
+    """Build the program and return its path.
+
+    Raises:
+        ProcessError: A download or the compilation failed.
+    """
     source = _source()
     client = next(source.glob("*/zookeeper-client/zookeeper-client-c"))
-    library = next(source.rglob("libzookeeper_mt.a"))  # has the records that Java would generate
+    library = next(source.rglob("libzookeeper_mt.a"))  # provides the generated Jute records
     program = into / "client"
     names = ("zookeeper", "recordio", "zk_log", "zk_hashtable", "mt_adaptor", "addrvec")
     _run(
         into,
         *("gcc", "-w", "-O1", "-DTHREADED", "-D_GNU_SOURCE", "-o", program),
         *("-include", source / "config.h", "-include", "poll.h", "-include", "netinet/tcp.h"),
-        *(f"-I{folder}" for folder in (source, source / "usr/include/zookeeper")),
-        *(f"-I{client / folder}" for folder in ("include", "src")),
+        *(f"-I{directory}" for directory in (source, source / "usr/include/zookeeper")),
+        *(f"-I{client / directory}" for directory in ("include", "src")),
         *(PROGRAM, *(client / "src" / f"{name}.c" for name in names)),
         *sorted((client / "src/hashtable").glob("hashtable*.c")),
         *(library, "-lssl", "-lcrypto", "-lpthread", "-lm"),
@@ -68,15 +73,15 @@ def build(into: Path) -> Path:
 
 
 def _source() -> Path:
-    """Debian's source of ZooKeeper and its library, unpacked; fetched on the first call."""
-    folder = cache_directory() / "zookeeper-c-client"
-    if not folder.exists():
-        folder.parent.mkdir(parents=True, exist_ok=True)
-        unfinished = Path(tempfile.mkdtemp(dir=folder.parent))
-        _fetch(unfinished)
-        (unfinished / "config.h").write_text(CONFIG)
-        unfinished.rename(folder)
-    return folder
+    """Return the unpacked Debian source and library of ZooKeeper, downloading them on first use."""
+    directory = cache_directory() / "zookeeper-c-client"
+    if not directory.exists():
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        staging = Path(tempfile.mkdtemp(dir=directory.parent))
+        _fetch(staging)
+        (staging / "config.h").write_text(CONFIG)
+        staging.rename(directory)
+    return directory
 
 
 def _fetch(into: Path) -> None:
@@ -91,20 +96,20 @@ def _fetch(into: Path) -> None:
     site, release = next(line.split() for line in found.splitlines() if "-" not in line.split()[1])
     sources = into / "sources.list"
     sources.write_text(f"deb-src {site} {release} main\n")
-    only_ours = (
+    apt_options = (
         *("-q", "-o", f"Dir::Etc::sourcelist={sources}", "-o", "Dir::Etc::sourceparts=/dev/null"),
         *("-o", f"Dir::State::lists={lists}"),
     )
-    _run(into, "apt-get", *only_ours, "update")
-    _run(into, "apt-get", *only_ours, "source", "zookeeper")
+    _run(into, "apt-get", *apt_options, "update")
+    _run(into, "apt-get", *apt_options, "source", "zookeeper")
     _run(into, "apt-get", "download", "libzookeeper-mt-dev")
     _run(into, "dpkg", "-x", next(into.glob("*.deb")), into)
 
 
-def _run(folder: Path, *command: object) -> None:
+def _run(directory: Path, *command: object) -> None:
     done = subprocess.run(
-        [str(word) for word in command],
-        cwd=folder,
+        [str(argument) for argument in command],
+        cwd=directory,
         env={**os.environ, "LC_ALL": "C"},
         capture_output=True,
         text=True,
@@ -113,5 +118,5 @@ def _run(folder: Path, *command: object) -> None:
     )
     if done.returncode != 0:
         raise ProcessError(
-            f"the C client cannot be built: {command[0]}:\n{done.stdout}{done.stderr}"
+            f"cannot build the C client: {command[0]} failed:\n{done.stdout}{done.stderr}"
         )

@@ -1,4 +1,4 @@
-"""What strangers' clients get over TLS, from a node alone and from three."""
+"""Third-party clients work over TLS, with a standalone node and with a three-member ensemble."""
 
 import subprocess
 from collections.abc import Iterator
@@ -16,17 +16,17 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
 SESSION_TIMEOUT_S = 40.0
 STALL_S = 5.0
-"""With such a session kazoo waits 8 to 13 s for a silent socket, until its next ping is due."""
+"""The response deadline. With this session timeout, a stalled kazoo waits 8 to 13 s for its next ping."""
 
 
 @dataclass(frozen=True, slots=True)
 class Servers:
-    """Where they are reached, and by which certificates."""
+    """The addresses of the servers and the certificates needed to connect."""
 
     hosts: str
     authority: CertificateAuthority
     client: Path
-    """Certificate and key of a client."""
+    """The file with the client's certificate and key."""
 
 
 @pytest.fixture(name="servers", scope="module", params=["alone", "three"])
@@ -51,7 +51,7 @@ def _servers(
 
 @pytest.fixture(name="program", scope="module")
 def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    if missing := c_client.why_not():
+    if missing := c_client.missing_requirement():
         pytest.skip(missing)
     return c_client.build(tmp_path_factory.mktemp("c"))
 
@@ -60,8 +60,8 @@ def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     "ignore:unclosed <ssl.SSLSocket:ResourceWarning",
     "ignore:Exception ignored in. <ssl.SSLSocket:pytest.PytestUnraisableExceptionWarning",
 )
-def test_kazoo_does_not_stall_behind_a_watch(servers: Servers) -> None:
-    """The event and the reply to the set that caused it come together; so do a lock's."""
+def test_kazoo_does_not_stall_after_watch_event(servers: Servers) -> None:
+    """A watch event arrives together with the response to the request that triggered it."""
     client = KazooClient(
         servers.hosts,
         timeout=SESSION_TIMEOUT_S,
@@ -84,14 +84,14 @@ def test_kazoo_does_not_stall_behind_a_watch(servers: Servers) -> None:
         client.close()
 
 
-def test_c_client_gets_a_whole_pipeline(servers: Servers, program: Path) -> None:
-    """Every answer and the watch event, on one connection."""
+def test_c_client_receives_all_pipelined_responses_over_tls(
+    servers: Servers, program: Path
+) -> None:
     certificates = f"{servers.authority.file},{servers.client},{servers.client},"
     _run_client(program, servers.hosts, certificates)
 
 
-def test_c_client_gets_as_much_without_tls(program: Path) -> None:
-    """From three members, as over TLS."""
+def test_c_client_receives_all_pipelined_responses_without_tls(program: Path) -> None:
     with make("raftkeeper", nodes=3) as ensemble:
         _run_client(program, ensemble.address)
 

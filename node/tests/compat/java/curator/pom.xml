@@ -1,7 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  What the Curator program runs with: Curator's recipes and the ZooKeeper client they bring.
-  Besides, Curator's own tests. Its few classes are compiled by javac directly (curator_client.py): a build of Maven's own would need plugins.
+  Dependencies of the Curator program and of Curator's own tests. curator_client.py compiles the sources with javac.
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
@@ -40,7 +39,7 @@
       <artifactId>curator-test</artifactId>
       <version>${curator.version}</version>
       <exclusions>
-        <!-- The launcher has all of JUnit, of one version. -->
+        <!-- The console launcher already bundles JUnit. -->
         <exclusion>
           <groupId>org.junit.jupiter</groupId>
           <artifactId>*</artifactId>

@@ -12,8 +12,8 @@ import org.apache.flink.runtime.leaderelection.ZooKeeperLeaderElectionDriverFact
 import org.apache.flink.runtime.util.ZooKeeperUtils;
 
 /**
- * Two of Flink's JobManagers, as far as they choose a leader: the second leads when the first has gone. Any
- * error that Flink calls fatal ends the process, as it ends a JobManager.
+ * Runs Flink's leader election with two candidates: the second must lead after the first closes. Like a JobManager, it
+ * exits on any fatal error.
  */
 public final class Leader {
     private static final long DEADLINE_S = 60;

@@ -20,8 +20,9 @@ import org.apache.hadoop.hbase.zookeeper.RecoverableZooKeeper;
 import org.apache.hadoop.security.UserGroupInformation;
 
 /**
- * A master and a region server with Kerberos, and a client of them. Arguments: quorum, folder, principal, keytab.
- * It writes rows until a line comes in, then through a new connection into a second table, and reads all of them.
+ * Runs a Kerberized HBase master, region server and client. Arguments: quorum, directory, principal, keytab.
+ * It writes rows until it reads a line of input, then writes to a second table over a new connection, and verifies all
+ * rows.
  */
 public final class Rows {
     private static final byte[] FAMILY = Bytes.toBytes("f");

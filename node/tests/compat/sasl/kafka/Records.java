@@ -20,8 +20,8 @@ import org.apache.kafka.common.utils.Time;
 import scala.Option;
 
 /**
- * A broker in ZooKeeper mode that logs in as its JAAS file says, and a client of it. Arguments: quorum, folder.
- * It writes records until a line comes in, then into a second topic as well, and reads all of them.
+ * Runs a Kafka broker in ZooKeeper mode, authenticated by its JAAS file, and a client. Arguments: quorum, directory.
+ * It writes records until it reads a line of input, then also writes to a second topic, and verifies all records.
  */
 public final class Records {
     private static final int MORE = 100;

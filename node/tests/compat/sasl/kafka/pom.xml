@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Kafka's last line with a ZooKeeper mode; Records.java is compiled by javac directly (test_clusters.py). -->
+<!-- The last Kafka release line with ZooKeeper mode. test_clusters.py compiles Records.java with javac. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">

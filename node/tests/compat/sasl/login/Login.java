@@ -13,7 +13,9 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Id;
 
-/** Logs in as its JAAS file says, makes a znode of its own, and reads that of another client: arguments 2 and 3. */
+/**
+ * Authenticates with its JAAS file, creates the znode in argument 2, and reads another client's znode in argument 3.
+ */
 public final class Login {
     private static final int SESSION_MS = 30_000;
     private static final int DEADLINE_S = 30;

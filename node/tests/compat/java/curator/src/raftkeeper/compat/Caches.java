@@ -10,7 +10,7 @@ import org.apache.curator.framework.recipes.cache.NodeCache;
 import org.apache.curator.framework.recipes.cache.PathChildrenCache;
 import org.apache.curator.framework.recipes.cache.TreeCache;
 
-/** Pictures of the tree that watches keep up to date: persistent recursive ones, and the older kinds. */
+/** Checks of Curator's caches, which use persistent recursive watches or one-shot watches. */
 @SuppressWarnings("deprecation")
 final class Caches {
     private Caches() {}
@@ -29,8 +29,8 @@ final class Caches {
                                     .build());
             cache.start();
             Expect.becomes(() -> cache.get(root + "/tree/old").isPresent(), "the cache fills");
-            // Each step is waited for: the cache reads a znode when it hears of it, and passes over
-            // what came and went before it could.
+            // Wait after each step: the cache reads a znode after its event, and would miss one that is already
+            // deleted.
             second.create().forPath(root + "/tree/new", new byte[] {2});
             second.create().forPath(root + "/tree/new/leaf", new byte[] {3});
             Expect.becomes(() -> seen.contains("created " + root + "/tree/new/leaf"), "a leaf");
@@ -87,7 +87,7 @@ final class Caches {
         }
     }
 
-    /** The first byte of a znode's data; -1 where there is none. */
+    /** Returns the first byte of a znode's data, or -1 if there is none. */
     static int first(ChildData node) {
         return node == null || node.getData() == null || node.getData().length == 0
                 ? -1

@@ -2,9 +2,9 @@ package raftkeeper.compat;
 
 import org.apache.curator.framework.CuratorFramework;
 
-/** One claim about a recipe. It throws when the claim does not hold. */
+/** A check of one recipe. It throws if it fails. */
 @FunctionalInterface
 interface Check {
-    /** Works below {@code root}, which is its own; {@code first} and {@code second} are two sessions. */
+    /** Runs the check below its own {@code root}, with two separate sessions. */
     void run(CuratorFramework first, CuratorFramework second, String root) throws Exception;
 }

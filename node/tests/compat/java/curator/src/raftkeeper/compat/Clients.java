@@ -6,18 +6,18 @@ import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.retry.ExponentialBackoffRetry;
 
-/** How all checks connect. */
+/** Creates the Curator clients for the checks. */
 final class Clients {
     private static final int SESSION_TIMEOUT_MS = 20_000;
     private static final int CONNECTION_TIMEOUT_MS = 15_000;
 
-    /** Flink, Druid and others end their process at the first of these. */
+    /** Unhandled background errors. Flink, Druid and others exit on the first one. */
     private static final Queue<String> UNHANDLED = new ConcurrentLinkedQueue<>();
 
     private Clients() {}
 
     static void expectNothingUnhandled() {
-        Expect.that(UNHANDLED.isEmpty(), "Curator has errors that nobody handled: " + UNHANDLED);
+        Expect.that(UNHANDLED.isEmpty(), "Curator reported unhandled errors: " + UNHANDLED);
     }
 
     static CuratorFramework open(String address) throws Exception {
@@ -35,8 +35,8 @@ final class Clients {
     }
 
     /**
-     * The client's next reads see all that others have been told is done. Without this a member may
-     * answer before it has applied the newest writes, as in ZooKeeper.
+     * Makes the client's next reads see all acknowledged writes. As in ZooKeeper, a member may otherwise serve stale
+     * data.
      */
     static void sync(CuratorFramework client) throws Exception {
         client.sync().forPath("/");

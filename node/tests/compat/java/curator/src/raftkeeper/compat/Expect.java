@@ -3,12 +3,12 @@ package raftkeeper.compat;
 import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 
-/** What a check says it expects; the message of a failure is made here. */
+/** Assertions for the checks. */
 final class Expect {
-    /** A busy machine delivers an event within milliseconds; this long means never. */
+    /** Events normally arrive within milliseconds, even on a busy machine. */
     static final long DEADLINE_S = 20;
 
-    private static final long LOOK_MS = 20;
+    private static final long POLL_MS = 20;
 
     private Expect() {}
 
@@ -26,11 +26,11 @@ final class Expect {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(DEADLINE_S);
         while (!condition.call()) {
             that(System.nanoTime() < end, claim + " (waited " + DEADLINE_S + " s)");
-            Thread.sleep(LOOK_MS);
+            Thread.sleep(POLL_MS);
         }
     }
 
-    /** The exception that {@code action} must throw. */
+    /** Runs {@code action} and returns the exception that it must throw. */
     static <E extends Exception> E thrown(Class<E> kind, Callable<?> action) throws Exception {
         try {
             action.call();

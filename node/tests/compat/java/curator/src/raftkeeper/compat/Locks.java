@@ -13,7 +13,7 @@ import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
 import org.apache.curator.framework.recipes.locks.InterProcessSemaphoreV2;
 import org.apache.curator.framework.recipes.locks.Lease;
 
-/** Mutual exclusion, made of ephemeral sequential znodes and watches. */
+/** Checks of Curator's locks, which use ephemeral sequential znodes and watches. */
 final class Locks {
     private static final int THREADS = 6;
     private static final int ROUNDS = 20;

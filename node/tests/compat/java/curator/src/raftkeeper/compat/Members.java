@@ -3,7 +3,7 @@ package raftkeeper.compat;
 import java.util.Set;
 import org.apache.curator.framework.CuratorFramework;
 
-/** What a client learns of an ensemble by itself, at its start and with default settings. */
+/** Checks that a client with default settings discovers the ensemble's members. */
 final class Members {
     private Members() {}
 
@@ -11,7 +11,7 @@ final class Members {
             throws Exception {
         Set<String> given = addresses(first);
         if (given.size() == 1) {
-            return; // a server that is alone tells nothing
+            return; // a standalone server has no member list
         }
         Expect.becomes(
                 () -> first.getCurrentConfig().getAllMembers().size() == given.size(),

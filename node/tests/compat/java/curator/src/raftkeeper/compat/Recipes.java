@@ -5,8 +5,7 @@ import java.util.Map;
 import org.apache.curator.framework.CuratorFramework;
 
 /**
- * Runs every check against the server named on the command line; one line each, and exit code 0 only
- * when all of them hold.
+ * Runs every check against the given server, printing one line per check. Exits with 0 only if all pass.
  */
 public final class Recipes {
     private static final Map<String, Check> CHECKS = new LinkedHashMap<>();
@@ -46,7 +45,7 @@ public final class Recipes {
         System.exit(failed == 0 ? 0 : 1);
     }
 
-    /** Each check has two sessions and a branch of its own. */
+    /** Runs a check with two new sessions and its own subtree. */
     private static boolean run(String address, String name, Check check) throws Exception {
         try (CuratorFramework first = Clients.open(address);
                 CuratorFramework second = Clients.open(address)) {

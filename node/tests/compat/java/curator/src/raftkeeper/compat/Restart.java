@@ -13,10 +13,10 @@ import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.framework.recipes.nodes.PersistentNode;
 import org.apache.zookeeper.CreateMode;
 
-/** Sessions, ephemerals, locks, leaders and watches outlive a restart of the server. */
+/** Checks that sessions, ephemerals, locks, leadership and watches survive a server restart. */
 @SuppressWarnings("deprecation")
 final class Restart {
-    /** Who started this program restarts the server when it reads the first, and answers with the second. */
+    /** The parent process restarts the server when it reads this line, and replies with {@code DONE}. */
     private static final String ASK = "RESTART";
 
     private static final String DONE = "RESTARTED";

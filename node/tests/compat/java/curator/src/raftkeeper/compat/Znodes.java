@@ -14,7 +14,7 @@ import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.data.Stat;
 
-/** Creating, changing and removing znodes in the ways that Curator offers. */
+/** Checks of Curator's ways to create, update and delete znodes. */
 final class Znodes {
     private static final byte[] DATA = {1, 2, 3};
 

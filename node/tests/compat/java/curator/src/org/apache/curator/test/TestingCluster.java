@@ -14,7 +14,7 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.stream.Collectors;
 import org.apache.zookeeper.ZooKeeper;
 
-/** Stands before Curator's class of this name on the class path, so that its own tests meet RaftKeeper. */
+/** Shadows Curator's class of the same name, so that its own tests run against RaftKeeper. */
 public final class TestingCluster implements Closeable {
     private final List<TestingZooKeeperServer> servers;
 
@@ -43,7 +43,9 @@ public final class TestingCluster implements Closeable {
         return specs;
     }
 
-    /** Below the range of outgoing connections, one of which could take it before the member binds. */
+    /**
+     * Picks a port below the ephemeral range, so that no outgoing connection takes it before the member binds.
+     */
     private static int freePort() {
         while (true) {
             int port = ThreadLocalRandom.current().nextInt(10_000, 32_000);
@@ -56,7 +58,9 @@ public final class TestingCluster implements Closeable {
         }
     }
 
-    /** All run then: the first start of an ensemble needs each member, and a test of Curator starts three of five. */
+    /**
+     * Starts all members first: bootstrapping needs every member, but one Curator test starts only three of five.
+     */
     public List<TestingZooKeeperServer> getServers() throws Exception {
         start();
         return servers;
@@ -79,7 +83,7 @@ public final class TestingCluster implements Closeable {
         return getInstances().stream().filter(one -> one.getPort() == port).findFirst().orElse(null);
     }
 
-    /** Returns when founders serve clients, and when those that wait can be asked who they are. */
+    /** Starts the members, and waits until founders accept clients and joiners accept peer connections. */
     public void start() throws Exception {
         for (TestingZooKeeperServer server : servers) {
             server.start();

@@ -12,13 +12,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
 /**
- * Stands before Curator's class of this name on the class path. Members whose ids begin with 1 found an ensemble;
- * others wait to be added to one.
+ * Shadows Curator's class of the same name. A group whose IDs start at 1 bootstraps an ensemble; other members wait to
+ * be added to one.
  */
 public final class TestingZooKeeperServer implements Closeable {
     static final String HOST = "127.0.0.1";
     private static final long START_DEADLINE_S = 60;
-    private static final long LOOK_MS = 20;
+    private static final long POLL_MS = 20;
 
     private final InstanceSpec member;
     private final List<InstanceSpec> members;
@@ -35,7 +35,7 @@ public final class TestingZooKeeperServer implements Closeable {
         return member;
     }
 
-    /** Curator's tests give the first of a member's two ports, the election port, as the one to reach it by. */
+    /** Starts the node. Curator's tests use the election port as the member's peer address. */
     public void start() throws IOException {
         if (process != null) {
             return;
@@ -66,7 +66,7 @@ public final class TestingZooKeeperServer implements Closeable {
         options.forEach((name, value) -> command.addAll(List.of("--" + name, value.toString())));
         File log = new File(System.getProperty("raftkeeper.logs"), member.getPort() + ".log");
         process = new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log).start();
-        // Some tests forget a server that they have started: those of Curator end with the test's process.
+        // Some Curator tests leak a server, because theirs run in the test's JVM.
         Runtime.getRuntime().addShutdownHook(new Thread(process::destroyForcibly));
     }
 
@@ -81,7 +81,7 @@ public final class TestingZooKeeperServer implements Closeable {
                 if (System.nanoTime() > end) {
                     throw refused;
                 }
-                Thread.sleep(LOOK_MS);
+                Thread.sleep(POLL_MS);
             }
         }
     }
