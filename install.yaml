@@ -83,7 +83,6 @@ spec:
                     description: An S3-compatible bucket.
                     required:
                     - bucket
-                    - credentialsSecret
                     properties:
                       bucket:
                         type: string
@@ -109,7 +108,9 @@ spec:
                         minLength: 1
                         maxLength: 253
                         description: Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-                          and, optionally, AWS_SESSION_TOKEN.
+                          and, optionally, AWS_SESSION_TOKEN. If omitted, the standard AWS credential
+                          chain is used, for example an IAM role bound to the ServiceAccount that has
+                          the cluster's name.
                 x-kubernetes-validations:
                 - rule: has(self.volume) != has(self.s3)
                   message: exactly one of volume and s3 must be set
@@ -312,7 +313,6 @@ spec:
                     description: An S3-compatible bucket.
                     required:
                     - bucket
-                    - credentialsSecret
                     properties:
                       bucket:
                         type: string
@@ -338,7 +338,9 @@ spec:
                         minLength: 1
                         maxLength: 253
                         description: Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-                          and, optionally, AWS_SESSION_TOKEN.
+                          and, optionally, AWS_SESSION_TOKEN. If omitted, the standard AWS credential
+                          chain is used, for example an IAM role bound to the ServiceAccount that has
+                          the cluster's name.
                 x-kubernetes-validations:
                 - rule: has(self.volume) != has(self.s3)
                   message: exactly one of volume and s3 must be set
@@ -1380,7 +1382,6 @@ spec:
                             description: An S3-compatible bucket.
                             required:
                             - bucket
-                            - credentialsSecret
                             properties:
                               bucket:
                                 type: string
@@ -1406,7 +1407,9 @@ spec:
                                 minLength: 1
                                 maxLength: 253
                                 description: Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-                                  and, optionally, AWS_SESSION_TOKEN.
+                                  and, optionally, AWS_SESSION_TOKEN. If omitted, the standard AWS credential
+                                  chain is used, for example an IAM role bound to the ServiceAccount that
+                                  has the cluster's name.
                           file:
                             type: string
                             pattern: ^[^/][^ ]*$

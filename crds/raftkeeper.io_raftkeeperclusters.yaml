@@ -937,7 +937,6 @@ spec:
                             description: An S3-compatible bucket.
                             required:
                             - bucket
-                            - credentialsSecret
                             properties:
                               bucket:
                                 type: string
@@ -963,7 +962,9 @@ spec:
                                 minLength: 1
                                 maxLength: 253
                                 description: Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-                                  and, optionally, AWS_SESSION_TOKEN.
+                                  and, optionally, AWS_SESSION_TOKEN. If omitted, the standard AWS credential
+                                  chain is used, for example an IAM role bound to the ServiceAccount that
+                                  has the cluster's name.
                           file:
                             type: string
                             pattern: ^[^/][^ ]*$

@@ -37,8 +37,12 @@ class BackupBucket(Part):
     endpoint: Annotated[str, Field(max_length=512, pattern=r"^https?://[^ ]+$")] | None = None
     """URL of the S3 endpoint. Defaults to Amazon S3."""
     region: Annotated[str, Field(max_length=64, pattern=r"^[-a-z0-9]+$")] | None = None
-    credentials_secret: ObjectName
-    """Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN."""
+    credentials_secret: ObjectName | None = None
+    """Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN.
+
+    If omitted, the standard AWS credential chain is used, for example an IAM role bound to the ServiceAccount that has
+    the cluster's name.
+    """
 
 
 ONE_STORAGE = Rule(

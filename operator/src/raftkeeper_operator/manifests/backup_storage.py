@@ -57,7 +57,7 @@ def _volume(storage: BackupVolume, *, read_only: bool) -> BackupStorage:
 
 def _bucket(storage: BackupBucket) -> BackupStorage:
     environment: list[Object] = []
-    for variable, optional in CREDENTIALS:
+    for variable, optional in CREDENTIALS if storage.credentials_secret else ():
         reference: Object = {"name": storage.credentials_secret, "key": variable}
         if optional:
             reference["optional"] = True

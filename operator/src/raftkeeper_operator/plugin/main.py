@@ -126,7 +126,9 @@ def _add_backup(backup: argparse.ArgumentParser) -> None:
     backup.add_argument("--endpoint", help="URL of the S3 endpoint (default: Amazon S3)")
     backup.add_argument("--region", help="region of the S3 bucket")
     backup.add_argument(
-        "--credentials-secret", metavar="SECRET", help="Secret that holds the S3 credentials"
+        "--credentials-secret",
+        metavar="SECRET",
+        help="Secret with S3 credentials (default: the pod's IAM role)",
     )
     backup.add_argument(
         "--no-wait", action="store_true", help="do not wait for the backup to finish"
@@ -165,11 +167,6 @@ def _destination(parsed: argparse.Namespace, context: CommandContext) -> Object:
         return commands.destination_of_schedule(context, parsed.from_schedule)
     if parsed.to_claim:
         return {"volume": {"claimName": parsed.to_claim, "path": parsed.path}}
-    if not parsed.credentials_secret:
-        raise RequestFailed(
-            "--to-bucket requires --credentials-secret, the name of a Secret containing "
-            "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-        )
     given = {
         "bucket": parsed.to_bucket,
         "prefix": parsed.prefix,
