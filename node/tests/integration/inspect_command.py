@@ -1,4 +1,4 @@
-"""`raftkeeper data inspect` as a person runs it, beside whatever else goes on."""
+"""Run `raftkeeper data inspect` as a subprocess."""
 
 import subprocess
 import sys
@@ -8,7 +8,6 @@ INSPECT_DEADLINE_S = 30
 
 
 def inspect_folder(folder: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    """Its exit code, and what it said."""
     return subprocess.run(
         [sys.executable, "-m", "raftkeeper", "data", "inspect", str(folder), *options],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""`raftkeeper migrate` in a process of its own, and a tree that has something of everything."""
+"""Helpers for migration tests: the `raftkeeper migrate` subprocess and a sample tree."""
 
 import json
 import signal
@@ -17,7 +17,7 @@ DEADLINE_S = 120
 
 
 class MigrationProcess:
-    """From one connection string to another."""
+    """A running `raftkeeper migrate` command."""
 
     CUT_OVER = signal.SIGUSR1
 
@@ -43,12 +43,12 @@ class MigrationProcess:
         self._said.close()
 
     def said(self) -> str:
-        """Its standard error."""
+        """Return the command's stderr so far."""
         self._said.seek(0)
         return self._said.read()
 
     def follow(self) -> Self:
-        """Returns when everything is copied."""
+        """Wait until the initial copy is complete."""
         wait_until(lambda: "following changes" in self.said() or self.ended(), timeout_s=DEADLINE_S)
         return self
 
@@ -57,12 +57,12 @@ class MigrationProcess:
         return False
 
     def cut_over(self) -> dict[str, Any]:
-        """Says that the writers have stopped."""
+        """Trigger the cutover, and return the report of a successful migration."""
         self.process.send_signal(self.CUT_OVER)
         return self.report(0)
 
     def report(self, code: int) -> dict[str, Any]:
-        """What it printed in the end."""
+        """Wait for the command to exit with `code`, and return its JSON report."""
         printed, _ = self.process.communicate(timeout=DEADLINE_S)
         assert self.process.returncode == code, (
             f"{self.process.returncode}: {printed} {self.said()}"
@@ -78,7 +78,7 @@ def connect(address: str) -> KazooClient:
 
 
 def furnish(client: KazooClient) -> None:
-    """A protected znode, an ephemeral one, and a queue of which one item is left."""
+    """Create a sample tree with a protected znode, an ephemeral znode and a queue with one item left."""
     client.create("/app/config", b"settings", makepath=True)
     client.create("/app/secret", b"s", acl=[make_digest_acl("owner", "secret", all=True)])
     client.create("/app/secret/below", b"b")

@@ -1,4 +1,4 @@
-"""Members' transports in one process, each with a handler that remembers, for tests of the links."""
+"""In-process peer transports that record what they receive, for testing the peer protocol."""
 
 import asyncio
 import functools
@@ -23,12 +23,12 @@ CLUSTER = b"c" * 16
 
 
 def disk(member_id: int) -> bytes:
-    """The incarnation of a member."""
+    """Return the incarnation ID of a member's disk."""
     return bytes([member_id]) * 16
 
 
 class Node:
-    """One member."""
+    """A peer transport and its recording handler."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class Node:
         snapshots: Any = None,
         why_none: Callable[[], str] = lambda: "",
     ) -> "Node":
-        """Listens, and knows nobody yet."""
+        """Start listening, with no known members."""
         await self.transport.start(self.socket)
         self.become(cluster_id, incarnation, snapshots, why_none)
         return self
@@ -78,13 +78,12 @@ class Node:
         snapshots: Any = None,
         why_none: Callable[[], str] = lambda: "",
     ) -> None:
-        """A member."""
         identity = Identity(cluster_id, self.member_id, incarnation or disk(self.member_id))
         self.snapshot_store = snapshots
         self.transport.serve(identity, self, snapshots, why_no_snapshot=why_none)
 
     def knows(self, *others: "Node", level: int = 1, **addresses: str) -> None:
-        """Dials these, with this feature level in use; `m2="host:port"` puts something between."""
+        """Set the known members and the feature level. `m2="host:port"` routes member 2 through a proxy."""
         self.transport.set_members(
             {
                 other.member_id: Member(
@@ -100,7 +99,7 @@ class Node:
     def is_up(self, other: "Node") -> bool:
         return self.transport.is_up(other.member_id)
 
-    # ---- the handler -----------------------------------------------------------------------------
+    # The transport's handler interface.
 
     def on_message(self, message: Any) -> None:
         self.heard.append(message)
@@ -143,7 +142,6 @@ class Node:
 
 
 def bound(port: int = 0) -> socket.socket:
-    """A bound socket of the loopback."""
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.bind(("127.0.0.1", port))
@@ -151,15 +149,13 @@ def bound(port: int = 0) -> socket.socket:
 
 
 async def stop(*nodes: Node) -> None:
-    """Ends them all."""
     await asyncio.gather(*(node.transport.stop() for node in nodes))
     for _ in range(50):
-        await asyncio.sleep(0)  # refused connections that are closing need turns of the loop
+        await asyncio.sleep(0)  # Let rejected connections finish closing.
 
 
 @asynccontextmanager
 async def linked_pair() -> AsyncIterator[tuple[Node, Node]]:
-    """Two members that are linked."""
     one, two = await Node(1).serve(), await Node(2).serve()
     try:
         one.knows(two)
@@ -171,9 +167,7 @@ async def linked_pair() -> AsyncIterator[tuple[Node, Node]]:
 
 
 def on_uvloop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    """Runs a test on the loop that nodes run on; it differs from asyncio's own in what counts here:
-    writes within a turn, TLS, errors of sockets.
-    """
+    """Run a test on uvloop, as nodes do. It differs from asyncio's loop in write batching, TLS and socket errors."""
 
     @functools.wraps(test)
     def run(*arguments: Any, **named: Any) -> None:

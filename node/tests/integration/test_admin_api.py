@@ -1,4 +1,4 @@
-"""Claims about the admin API of three real nodes: members come and go, leadership moves, repeatably."""
+"""The admin API of a real ensemble: membership changes, leadership transfers and idempotent retries."""
 
 import hashlib
 import json
@@ -25,14 +25,12 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """All three serve."""
     with AdminEnsemble(tmp_path) as running:
         yield running
 
 
 @pytest.fixture
 def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
-    """A client of all three."""
     client = KazooClient(ensemble.hosts(), timeout=10)
     client.start(timeout=20)
     yield client
@@ -40,15 +38,15 @@ def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
     client.close()
 
 
-def test_leader_shows_its_members_with_match_index_and_contact(
+def test_leader_lists_members_with_match_index_and_last_contact(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """Linearizable, and only at the leader."""
     client.create("/a", b"x")
     admin = ensemble.client()
     leader = ensemble.leader()
     wait_until(
-        lambda: all(row["caught_up"] for row in admin.members()["members"]), "all are caught up"
+        lambda: all(row["caught_up"] for row in admin.members()["members"]),
+        "all members have caught up",
     )
     members = admin.members()
     assert members["leader_id"] == leader
@@ -68,10 +66,9 @@ def test_leader_shows_its_members_with_match_index_and_contact(
     assert levels["ensemble_feature_level"] == levels["feature_level"] == FEATURE_LEVEL
 
 
-def test_new_disk_is_added_promoted_and_takes_anothers_place(
+def test_learner_is_added_and_replaces_a_dead_voter(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """The whole way: learner, voter, replacement of a dead voter, removal; writes go on."""
     client.create("/kept", b"before")
     admin = ensemble.client()
     address = ensemble.start_waiting(4)
@@ -80,13 +77,13 @@ def test_new_disk_is_added_promoted_and_takes_anothers_place(
     again = admin.change("POST", "/v1/members", {"address": address}, None)
     assert again == {**added, "changed": False}
     wait_until(lambda: ensemble.caught_up(4), "the learner has caught up")
-    wait_until(lambda: ensemble.mode(4) == "observer", "it serves as a learner")
+    wait_until(lambda: ensemble.mode(4) == "observer", "the new member is serving as a learner")
 
     dead = next(n for n in (1, 2, 3) if n != ensemble.leader())
     ensemble.nodes[dead].kill()
     wait_until(
         lambda: any(r["id"] == dead and not r["active"] for r in admin.members()["members"]),
-        "the dead one is seen to be silent",
+        "the leader marks the dead member inactive",
     )
     replaced = admin.change("POST", "/v1/members/replace", {"old": dead, "new": 4}, None)
     assert replaced["changed"]
@@ -107,8 +104,7 @@ def test_new_disk_is_added_promoted_and_takes_anothers_place(
     assert admin.members()["next_id"] == 5
 
 
-def test_repeated_operation_is_done_once_over_a_change_of_leader(ensemble: AdminEnsemble) -> None:
-    """The new leader finds it in the replicated membership."""
+def test_repeated_operation_is_idempotent_across_a_leader_change(ensemble: AdminEnsemble) -> None:
     admin = ensemble.client()
     leader = ensemble.leader()
     index = admin.members()["config_index"]
@@ -122,20 +118,19 @@ def test_repeated_operation_is_done_once_over_a_change_of_leader(ensemble: Admin
     assert moved["leader_id"] != leader
     new_leader = moved["leader_id"]
     wait_until(
-        lambda: admin.find_leader() == ensemble.endpoint(new_leader), "the new leader knows it"
+        lambda: admin.find_leader() == ensemble.endpoint(new_leader), "the new leader is found"
     )
     other = admin.change("POST", "/v1/members", body, index)
     assert other == {**first, "changed": False}
     assert len(admin.members()["members"]) == 4
 
 
-def test_leader_removes_itself_and_the_others_go_on(
+def test_leader_removes_itself_and_the_remaining_members_continue(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """It answers first; the two that are left elect one of them."""
     leader = ensemble.leader()
-    answer = ensemble.client().change("DELETE", f"/v1/members/{leader}", {}, None)
-    assert answer["changed"]
+    response = ensemble.client().change("DELETE", f"/v1/members/{leader}", {}, None)
+    assert response["changed"]
     rest = [number for number in (1, 2, 3) if number != leader]
     members = ensemble.client(*rest).members()
     assert members["leader_id"] in rest
@@ -147,10 +142,10 @@ def test_leader_removes_itself_and_the_others_go_on(
     new.close()
 
 
-def test_removed_members_say_so_and_serve_nobody(
+def test_removed_members_report_removal_and_stop_serving(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """One that hears its removal, and one that was away while it was removed."""
+    """One member is running when it is removed, and the other is down."""
     admin = ensemble.client()
     leader = ensemble.leader()
     away, present = (number for number in (1, 2, 3) if number != leader)
@@ -165,11 +160,11 @@ def test_removed_members_say_so_and_serve_nobody(
     ensemble.nodes[away].launch()
     for removed in (present, away):
         node = ensemble.nodes[removed]
-        wait_until(lambda node=node: node.events("ensemble.removed"), "it knows")  # type: ignore[misc]
+        wait_until(lambda node=node: node.events("ensemble.removed"), "the member logs its removal")  # type: ignore[misc]
         code, body = node.readiness()
         assert code == 503
         assert "was removed from the ensemble" in str(body)
-    wait_until(lambda: not at_removed.connected, "its client was sent away")
+    wait_until(lambda: not at_removed.connected, "its client is disconnected")
     at_removed.stop()
     at_removed.close()
     assert node.process.poll() is None
@@ -177,7 +172,6 @@ def test_removed_members_say_so_and_serve_nobody(
 
 
 def test_stale_config_index_changes_nothing(ensemble: AdminEnsemble) -> None:
-    """Compare-and-swap."""
     admin = ensemble.client()
     before = admin.members()
     with pytest.raises(AdminError) as caught:
@@ -186,8 +180,9 @@ def test_stale_config_index_changes_nothing(ensemble: AdminEnsemble) -> None:
     assert admin.members()["config_index"] == before["config_index"]
 
 
-def test_leadership_goes_where_it_is_sent(ensemble: AdminEnsemble, client: KazooClient) -> None:
-    """By the API, and by four-letter words."""
+def test_leadership_transfer_by_api_and_four_letter_commands(
+    ensemble: AdminEnsemble, client: KazooClient
+) -> None:
     admin = ensemble.client()
     target = next(number for number in (1, 2, 3) if number != ensemble.leader())
     assert admin.transfer(target) == {
@@ -196,70 +191,68 @@ def test_leadership_goes_where_it_is_sent(ensemble: AdminEnsemble, client: Kazoo
         "changed": True,
     }
     client.create("/after-transfer")
-    wait_until(lambda: ensemble.leader() == target, "it leads")
-    asker = next(number for number in (1, 2, 3) if number != target)
+    wait_until(lambda: ensemble.leader() == target, "the target is the leader")
+    requester = next(number for number in (1, 2, 3) if number != target)
 
-    def asked() -> bool:
-        four_letter(ensemble.nodes[asker].port, "rqld")
-        return ensemble.leader() == asker
+    def requested() -> bool:
+        four_letter(ensemble.nodes[requester].port, "rqld")
+        return ensemble.leader() == requester
 
-    wait_until(asked, "who asks for leadership gets it")
-    assert four_letter(ensemble.nodes[asker].port, "ydld") == "Sent yield leadership request.\n"
+    wait_until(requested, "rqld makes the member the leader")
+    assert four_letter(ensemble.nodes[requester].port, "ydld") == "Sent yield leadership request.\n"
 
     def yielded() -> bool:
         # A transfer is aborted after an election timeout, which a busy machine can exceed.
-        four_letter(ensemble.nodes[asker].port, "ydld")
-        return ensemble.leader() != asker
+        four_letter(ensemble.nodes[requester].port, "ydld")
+        return ensemble.leader() != requester
 
-    wait_until(yielded, "who gives it away loses it")
+    wait_until(yielded, "ydld moves leadership away")
 
 
 def test_drained_member_has_no_clients_and_no_leadership(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """They are with the others, with their sessions."""
     admin = ensemble.client()
     leader = ensemble.leader()
     own = KazooClient(ensemble.hosts(leader), timeout=10)
     own.start(timeout=20)
     own.create("/mine", ephemeral=True)
-    answer = admin.drain(ensemble.endpoint(leader), leadership=True, undo=False)
-    assert (answer["leadership"], answer["clients_left"]) == ("", 0)
-    assert answer["leader_id"] != leader
+    response = admin.drain(ensemble.endpoint(leader), leadership=True, undo=False)
+    assert (response["leadership"], response["clients_left"]) == ("", 0)
+    assert response["leader_id"] != leader
     assert ensemble.status(leader)["clients"] == 0
-    wait_until(lambda: client.exists("/mine") is not None, "the session lives on")
+    wait_until(lambda: client.exists("/mine") is not None, "the session is still alive")
     admin.drain(ensemble.endpoint(leader), leadership=True, undo=True)
-    wait_until(lambda: own.connected and own.exists("/mine") is not None, "it may come back")
+    wait_until(lambda: own.connected and own.exists("/mine") is not None, "the client reconnects")
     own.stop()
     own.close()
 
 
-def test_drained_member_does_not_get_leadership_back(ensemble: AdminEnsemble) -> None:
-    """Though it is preferred most: whoever leads next passes it over, until it is drained no more."""
+def test_drained_member_is_skipped_for_leadership_despite_its_priority(
+    ensemble: AdminEnsemble,
+) -> None:
     admin = ensemble.client()
     preferred = ensemble.leader()
     admin.change("PATCH", f"/v1/members/{preferred}", {"priority": 9}, None)
     admin.drain(ensemble.endpoint(preferred), leadership=True, undo=False)
 
-    def all_say(ineligible: str) -> bool:
-        """As the leader has heard it of the preferred member; and all could take over."""
+    def leader_reports(ineligible: str) -> bool:
         rows = admin.members()["members"]
         found = {row["id"]: row["ineligible"] for row in rows}
         return found[preferred] == ineligible and all(row["caught_up"] for row in rows)
 
-    wait_until(lambda: all_say("it is being drained"), "the next leader hears of it")
+    wait_until(lambda: leader_reports("it is being drained"), "the new leader learns of the drain")
     second = ensemble.leader()
     third = ({1, 2, 3} - {preferred, second}).pop()
     assert admin.transfer(0)["leader_id"] == third
     admin.drain(ensemble.endpoint(preferred), leadership=True, undo=True)
-    wait_until(lambda: all_say(""), "it may lead again")
+    wait_until(lambda: leader_reports(""), "the member is eligible again")
     body = {"to": 0, "from": third}
     admin.ask(ensemble.endpoint(third), "POST", "/v1/leader/transfer", body)
-    wait_until(lambda: ensemble.leader() == preferred, "it leads again")
+    wait_until(lambda: ensemble.leader() == preferred, "the member is the leader again")
 
 
-def test_members_have_the_zone_and_priority_of_their_configuration(tmp_path: Path) -> None:
-    """Founders and who is added later; and an update counts from then on, over restarts too."""
+def test_zone_and_priority_come_from_settings_until_updated(tmp_path: Path) -> None:
     ensemble = AdminEnsemble(tmp_path)
     for number, node in ensemble.nodes.items():
         node.settings |= {"ensemble_zone": f"zone{number}", "ensemble_priority": number}
@@ -274,18 +267,18 @@ def test_members_have_the_zone_and_priority_of_their_configuration(tmp_path: Pat
         ensemble.nodes[2].terminate()
         ensemble.nodes[2].launch()
         wait_until(
-            lambda: bool(ensemble.nodes[2].events("ensemble.member_config_mismatch")), "it says so"
+            lambda: bool(ensemble.nodes[2].events("ensemble.member_config_mismatch")),
+            "the member logs the mismatch",
         )
         assert [row["priority"] for row in ensemble.status(2)["config"]] == [1, 9, 3, 4]
 
 
 def test_status_is_served_without_a_quorum(ensemble: AdminEnsemble) -> None:
-    """The survivor says that there is no leader; it is not ready, and changes are refused."""
     survivor = ensemble.leader()
     for number, node in ensemble.nodes.items():
         if number != survivor:
             node.kill()
-    wait_until(lambda: ensemble.status(survivor)["leader_id"] == 0, "the leader gives up")
+    wait_until(lambda: ensemble.status(survivor)["leader_id"] == 0, "the leader steps down")
     code, body = ensemble.nodes[survivor].readiness()
     assert (code, body["has_quorum"]) == (503, False)
     assert len(ensemble.status(survivor)["config"]) == 3
@@ -294,10 +287,9 @@ def test_status_is_served_without_a_quorum(ensemble: AdminEnsemble) -> None:
     assert caught.value.code == "NO_LEADER"
 
 
-def test_snapshot_of_any_member_is_downloaded_and_inspected(
+def test_follower_snapshot_can_be_downloaded_and_inspected(
     ensemble: AdminEnsemble, client: KazooClient, tmp_path: Path
 ) -> None:
-    """Its digest is right; the stopped folder shows the same znode and the write in the log."""
     client.create("/saved", b"value")
     follower = next(number for number in (1, 2, 3) if number != ensemble.leader())
     target = tmp_path / "backup.snap"
@@ -307,7 +299,7 @@ def test_snapshot_of_any_member_is_downloaded_and_inspected(
         zxid = client.exists("/saved").czxid
         return int(ensemble.status(follower)["zxid"], 16) >= zxid
 
-    wait_until(applied, "the follower has applied it")
+    wait_until(applied, "the follower has applied the write")
     taken = admin.take_snapshot(ensemble.endpoint(follower))
     saved = admin.download(ensemble.endpoint(follower), taken["id"], target)
     assert hashlib.sha256(target.read_bytes()).hexdigest() == saved["sha256"]
@@ -323,8 +315,7 @@ def test_snapshot_of_any_member_is_downloaded_and_inspected(
     assert not report["errors"]
 
 
-def test_command_line_shows_the_ensemble(ensemble: AdminEnsemble) -> None:
-    """As a person would call it."""
+def test_member_status_command_lists_all_members(ensemble: AdminEnsemble) -> None:
     endpoints = ",".join(ensemble.endpoint(number) for number in (1, 2, 3))
     command = [sys.executable, "-m", "raftkeeper", "member", "status", "--endpoints", endpoints]
     result = subprocess.run(
@@ -340,7 +331,6 @@ def test_command_line_shows_the_ensemble(ensemble: AdminEnsemble) -> None:
 
 
 def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    """`raftkeeper data inspect`, which must not complain."""
     result = inspect_folder(directory, *options)
     result.check_returncode()
     return result

@@ -1,4 +1,4 @@
-"""Claims about backups of real nodes: consistent, whole, and the beginning of another ensemble."""
+"""Backup and restore with real nodes."""
 
 import json
 import os
@@ -26,11 +26,11 @@ from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.client.wire import EPHEMERAL
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
-ANSWER_DEADLINE_S = 50.0
+COMMAND_TIMEOUT_S = 50.0
 
 
 def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
-    """A `raftkeeper` command; its JSON result, and what it said on standard error."""
+    """Run a `raftkeeper` command, and return its JSON output and its stderr."""
     environment: Mapping[str, str] = {
         **{name: value for name, value in os.environ.items() if "RAFTKEEPER" not in name},
         "RAFTKEEPER_ADMIN_TOKEN": TOKEN,
@@ -41,7 +41,7 @@ def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
         env=environment,
         capture_output=True,
         text=True,
-        timeout=ANSWER_DEADLINE_S,
+        timeout=COMMAND_TIMEOUT_S,
         check=False,
     )
     assert done.returncode == code, done.stderr
@@ -50,7 +50,6 @@ def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
 
 @pytest.fixture
 def client_of() -> Iterator[Any]:
-    """Makes clients, and ends them."""
     clients: list[KazooClient] = []
 
     def make(hosts: str) -> KazooClient:
@@ -67,7 +66,7 @@ def client_of() -> Iterator[Any]:
 
 @contextmanager
 def pairs_written(client: KazooClient) -> Iterator[None]:
-    """Meanwhile, both znodes of each pair in one transaction."""
+    """Keep creating pairs of znodes during the block, one multi per pair."""
     stop = threading.Event()
 
     def load() -> None:
@@ -88,10 +87,9 @@ def pairs_written(client: KazooClient) -> Iterator[None]:
         writer.join()
 
 
-def test_backup_under_load_becomes_another_ensemble_that_grows(
+def test_backup_under_load_is_consistent_and_restores_to_an_ensemble_that_can_grow(
     tmp_path: Path, client_of: Any
 ) -> None:
-    """Every write before it is in it, none is half in it; members of the new one get its state."""
     backups, target = tmp_path / "backups", tmp_path / "restored"
     with AdminEnsemble(tmp_path) as ensemble:
         client = client_of(ensemble.hosts())
@@ -100,28 +98,28 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
             client.create(f"/before-{number:03d}", os.urandom(100))
         with pairs_written(client):
             endpoints = ",".join(map(ensemble.endpoint, ensemble.nodes))
-            made, _ = run("backup", "create", backups.as_uri(), "--endpoints", endpoints)
-        assert made["member_id"] != ensemble.leader()
-        assert made["sha256"]
-        assert made["znodes"] > 200
-        assert made["location"] == f"{backups.as_uri()}/{made['name']}.snap"
+            backup, _ = run("backup", "create", backups.as_uri(), "--endpoints", endpoints)
+        assert backup["member_id"] != ensemble.leader()
+        assert backup["sha256"]
+        assert backup["znodes"] > 200
+        assert backup["location"] == f"{backups.as_uri()}/{backup['name']}.snap"
 
     peer_port = free_port()
     restored, _ = run(
-        *("backup", "restore", made["location"], "--data-dir", target / "data"),
+        *("backup", "restore", backup["location"], "--data-dir", target / "data"),
         *("--address", f"127.0.0.1:{peer_port}"),
     )
     assert restored["restored"]
-    assert restored["znodes"] == made["znodes"]
-    assert restored["cluster_id"] != made["cluster_id"]
-    token_file, admin_port = tmp_path / "token", free_port()
-    common = {"admin_token_file": token_file, "peer_secret_file": tmp_path / "secret"}
+    assert restored["znodes"] == backup["znodes"]
+    assert restored["cluster_id"] != backup["cluster_id"]
+    admin_port, old = free_port(), ensemble.nodes[1].settings
+    common = {name: old[name] for name in ("admin_token_file", "peer_secret_file")}
     first = Node(target, peer_enabled="true", peer_port=peer_port, admin_port=admin_port, **common)
     second_port = free_port()
     (tmp_path / "second").mkdir()
     second = Node(tmp_path / "second", ensemble_join="true", peer_port=second_port, **common)
     with first:
-        assert first.events("ensemble.feature_level")[0]["in_use"] == FEATURE_LEVEL, "as it was"
+        assert first.events("ensemble.feature_level")[0]["in_use"] == FEATURE_LEVEL
         client = client_of(f"127.0.0.1:{first.port}")
         names = client.get_children("/")
         assert sum(name.startswith("before-") for name in names) == 200
@@ -131,11 +129,11 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
         admin = AdminClient(Access((f"127.0.0.1:{admin_port}",), TOKEN))
         second.launch()
         try:
-            wait_until(lambda: bool(second.events("node.waiting")), "the second node waits")
+            wait_until(lambda: bool(second.events("node.waiting")), "the second node is waiting")
             address = {"address": f"127.0.0.1:{second_port}"}
             added = admin.change("POST", "/v1/members", address, None)
-            assert added["member_id"] == 4, "ids of the old ensemble are not given out again"
-            wait_until(lambda: second.readiness()[0] == 200, "the second node serves")
+            assert added["member_id"] == 4, "member IDs of the old ensemble are not reused"
+            wait_until(lambda: second.readiness()[0] == 200, "the second node is ready")
             reader = client_of(f"127.0.0.1:{second.port}")
             reader.sync("/after")
             assert reader.get("/after")[0] == b"new"
@@ -150,7 +148,7 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
 
 @pytest.fixture
 def single(tmp_path: Path) -> Iterator[tuple[Node, str]]:
-    """A node that is alone, with some znodes; and its admin endpoint."""
+    """Yield a standalone node with some data, and its admin endpoint."""
     (tmp_path / "token").write_text(f"{TOKEN}\n")
     (tmp_path / "node").mkdir()
     port = free_port()
@@ -165,25 +163,27 @@ def single(tmp_path: Path) -> Iterator[tuple[Node, str]]:
 
 
 @pytest.mark.slow
-def test_clients_of_before_a_restore_are_told_that_they_expired(
+def test_sessions_from_before_a_restore_are_expired(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """Each time the same backup is restored: nobody gets another's session, or is refused for ever."""
+    """Restoring the same backup twice must not reuse session IDs or lock out clients that saw later zxids."""
     node, endpoint = single
-    made, _ = run("backup", "create", tmp_path / "backups", "--endpoints", endpoint)
+    backup, _ = run("backup", "create", tmp_path / "backups", "--endpoints", endpoint)
     before = [_hold_a_lock(node)]
     node.kill()
-    for folder in ("first", "second"):
-        (tmp_path / folder).mkdir()
-        run("backup", "restore", made["location"], "--data-dir", tmp_path / folder / "data")
-        with Node(tmp_path / folder) as restored:
+    for name in ("first", "second"):
+        (tmp_path / name).mkdir()
+        run("backup", "restore", backup["location"], "--data-dir", tmp_path / name / "data")
+        with Node(tmp_path / name) as restored:
             now = _hold_a_lock(restored)
             for session, password, zxid in before:
                 assert now[0] > session
                 assert now[2] > zxid
                 with RawClient(restored.port) as client:
                     client.handshake(session=session, password=password, last_zxid=zxid)
-                    assert (client.timeout_ms, client.session) == (0, 0), "it has expired"
+                    assert (client.timeout_ms, client.session) == (0, 0), (
+                        "the session must be expired"
+                    )
                 with RawClient(restored.port) as client:
                     client.handshake(last_zxid=zxid)
                     assert client.exists("/kept").error == 0
@@ -191,10 +191,9 @@ def test_clients_of_before_a_restore_are_told_that_they_expired(
 
 
 @pytest.mark.slow
-def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
+def test_subtree_backup_is_restored_into_a_running_ensemble(
     single: tuple[Node, str], tmp_path: Path, client_of: Any
 ) -> None:
-    """Numbers of sequential znodes go on; what stands beside it is left alone."""
     node, endpoint = single
     address = f"127.0.0.1:{node.port}"
     client = client_of(address)
@@ -203,13 +202,13 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     client.create("/app-two", b"not below /app")
     before = read_tree(client)
     here = ("--endpoints", endpoint)
-    made, _ = run("backup", "create", tmp_path / "parts", *here, "--path", "/app")
-    into = ("backup", "restore", made["location"], "--into", address)
-    assert made["path"] == "/app"
-    _, refused = run(*into, code=1)
-    assert refused.index("Name an ensemble without them") < refused.index("add --replace")
-    _, refused = run(*into, "--path", "/kept", code=1)
-    assert "holds only /app and what is below it" in refused
+    backup, _ = run("backup", "create", tmp_path / "parts", *here, "--path", "/app")
+    into = ("backup", "restore", backup["location"], "--into", address)
+    assert backup["path"] == "/app"
+    _, stderr = run(*into, code=1)
+    assert stderr.index("Name an ensemble without them") < stderr.index("add --replace")
+    _, stderr = run(*into, "--path", "/kept", code=1)
+    assert "holds only /app and what is below it" in stderr
     client.delete("/app/member")
     client.delete("/app", recursive=True)
     restored, _ = run(*into, RAFTKEEPER_AUTH=":".join(AUTH))
@@ -220,11 +219,11 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     restored, _ = run(*into, "--replace", RAFTKEEPER_AUTH=":".join(AUTH))
     assert without_stats(read_tree(client)) == without_stats(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
-    _, refused = run(
+    _, stderr = run(
         "backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1
     )
-    assert "there is no backup" in refused, "a part is not taken for the newest whole one"
-    run("backup", "restore", made["location"], "--data-dir", tmp_path / "alone" / "data")
+    assert "there is no backup" in stderr, "a subtree backup is not a full backup"
+    run("backup", "restore", backup["location"], "--data-dir", tmp_path / "alone" / "data")
     with Node(tmp_path / "alone") as alone:
         reader = client_of(f"127.0.0.1:{alone.port}")
         reader.add_auth(*AUTH)
@@ -233,49 +232,56 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
 
 
 def _hold_a_lock(node: Node) -> tuple[int, bytes, int]:
-    """A session that took one and lost its connection: id, password, and the last zxid that it has seen."""
+    """Take a lock and disconnect. Returns the session ID, password and last zxid."""
     with RawClient(node.port) as client:
         client.handshake()
         created = client.create("/lock", flags=EPHEMERAL)
-        assert created.error == 0, "nobody else has it"
+        assert created.error == 0, "the lock must be free"
         return client.session, client.password, created.zxid
 
 
 @pytest.mark.slow
-def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
+def test_s3_backups_are_created_listed_restored_and_pruned(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """The same commands, another place."""
     _, endpoint = single
-    place = f"s3://{BUCKET}/main"
+    location = f"s3://{BUCKET}/main"
     with run_s3_server(tmp_path / "s3") as store:
         names = ["b-1", "b-2", "b-3"]
         for name in names:
             run(
-                *("backup", "create", place, "--endpoints", endpoint, "--name", name),
+                *("backup", "create", location, "--endpoints", endpoint, "--name", name),
                 **store.environment,
             )
-        listed, _ = run("backup", "list", place, **store.environment)
+        listed, _ = run("backup", "list", location, **store.environment)
         assert [backup["name"] for backup in listed] == names
         result = tmp_path / "result"
         restored, _ = run(
-            *("backup", "restore", place, "--data-dir", tmp_path / "new", "--result-file", result),
+            *(
+                "backup",
+                "restore",
+                location,
+                "--data-dir",
+                tmp_path / "new",
+                "--result-file",
+                result,
+            ),
             **store.environment,
         )
         assert json.loads(result.read_text()) == restored
         assert restored["name"] == "b-3"
-        pruned, _ = run("backup", "prune", place, "--keep", 1, **store.environment)
+        pruned, _ = run("backup", "prune", location, "--keep", 1, **store.environment)
         assert pruned["deleted"] == ["b-1", "b-2"]
         assert store.keys() == ["main/b-3.snap", "main/b-3.snap.json"]
-        run("backup", "delete", f"{place}/b-3.snap", **store.environment)
+        run("backup", "delete", f"{location}/b-3.snap", **store.environment)
         assert store.keys() == []
 
 
 @pytest.mark.slow
-def test_init_container_restores_once_and_on_the_founder_only(
+def test_bootstrap_only_restores_once_and_only_on_the_first_member(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """All pods run the same command, at every start."""
+    """In Kubernetes, every pod's init container runs this command at every start."""
     _, endpoint = single
     backups, data = tmp_path / "backups", tmp_path / "data"
     run("backup", "create", backups, "--endpoints", endpoint)
@@ -297,40 +303,40 @@ def test_init_container_restores_once_and_on_the_founder_only(
     assert (again["restored"], "already contains data" in again["reason"]) == (False, True)
     shutil.rmtree(data)
     data.mkdir()
-    _, said = run("backup", "restore", backups / "none.snap", "--data-dir", data, code=1)
-    assert "No such file" in said
+    _, stderr = run("backup", "restore", backups / "none.snap", "--data-dir", data, code=1)
+    assert "No such file" in stderr
     assert list(data.iterdir()) == []
 
 
 @pytest.mark.slow
-def test_altered_backup_is_not_restored(single: tuple[Node, str], tmp_path: Path) -> None:
-    """Its digest is in the record; without a record its own checksums tell."""
+def test_corrupt_backup_is_rejected_with_or_without_its_record(
+    single: tuple[Node, str], tmp_path: Path
+) -> None:
     _, endpoint = single
     backups = tmp_path / "backups"
-    made, _ = run("backup", "create", backups, "--endpoints", endpoint)
-    file = backups / f"{made['name']}.snap"
+    backup, _ = run("backup", "create", backups, "--endpoints", endpoint)
+    file = backups / f"{backup['name']}.snap"
     whole = bytearray(file.read_bytes())
     whole[-30] ^= 1
     file.write_bytes(whole)
     target = tmp_path / "target"
-    _, said = run("backup", "restore", file, "--data-dir", target, code=1)
-    assert "does not match its record" in said
-    (backups / f"{made['name']}.snap.json").unlink()
-    _, said = run("backup", "restore", file, "--data-dir", target, code=1)
-    assert "corrupt backup" in said
+    _, stderr = run("backup", "restore", file, "--data-dir", target, code=1)
+    assert "does not match its record" in stderr
+    (backups / f"{backup['name']}.snap.json").unlink()
+    _, stderr = run("backup", "restore", file, "--data-dir", target, code=1)
+    assert "corrupt backup" in stderr
     assert list(target.iterdir()) == []
 
 
 @pytest.mark.slow
-def test_backup_of_nobody_says_why(tmp_path: Path) -> None:
-    """And leaves nothing."""
+def test_backup_of_an_unreachable_node_reports_the_error(tmp_path: Path) -> None:
     backups, result = tmp_path / "backups", tmp_path / "result"
-    _, said = run(
+    _, stderr = run(
         *("backup", "create", backups, "--endpoints", f"127.0.0.1:{free_port()}"),
         *("--timeout", 0.5, "--result-file", result),
         code=1,
     )
-    assert "Connection refused" in said
+    assert "Connection refused" in stderr
     assert "Connection refused" in json.loads(result.read_text())["error"]
     assert not backups.exists()
 

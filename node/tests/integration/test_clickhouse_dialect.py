@@ -1,4 +1,4 @@
-"""Claims about what ClickHouse's clients ask for beyond ZooKeeper's operations, of a lone node and of three."""
+"""ClickHouse Keeper's protocol extensions, on a standalone node and on an ensemble."""
 
 import struct
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ END = struct.pack(">i?i", -1, True, -1)
 
 @pytest.fixture(params=["alone", "ensemble"])
 def ports(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[list[int]]:
-    """The client ports of all nodes; the leader's comes last, so that writes go to a follower."""
+    """Yield the client ports with the leader's last, so that the first one belongs to a follower."""
     if request.param == "alone":
         with Node(tmp_path) as node:
             yield [node.port]
@@ -35,13 +35,15 @@ def ports(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[list[int]]
             ]
 
 
-def test_writes_of_clickhouse_are_the_same_on_every_node(ports: list[int]) -> None:
-    """A subtree goes at once, alone and in a multi; other nodes show what this one does."""
+def test_clickhouse_writes_are_replicated(ports: list[int]) -> None:
     with RawClient(ports[0]) as client, RawClient(ports[-1]) as other:
         client.handshake()
         other.handshake()
         for wired in (client, other):
-            wait_until(lambda wired=wired: wired.get(FLAGS).data() == ALL_FLAGS, "all members know")
+            wait_until(
+                lambda wired=wired: wired.get(FLAGS).data() == ALL_FLAGS,
+                "all feature flags are enabled",
+            )
         for path in ("/t", "/t/a", "/t/a/x", "/t/b"):
             assert client.create(path).error == wire.OK
         assert _remove(client, "/t", limit=3) == NOT_EMPTY
@@ -61,10 +63,9 @@ def test_writes_of_clickhouse_are_the_same_on_every_node(ports: list[int]) -> No
         assert other.exists("/t").error == wire.NO_NODE
 
 
-def test_a_client_that_reads_the_flags_gets_multi_reads_as_clickhouse_expects(
+def test_multi_read_uses_clickhouse_errors_after_the_client_reads_the_flags(
     ports: list[int],
 ) -> None:
-    """An error in one is a code without a body for it, and ZooKeeper's form for any other client."""
     absent = _part(wire.GET_DATA, wire.read_body("/absent")) + END
     error = struct.pack(">i?i", wire.GET_DATA, False, wire.NO_NODE)
     for port in ports:
@@ -123,13 +124,13 @@ def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> N
                 assert (data == value, stat.version) == (True, 2)
 
 
-def test_words_say_what_the_znodes_say(ports: list[int]) -> None:
-    """`apiv` and `ftfl` are for people; clients read the same below /keeper."""
+def test_apiv_and_ftfl_match_the_keeper_znodes(ports: list[int]) -> None:
     for port in ports:
         with RawClient(port) as client:
             client.handshake()
             wait_until(
-                lambda client=client: client.get(FLAGS).data() == ALL_FLAGS, "all members know"
+                lambda client=client: client.get(FLAGS).data() == ALL_FLAGS,
+                "all feature flags are enabled",
             )
             assert client.get("/keeper/api_version").data().decode() == four_letter(port, "apiv")
             features = dict(line.split("\t") for line in four_letter(port, "ftfl").splitlines())
@@ -142,7 +143,6 @@ def _part(op: int, body: bytes) -> bytes:
 
 
 def _first_type(body: bytes) -> int:
-    """The type of the first result; ERROR where it failed."""
     return int.from_bytes(body[:4], "big", signed=True)
 
 
@@ -155,6 +155,5 @@ def _remove(client: RawClient, path: str, limit: int) -> int:
 
 
 def _paths(client: RawClient, path: str) -> set[str]:
-    """All below a znode, by a node that has caught up."""
     client.call(wire.SYNC, wire.string("/"))
     return set(wire.parse_names(client.call(LIST_RECURSIVE, _limited(path, 1000)).body))

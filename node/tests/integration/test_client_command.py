@@ -18,7 +18,6 @@ TIMEOUT_S = 30
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """One for all of them; each cleans up what it made."""
     with Node(tmp_path_factory.mktemp("node")) as node:
         yield node
 
@@ -28,17 +27,15 @@ def command(node: Node, *words: str) -> list[str]:
     return [sys.executable, "-m", "raftkeeper", *words, "--server", address]
 
 
-def client(node: Node, *words: str, given: bytes = b"") -> str:
-    """What it printed; it must end with 0."""
+def client(node: Node, *words: str, stdin: bytes = b"") -> str:
     done = subprocess.run(
-        command(node, *words), capture_output=True, input=given, timeout=TIMEOUT_S, check=False
+        command(node, *words), capture_output=True, input=stdin, timeout=TIMEOUT_S, check=False
     )
     assert done.returncode == 0, done.stderr.decode()
     return done.stdout.decode()
 
 
-def refused(node: Node, *words: str) -> str:
-    """What it said when it ended with 1."""
+def failure(node: Node, *words: str) -> str:
     done = subprocess.run(
         command(node, *words), capture_output=True, timeout=TIMEOUT_S, check=False
     )
@@ -46,11 +43,10 @@ def refused(node: Node, *words: str) -> str:
     return done.stderr.decode()
 
 
-def test_a_znode_is_created_read_changed_listed_and_deleted(node: Node) -> None:
-    """What a person does in the first minute."""
+def test_create_get_set_list_and_delete(node: Node) -> None:
     assert client(node, "create", "-p", "/shop/stock", "12") == "/shop/stock\n"
     assert client(node, "get", "/shop/stock") == "12"
-    assert client(node, "set", "/shop/stock", "-", given=b"\x00\xff") == "version 1\n"
+    assert client(node, "set", "/shop/stock", "-", stdin=b"\x00\xff") == "version 1\n"
     made = client(node, "create", "--sequential", "/shop/order-", "")
     assert made == "/shop/order-0000000001\n"
     assert client(node, "ls", "/shop") == "order-0000000001\nstock\n"
@@ -65,19 +61,17 @@ def test_a_znode_is_created_read_changed_listed_and_deleted(node: Node) -> None:
     assert client(node, "ls", "/") == "zookeeper\n"
 
 
-def test_a_refusal_is_one_line(node: Node) -> None:
-    """The server's reason, and exit code 1."""
-    assert refused(node, "get", "/missing") == "raftkeeper: /missing: znode does not exist\n"
+def test_server_error_is_reported_in_one_line(node: Node) -> None:
+    assert failure(node, "get", "/missing") == "raftkeeper: /missing: znode does not exist\n"
     client(node, "create", "/guarded", "x")
     assert (
-        refused(node, "set", "--version", "7", "/guarded", "y")
+        failure(node, "set", "--version", "7", "/guarded", "y")
         == "raftkeeper: /guarded: znode version does not match --version\n"
     )
     client(node, "delete", "/guarded")
 
 
-def test_a_server_that_is_not_there_is_one_line() -> None:
-    """And it does not wait for ever."""
+def test_unreachable_server_is_reported_in_one_line() -> None:
     words = ["ls", "--server", "127.0.0.1:1", "--timeout", "1"]
     done = subprocess.run(
         [sys.executable, "-m", "raftkeeper", *words],
@@ -89,8 +83,7 @@ def test_a_server_that_is_not_there_is_one_line() -> None:
     assert done.stderr.decode() == "raftkeeper: cannot reach 127.0.0.1:1 within 1 s\n"
 
 
-def test_an_ephemeral_lives_as_long_as_its_command(node: Node) -> None:
-    """It is there once its path is printed, and gone when the command has ended."""
+def test_ephemeral_znode_exists_until_the_command_exits(node: Node) -> None:
     words = command(node, "create", "--ephemeral", "/lease", "me")
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as holder:
         assert holder.stdout is not None
@@ -98,11 +91,10 @@ def test_an_ephemeral_lives_as_long_as_its_command(node: Node) -> None:
         assert client(node, "get", "/lease") == "me"
         holder.send_signal(signal.SIGTERM)
         assert holder.wait(TIMEOUT_S) == 0
-    assert refused(node, "get", "/lease") == "raftkeeper: /lease: znode does not exist\n"
+    assert failure(node, "get", "/lease") == "raftkeeper: /lease: znode does not exist\n"
 
 
 def test_watch_prints_each_event(node: Node, tmp_path: Path) -> None:
-    """Also the second one, though a watch fires once."""
     log = tmp_path / "events"
 
     def watches(count: int) -> bool:

@@ -1,4 +1,4 @@
-"""Claims about clients over TLS: who gets in, who they are, and what a stranger can do."""
+"""Client TLS: authentication, certificate reloading and resistance to stalled handshakes."""
 
 import socket
 import ssl
@@ -30,7 +30,7 @@ from raftkeeper.client.wire import (
 
 Connect = Callable[..., KazooClient]
 
-# The client library leaves sockets to the garbage collector, where plain ones are closed in silence.
+# kazoo leaves TLS sockets to the garbage collector, which warns about them.
 pytestmark = pytest.mark.filterwarnings(
     "ignore:unclosed <ssl.SSLSocket:ResourceWarning",
     "ignore:Exception ignored in. <ssl.SSLSocket:pytest.PytestUnraisableExceptionWarning",
@@ -39,7 +39,6 @@ pytestmark = pytest.mark.filterwarnings(
 
 @pytest.fixture
 def connect() -> Iterator[Connect]:
-    """Makes clients, and ends them."""
     clients: list[KazooClient] = []
 
     def make(node: Node, certificate: Path | None = None) -> KazooClient:
@@ -61,14 +60,15 @@ def connect() -> Iterator[Connect]:
         client.close()
 
 
-def test_client_over_tls_is_served_as_any(tmp_path: Path, connect: Connect) -> None:
-    """Requests of a megabyte and pipelines; what it wrote is seen in plain too."""
+def test_large_and_pipelined_requests_work_over_tls(tmp_path: Path, connect: Connect) -> None:
     with Node(tmp_path, tls=True) as node:
         client = connect(node)
         for length in range(1_000_000, 0, -90_001):
             client.create(f"/large-{length}", b"x" * length)
-        asked = [client.create_async(f"/n-{number:03d}") for number in range(300)]
-        assert [answer.get(timeout=20) for answer in asked] == [f"/n-{n:03d}" for n in range(300)]
+        pending = [client.create_async(f"/n-{number:03d}") for number in range(300)]
+        assert [response.get(timeout=20) for response in pending] == [
+            f"/n-{n:03d}" for n in range(300)
+        ]
         plain = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
         plain.start(timeout=20)
         assert plain.get("/large-1000000")[0] == b"x" * 1_000_000
@@ -76,21 +76,18 @@ def test_client_over_tls_is_served_as_any(tmp_path: Path, connect: Connect) -> N
         plain.close()
 
 
-def test_each_frame_has_a_tls_record_of_its_own(tmp_path: Path) -> None:
-    """Replies to a pipeline, and a watch event before the reply that follows it.
-
-    kazoo and ZooKeeper's C client wait for the socket while the rest of a record is in their TLS library.
-    """
+def test_each_frame_is_sent_in_its_own_tls_record(tmp_path: Path) -> None:
+    """kazoo and ZooKeeper's C client poll the socket, and would miss a frame buffered in their TLS library."""
     with (
         Node(tmp_path, tls=True) as node,
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,
         node.authority.client_context().wrap_socket(sock, server_hostname="localhost") as secure,
     ):
-        # The first record after the handshake may be a session ticket, so only what is read counts.
+        # Count only application data, because a session ticket may follow the handshake.
         secure.sendall(connect_frame(10_000))
-        assert frame_alone(secure)
+        assert read_record(secure)
         secure.sendall(request_frame(1, CREATE, create_body("/a", b"one", PERSISTENT)))
-        assert frame_alone(secure)[:4] == bytes([0, 0, 0, 1])
+        assert read_record(secure)[:4] == bytes([0, 0, 0, 1])
         watching = request_frame(2, GET_DATA, string("/a") + b"\1")
         changing = request_frame(3, SET_DATA, set_body("/a", b"two", -1))
         secure.sendall(
@@ -99,12 +96,12 @@ def test_each_frame_has_a_tls_record_of_its_own(tmp_path: Path) -> None:
             + read_request_frame(4, GET_DATA, "/a")
             + read_request_frame(5, GET_DATA, "/a")
         )
-        xids = [int.from_bytes(frame_alone(secure)[:4], signed=True) for _ in range(5)]
+        xids = [int.from_bytes(read_record(secure)[:4], signed=True) for _ in range(5)]
         assert xids == [2, -1, 3, 4, 5]
 
 
-def frame_alone(secure: ssl.SSLSocket) -> bytes:
-    """Reads one frame; nothing of the next one was in its last TLS record."""
+def read_record(secure: ssl.SSLSocket) -> bytes:
+    """Read one frame, and assert that its last TLS record contained nothing else."""
     length = int.from_bytes(secure.recv(4))
     frame = b""
     while len(frame) < length:
@@ -113,8 +110,7 @@ def frame_alone(secure: ssl.SSLSocket) -> bytes:
     return frame
 
 
-def test_openssl_shakes_hands_and_asks_ruok(tmp_path: Path) -> None:
-    """Somebody else's TLS; four-letter commands are answered over it."""
+def test_openssl_client_can_send_ruok(tmp_path: Path) -> None:
     with Node(tmp_path, tls=True) as node:
         done = subprocess.run(
             [
@@ -129,8 +125,7 @@ def test_openssl_shakes_hands_and_asks_ruok(tmp_path: Path) -> None:
         assert done.stdout == b"imok", done.stderr
 
 
-def test_subject_of_a_certificate_is_an_identity(tmp_path: Path, connect: Connect) -> None:
-    """Scheme x509: what belongs to a subject is closed to all others, and open to the super one."""
+def test_certificate_subject_is_an_x509_identity(tmp_path: Path, connect: Connect) -> None:
     with Node(
         tmp_path, tls=True, client_tls_client_auth="want", auth_super_subject=subject("root")
     ) as node:
@@ -139,42 +134,43 @@ def test_subject_of_a_certificate_is_an_identity(tmp_path: Path, connect: Connec
         acl = [ACL(Permissions.ALL, Id("x509", subject("reader")))]
         owner = connect(node, reader)
         owner.create("/own", b"mine", acl=acl)
-        nobody = connect(node)
+        anonymous = connect(node)
         with pytest.raises(NoAuthError):
-            nobody.get("/own")
+            anonymous.get("/own")
         assert connect(node, reader).get("/own")[0] == b"mine"
         assert connect(node, root).get("/own")[0] == b"mine"
         assert owner.get_acls("/own")[0][0].id == Id("x509", subject("reader"))
 
 
-def test_needed_certificate_keeps_others_out(tmp_path: Path, connect: Connect) -> None:
-    """None at all, and one of another CA."""
+def test_required_client_auth_rejects_missing_and_untrusted_certificates(
+    tmp_path: Path, connect: Connect
+) -> None:
     with Node(tmp_path, tls=True, client_tls_client_auth="need") as node:
         client = node.authority.issue("client", tmp_path / "client.pem")
         connect(node, client).create("/in")
-        stranger = CertificateAuthority(tmp_path / "other").issue("client", tmp_path / "no.pem")
-        for certificate in (None, stranger):
-            with pytest.raises((ssl.SSLError, ConnectionError)):  # TLS 1.3 tells at the first read
-                speak(node, node.authority.client_context(certificate))
+        untrusted = CertificateAuthority(tmp_path / "other").issue("client", tmp_path / "no.pem")
+        for certificate in (None, untrusted):
+            # TLS 1.3 fails at the first read.
+            with pytest.raises((ssl.SSLError, ConnectionError)):
+                send_ruok(node, node.authority.client_context(certificate))
         wait_until(lambda: node.metric("unsuccessful_handshake") == 2)
         assert node.metric("outstanding_tls_handshake") == 0
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_old_certificate_without_extensions_is_believed(
+def test_client_certificate_without_extensions_is_accepted(
     tmp_path: Path, version: ssl.TLSVersion
 ) -> None:
-    """`openssl x509 -req` makes such ones, and so does the script that comes with ZooKeeper."""
+    """`openssl x509 -req` and ZooKeeper's own script both produce such certificates."""
     with Node(tmp_path, tls=True, client_tls_client_auth="need") as node:
         context = node.authority.client_context(
             node.authority.issue_without_extensions("old", tmp_path / "old.pem")
         )
         context.minimum_version = context.maximum_version = version
-        assert speak(node, context) == b"imok"
+        assert send_ruok(node, context) == b"imok"
 
 
-def test_plain_port_can_be_left_closed(tmp_path: Path, connect: Connect) -> None:
-    """TLS is then the only way in."""
+def test_plaintext_port_can_be_disabled(tmp_path: Path, connect: Connect) -> None:
     with Node(tmp_path, tls=True, client_plaintext="false") as node:
         connect(node).create("/in")
         with pytest.raises(ConnectionRefusedError):
@@ -190,8 +186,9 @@ def certificate_serial(node: Node) -> str:
         return str((secure.getpeercert() or {})["serialNumber"])
 
 
-def test_renewed_certificate_is_shown_without_a_restart(tmp_path: Path, connect: Connect) -> None:
-    """Whoever is connected stays; a file that cannot be read changes nothing."""
+def test_certificate_is_reloaded_and_an_invalid_file_is_ignored(
+    tmp_path: Path, connect: Connect
+) -> None:
     with Node(tmp_path, tls=True) as node:
         client = connect(node)
         session = client.client_id
@@ -206,12 +203,13 @@ def test_renewed_certificate_is_shown_without_a_restart(tmp_path: Path, connect:
         assert client.client_id == session
 
 
-def test_silent_and_garbled_strangers_keep_nobody_out(tmp_path: Path, connect: Connect) -> None:
-    """A hundred sockets that say nothing, and some that speak no TLS, beside a client that does."""
+def test_idle_and_non_tls_connections_do_not_block_clients(
+    tmp_path: Path, connect: Connect
+) -> None:
     with Node(tmp_path, tls=True) as node:
-        place = ("127.0.0.1", node.tls_port)
-        silent = [socket.create_connection(place, 5) for _ in range(100)]
-        garbled = [socket.create_connection(place, 5) for _ in range(10)]
+        address = ("127.0.0.1", node.tls_port)
+        silent = [socket.create_connection(address, 5) for _ in range(100)]
+        garbled = [socket.create_connection(address, 5) for _ in range(10)]
         for sock in garbled:
             sock.sendall(b"ruok" * 100)
         wait_until(lambda: node.metric("unsuccessful_handshake") == 10)
@@ -238,10 +236,12 @@ def test_stalled_handshakes_do_not_block_other_clients(
 ) -> None:
     """An incomplete record takes no handshake slot, and a stalled handshake loses its slot."""
     with Node(tmp_path, tls=True) as node, ExitStack() as stack:
-        place = ("127.0.0.1", node.tls_port)
+        address = ("127.0.0.1", node.tls_port)
         for _ in range(300):
-            stack.enter_context(socket.create_connection(place, 30, ("127.0.0.2", 0))).sendall(sent)
-        late = socket.create_connection(place, 30)
+            stack.enter_context(socket.create_connection(address, 30, ("127.0.0.2", 0))).sendall(
+                sent
+            )
+        late = socket.create_connection(address, 30)
         with node.authority.client_context().wrap_socket(
             late, server_hostname="localhost"
         ) as secure:
@@ -251,8 +251,7 @@ def test_stalled_handshakes_do_not_block_other_clients(
         assert bool(node.metric("connection_slots_evicted")) == takes_slots
 
 
-def test_node_with_handshakes_under_way_stops_at_once(tmp_path: Path) -> None:
-    """SIGTERM waits for nobody who has not said who it is."""
+def test_shutdown_does_not_wait_for_pending_handshakes(tmp_path: Path) -> None:
     with Node(tmp_path, tls=True) as node:
         silent = [socket.create_connection(("127.0.0.1", node.tls_port), 5) for _ in range(5)]
         wait_until(lambda: node.metric("outstanding_tls_handshake") == 5)
@@ -262,8 +261,7 @@ def test_node_with_handshakes_under_way_stops_at_once(tmp_path: Path) -> None:
             sock.close()
 
 
-def test_certificate_that_cannot_be_used_is_one_sentence(tmp_path: Path) -> None:
-    """And the node ends."""
+def test_invalid_certificate_fails_startup(tmp_path: Path) -> None:
     node = Node(tmp_path, tls=True)
     node.certificate.write_text("no certificate")
     node.launch()
@@ -272,14 +270,13 @@ def test_certificate_that_cannot_be_used_is_one_sentence(tmp_path: Path) -> None
     assert failed["reason"].startswith("client.tls_certificate, tls_key or tls_ca cannot be used")
 
 
-def speak(node: Node, context: ssl.SSLContext) -> bytes:
-    """One command over TLS."""
+def send_ruok(node: Node, context: ssl.SSLContext) -> bytes:
     with (
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,
         context.wrap_socket(sock, server_hostname="localhost") as secure,
     ):
         secure.sendall(b"ruok")
-        answer = secure.recv(100)
-        if not answer:
-            raise ConnectionResetError("closed without an answer")
-        return answer
+        response = secure.recv(100)
+        if not response:
+            raise ConnectionResetError("closed without a response")
+        return response

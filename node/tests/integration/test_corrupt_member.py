@@ -1,4 +1,4 @@
-"""Claims about a member whose files are damaged: it stays, says what is wrong, and harms nobody."""
+"""A member with corrupt files keeps running, reports the problem, and does not affect the ensemble."""
 
 import shutil
 from collections.abc import Iterator
@@ -24,7 +24,6 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """All three serve, and hold something."""
     with AdminEnsemble(tmp_path) as running:
         client = KazooClient(running.hosts(), timeout=10)
         client.start(timeout=20)
@@ -35,39 +34,37 @@ def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
         yield running
 
 
-def damage_log(data: Path) -> None:
-    """One byte in the middle of what is written."""
+def corrupt_log(data: Path) -> None:
     segment = next(path for path in sorted((data / "log").iterdir()) if path.suffix == ".log")
     content = bytearray(segment.read_bytes())
     content[10_000] ^= 0xFF
     segment.write_bytes(content)
 
 
-def damage_identity(data: Path) -> None:
-    """Its checksum does not agree any more."""
+def corrupt_identity(data: Path) -> None:
     identity = data / "identity"
     identity.write_bytes(identity.read_bytes().replace(b'"member_id": ', b'"member_id": 1'))
 
 
 def lose_hard_state(data: Path) -> None:
-    """Term and vote: whoever lost them might vote twice."""
+    """Delete the term and vote, without which the member could vote twice."""
     (data / "hard_state").unlink()
 
 
 def lose_log(data: Path) -> None:
-    """The log has a volume of its own, and that is a new one."""
+    """Simulate the replacement of a separate log volume."""
     shutil.rmtree(data / "log")
 
 
 def lose_all_but_the_log(data: Path) -> None:
-    """The other of the two volumes is a new one."""
+    """Simulate the replacement of the data volume when the log has its own."""
     for name in ("identity", "hard_state"):
         (data / name).unlink()
     shutil.rmtree(data / "snapshots")
 
 
 def find_last_block(data: Path) -> tuple[Path, int, int]:
-    """File, first byte, and behind the last."""
+    """Return the file, start offset and end offset of the last block."""
     found = []
     for segment in sorted((data / "log").glob("*.log")):
         content = segment.read_bytes()
@@ -78,8 +75,8 @@ def find_last_block(data: Path) -> tuple[Path, int, int]:
     return found[-1]
 
 
-def damage_last_block(data: Path) -> None:
-    """Nothing lies behind it, and the mark beside the hard state knows that it was durable."""
+def corrupt_last_block(data: Path) -> None:
+    """Corrupt the last block, which the mark in `hard_state` records as durable."""
     segment, start, _ = find_last_block(data)
     content = bytearray(segment.read_bytes())
     content[start + 40] ^= 0xFF
@@ -88,19 +85,18 @@ def damage_last_block(data: Path) -> None:
 
 @pytest.mark.parametrize(
     "hurt",
-    [damage_log, damage_identity, lose_hard_state, lose_log, lose_all_but_the_log],
+    [corrupt_log, corrupt_identity, lose_hard_state, lose_log, lose_all_but_the_log],
 )
-def test_damaged_member_stays_and_says_so_while_the_others_go_on(
-    ensemble: AdminEnsemble, hurt: object
+def test_corrupt_member_is_live_but_not_ready_while_the_others_continue(
+    ensemble: AdminEnsemble, corrupt: object
 ) -> None:
-    """Alive, not ready, the reason in its status; it neither votes nor answers clients."""
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]
     node.kill()
-    assert callable(hurt)
-    hurt(node.directory / "data")
+    assert callable(corrupt)
+    corrupt(node.directory / "data")
     node.launch()
-    wait_until(lambda: bool(node.events("node.data_corrupt")), "it finds the damage")
+    wait_until(lambda: bool(node.events("node.data_corrupt")), "the corruption is detected")
     status = ensemble.status(number)
     assert (status["role"], status["ready"]) == ("corrupt", False)
     assert status["corruption"] == status["reason"]
@@ -118,27 +114,25 @@ def test_damaged_member_stays_and_says_so_while_the_others_go_on(
 
 
 def zero_half_of_the_log(data: Path) -> None:
-    """As a file system may leave a file that was being written."""
     segment, _, end = find_last_block(data)
     content = segment.read_bytes()
     segment.write_bytes(content[: end // 2].ljust(len(content), b"\0"))
 
 
-@pytest.mark.parametrize("hurt", [damage_last_block, zero_half_of_the_log])
-def test_member_that_has_lost_the_end_of_its_log_gets_it_from_the_others(
-    ensemble: AdminEnsemble, hurt: object
+@pytest.mark.parametrize("hurt", [corrupt_last_block, zero_half_of_the_log])
+def test_member_with_a_truncated_log_recovers_from_its_peers(
+    ensemble: AdminEnsemble, corrupt: object
 ) -> None:
-    """It says so, serves again by itself, and nothing is missing."""
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]
     node.kill()
-    assert callable(hurt)
-    hurt(node.directory / "data")
+    assert callable(corrupt)
+    corrupt(node.directory / "data")
     assert "the other members bring back" in inspect_folder(node.directory / "data").stdout
     node.launch()
-    wait_until(lambda: node.readiness()[0] == 200, "it serves again")
-    (said,) = node.events("log.tail_lost")
-    assert "was durable up to byte" in said["reason"]
+    wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
+    (event,) = node.events("log.tail_lost")
+    assert "was durable up to byte" in event["reason"]
     client = KazooClient(ensemble.hosts(number), timeout=10)
     client.start(timeout=20)
     assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
@@ -146,17 +140,15 @@ def test_member_that_has_lost_the_end_of_its_log_gets_it_from_the_others(
     client.close()
 
 
-def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
+def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruption(
     ensemble: AdminEnsemble,
 ) -> None:
-    """Where only the leader can tell: a power cut took the mark back, and the last block looks torn. It
-    dies once, without a traceback.
-    """
+    """A power failure reverted the durability mark, so only the leader can detect the loss."""
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]
     node.kill()
     data = node.directory / "data"
-    damage_last_block(data)
+    corrupt_last_block(data)
     slots = (data / "hard_state").read_bytes()[:MARK_OFFSET]
     (data / "hard_state").write_bytes(slots + encode_mark(LogMark()))
     node.launch()
@@ -166,7 +158,7 @@ def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
     assert "had acknowledged entry" in failed["reason"]
     assert "restart the member with an empty one" in failed["reason"]
     node.launch()
-    wait_until(lambda: bool(node.events("node.data_corrupt")), "it stays and says so")
+    wait_until(lambda: bool(node.events("node.data_corrupt")), "the corruption is reported")
     status = ensemble.status(number)
     assert status["role"] == "corrupt"
     assert "had acknowledged entry" in status["corruption"]
@@ -176,24 +168,26 @@ def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
     assert "had acknowledged entry" in inspected.stderr
 
 
-def test_majority_that_takes_its_disks_for_damaged_comes_back_with_everything(
+def test_ensemble_recovers_after_corrupt_markers_are_removed(
     ensemble: AdminEnsemble,
 ) -> None:
-    """As the runbook says: the files `corrupt` go, and nothing else was changed."""
+    """This is the runbook's procedure for a false alarm."""
     marks = [node.directory / "data" / CORRUPT_MARKER for node in ensemble.nodes.values()]
     for node, mark in zip(ensemble.nodes.values(), marks, strict=True):
         node.kill()
         identity = read_identity(RealFiles(), mark.with_name(IDENTITY))
         assert identity is not None
-        write_fault(RealFiles(), mark, identity.incarnation, DataFault("somebody said so"))
+        write_fault(RealFiles(), mark, identity.incarnation, DataFault("injected by the test"))
         node.launch()
     for node, mark in zip(ensemble.nodes.values(), marks, strict=True):
-        wait_until(lambda node=node: bool(node.events("node.data_corrupt")), "it votes no more")
+        wait_until(
+            lambda node=node: bool(node.events("node.data_corrupt")), "the corruption is reported"
+        )
         node.kill()
         mark.unlink()
         node.launch()
     for node in ensemble.nodes.values():
-        wait_until(node.check_ready, "it serves again")
+        wait_until(node.check_ready, "the member is ready again")
     client = KazooClient(ensemble.hosts(), timeout=10)
     client.start(timeout=20)
     assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
@@ -201,8 +195,7 @@ def test_majority_that_takes_its_disks_for_damaged_comes_back_with_everything(
     client.close()
 
 
-def test_node_that_is_alone_ends_with_the_reason(tmp_path: Path) -> None:
-    """Nobody else serves meanwhile: who started it should see it at once."""
+def test_standalone_node_with_a_corrupt_log_exits(tmp_path: Path) -> None:
     with Node(tmp_path) as node:
         client = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
         client.start(timeout=20)
@@ -210,14 +203,13 @@ def test_node_that_is_alone_ends_with_the_reason(tmp_path: Path) -> None:
             client.create(f"/n-{number}", b"x" * 1000)
         client.stop()
         client.close()
-    damage_log(tmp_path / "data")
+    corrupt_log(tmp_path / "data")
     node.launch()
     assert node.wait() == 1
     assert len(node.events("node.failed")) == 1
 
 
-def test_folder_that_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
-    """A read-only file system under the data folder, or another's."""
+def test_unwritable_data_directory_fails_startup(tmp_path: Path) -> None:
     node = Node(tmp_path, storage_data_dir="/proc/raftkeeper")
     node.launch()
     assert node.wait() == 1

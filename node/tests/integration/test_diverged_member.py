@@ -1,4 +1,4 @@
-"""Claim: a member whose state is not that of the others notices, stops serving, and heals itself."""
+"""A member whose state has diverged detects it, stops serving, and repairs itself."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,13 +18,12 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
-    """All three serve."""
     with Ensemble(tmp_path) as running:
         yield running
 
 
-def forget_a_write(data_path: Path) -> None:
-    """Gives a stopped node a snapshot of a state in which one entry of its log has no effect."""
+def snapshot_without_last_write(data_path: Path) -> None:
+    """Write a snapshot for a stopped node that omits the effect of the last batch in its log."""
     data = DataDirectory.open(data_path, StorageOptions(record_bytes_max=4 << 20))
     recovered = data.recover()
     assert data.identity is not None
@@ -67,7 +66,7 @@ def forget_a_write(data_path: Path) -> None:
 
 
 class NoDisk:
-    """The writer is there to read. How far the log was durable, which it says at its end, stays unsaid."""
+    """A disk thread that discards writes, for a writer that is only used to read the log."""
 
     def write_sync(self, fd: int, offset: int, data: bytes, note: object = None) -> int:
         return 0
@@ -81,55 +80,54 @@ class NoDisk:
     def close(self) -> None: ...
 
 
-def test_member_whose_state_differs_says_so_and_heals(ensemble: Ensemble) -> None:
-    """As soon as it has caught up, without a write; afterwards it serves the right state again."""
+def test_diverged_member_detects_the_mismatch_and_repairs_itself(ensemble: Ensemble) -> None:
     leader = ensemble.leader()
-    wrong = next(number for number in ensemble.nodes if number != leader)
+    diverged = next(number for number in ensemble.nodes if number != leader)
     writer = KazooClient(ensemble.hosts(leader), timeout=10)
     writer.start()
     writer.create("/a", b"right")
     writer.create("/forgotten", b"right")
-    node = ensemble.nodes[wrong]
-    wait_until(lambda: ensemble_has(ensemble, wrong, "/forgotten"), "the write is everywhere")
+    node = ensemble.nodes[diverged]
+    wait_until(
+        lambda: ensemble_has(ensemble, diverged, "/forgotten"), "the member has applied the write"
+    )
     node.kill()
-    forget_a_write(node.directory / "data")
+    snapshot_without_last_write(node.directory / "data")
     node.launch()
-    wait_until(lambda: bool(node.events("digest.diverged")), "it notices")
-    wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
-    wait_until(lambda: node.readiness()[0] == 200, "it serves again")
-    assert ensemble_has(ensemble, wrong, "/forgotten")
+    wait_until(lambda: bool(node.events("digest.diverged")), "the divergence is detected")
+    wait_until(lambda: bool(node.events("digest.repaired")), "the state is repaired")
+    wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
+    assert ensemble_has(ensemble, diverged, "/forgotten")
     assert not (node.directory / "data" / "diverged").exists()
     writer.stop()
     writer.close()
 
 
-def test_member_that_knew_its_state_to_be_wrong_knows_it_after_a_start(
+def test_divergence_marker_survives_a_restart_until_repaired(
     ensemble: Ensemble,
 ) -> None:
-    """It serves nobody before it has the state of one that was right, and then forgets it for good."""
     leader = ensemble.leader()
-    wrong = next(number for number in ensemble.nodes if number != leader)
-    node = ensemble.nodes[wrong]
+    diverged = next(number for number in ensemble.nodes if number != leader)
+    node = ensemble.nodes[diverged]
     node.kill()
     directory = node.directory / "data"
     data = DataDirectory.open(directory, StorageOptions(record_bytes_max=4 << 20))
-    right = tuple(number for number in ensemble.nodes if number != wrong)
-    data.mark_diverged(DataFault("the state of this member differs", right))
+    healthy = tuple(number for number in ensemble.nodes if number != diverged)
+    data.mark_diverged(DataFault("the state of this member differs", healthy))
     data.close()
     inspected = inspect_folder(directory)
     inspected.check_returncode()
     assert "the state of this member differs" in inspected.stdout
     assert "good" not in inspected.stdout
     node.launch()
-    wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
+    wait_until(lambda: bool(node.events("digest.repaired")), "the state is repaired")
     (known,) = node.events("digest.diverged")
     assert known["effect"] == "recorded by a previous run"
-    wait_until(node.check_ready, "it serves again")
+    wait_until(node.check_ready, "the member is ready again")
     assert not (directory / "diverged").exists()
 
 
 def ensemble_has(ensemble: Ensemble, number: int, path: str) -> bool:
-    """Whether a node's own state has this znode."""
     client = KazooClient(ensemble.hosts(number), timeout=10)
     client.start()
     try:

@@ -1,4 +1,4 @@
-"""Claims about a disk that fails a write: the node stops, says so, and lost nothing it answered."""
+"""After a failed log write, the node exits with an error and loses no acknowledged write."""
 
 import resource
 from pathlib import Path
@@ -11,10 +11,7 @@ MIB = 1024 * 1024
 
 
 def test_failed_write_of_the_log_stops_the_node(tmp_path: Path) -> None:
-    """Exit code 1 and one line with the file; no answer after it; the data is there at the restart.
-
-    A limit on the size of files that is set while the node runs makes its next write fail.
-    """
+    """Lowering the file size limit of the running node makes its next write fail."""
     with Node(tmp_path) as node:
         acknowledged = 0
         with RawClient(node.port) as client:
@@ -40,7 +37,7 @@ def test_failed_write_of_the_log_stops_the_node(tmp_path: Path) -> None:
             assert int(client.get("/a").data()) >= acknowledged
 
 
-def segments_ready(folder: Path) -> bool:
-    """Whether the segment to come is prepared, so that only the log itself is written to."""
-    names = [path.name for path in folder.iterdir()]
+def segments_ready(directory: Path) -> bool:
+    """Return whether the next segment is preallocated, so that the limit affects only log appends."""
+    names = [path.name for path in directory.iterdir()]
     return len(names) == 2 and all(name.endswith(".log") for name in names)

@@ -29,13 +29,12 @@ from raftkeeper.server.ensemble import feature_level
 feature_level.FEATURE_LEVEL = {level}
 feature_level.LOWEST_LEVEL = {level} - 1
 """
-"""What an interpreter of a release to come does first (as its `sitecustomize`)."""
+"""The `sitecustomize` module that simulates another release."""
 ODD = 3
-"""The member whose release is another."""
+"""The member that runs a different release."""
 
 
 def python_path_for_level(directory: Path, level: int) -> str:
-    """Return a PYTHONPATH with which a node runs as a release at this feature level."""
     build = directory / f"release-{level}"
     build.mkdir()
     (build / "sitecustomize.py").write_text(BUILD.format(level=level))
@@ -48,22 +47,21 @@ def next_release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class MixedEnsemble(AdminEnsemble):
-    """Three members, of which some may be of another release."""
+    """An ensemble whose members may run different releases."""
 
     def level_in_use(self, number: int) -> int:
-        """As the member sees it."""
         level: int = self.status(number)["ensemble_feature_level"]
         return level
 
-    def refusals(self, number: int) -> list[dict[str, Any]]:
-        """What a member logged of one who is of another release, or was told by it."""
+    def rejections(self, number: int) -> list[dict[str, Any]]:
+        """Return the member's log records of peer rejections caused by feature levels."""
         events = ("peer.rejected", "peer.rejected_by_peer")
         lines = [line for event in events for line in self.nodes[number].events(event)]
         return [line for line in lines if "feature level" in line["reason"]]
 
     def memberships(self, number: int) -> list[tuple[int, Membership]]:
-        """Those in the log of a member that was stopped, with the index of each."""
-        copy = self.directory / f"looked-into-{number}"
+        """Return the configuration entries in a stopped member's log, with their indexes."""
+        copy = self.directory / f"inspected-{number}"
         shutil.copytree(self.nodes[number].directory / "data", copy)
         inspector = Inspector(copy)
         with mock.patch("raftkeeper.backup.inspection.FEATURE_LEVEL", NEXT_LEVEL):
@@ -77,15 +75,14 @@ class MixedEnsemble(AdminEnsemble):
         return described
 
 
-def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) -> None:
-    """Whoever leads, and not while the old one is away either; then once, and for good."""
+def test_level_is_raised_once_after_the_last_member_is_upgraded(tmp_path: Path) -> None:
     ensemble = MixedEnsemble(tmp_path)
     old = ensemble.nodes[ODD]
     old.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
     with ensemble:
         for leader in (1, ODD):
             _make_leader(ensemble, leader)
-            _ask(ensemble, leader, "create", f"/led-by-{leader}", b"")
+            _call(ensemble, leader, "create", f"/led-by-{leader}", b"")
         for number in ensemble.nodes:
             status = ensemble.status(number)
             assert status["ensemble_feature_level"] == CURRENT_LEVEL
@@ -95,7 +92,7 @@ def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) ->
         assert f"zk_feature_level\t{NEXT_LEVEL}" in metrics
         old.terminate()
         assert {known.level for _, known in ensemble.memberships(ODD)} == {CURRENT_LEVEL}
-        _ask(ensemble, 1, "create", "/written-while-it-is-away", b"")
+        _call(ensemble, 1, "create", "/written-while-it-is-away", b"")
 
         del old.settings["ensemble_feature_level_max"]
         old.start()
@@ -111,8 +108,8 @@ def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) ->
         _wait_for_level(ensemble, NEXT_LEVEL)
 
 
-def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
-    """New founders are at the newest level at once. Its own data, add-learner and handshake refuse it."""
+def test_release_below_the_level_in_use_is_rejected(tmp_path: Path) -> None:
+    """It is rejected by its own data directory, by the admin API and in the peer handshake."""
     with MixedEnsemble(tmp_path) as ensemble:
         assert [ensemble.level_in_use(number) for number in (1, 2, 3)] == [NEXT_LEVEL] * 3
         in_use = f"feature level {NEXT_LEVEL} is in use in this ensemble"
@@ -124,20 +121,24 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
 
         ensemble.options["ensemble_feature_level_max"] = CURRENT_LEVEL
         address = ensemble.start_waiting(4)
-        with pytest.raises(AdminError) as refused:
+        with pytest.raises(AdminError) as caught:
             ensemble.client(1, 2).change("POST", "/v1/members", {"address": address}, None)
-        assert refused.value.code == "FEATURE_LEVEL_TOO_LOW"
-        assert f"level {NEXT_LEVEL} is in use" in str(refused.value)
+        assert caught.value.code == "FEATURE_LEVEL_TOO_LOW"
+        assert f"level {NEXT_LEVEL} is in use" in str(caught.value)
 
         late = ensemble.nodes[4]
         incarnation = ensemble.status(4)["identity"]["incarnation"]
         late.kill()
-        asked = {"address": address, "incarnation": incarnation}
-        ensemble.client(1, 2).change("POST", "/v1/members", asked, None)
+        body = {"address": address, "incarnation": incarnation}
+        ensemble.client(1, 2).change("POST", "/v1/members", body, None)
         late.launch()
-        told = (4, ensemble.leader())
-        wait_until(lambda: all(map(ensemble.refusals, told)), "both sides say why it is refused")
-        assert all(ensemble.refusals(number)[0]["reason"].startswith(in_use) for number in told)
+        both_sides = (4, ensemble.leader())
+        wait_until(
+            lambda: all(map(ensemble.rejections, both_sides)), "both sides log the rejection"
+        )
+        assert all(
+            ensemble.rejections(number)[0]["reason"].startswith(in_use) for number in both_sides
+        )
         assert ensemble.is_waiting(4)
         late.terminate()
         del late.settings["ensemble_feature_level_max"]
@@ -145,8 +146,7 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
         assert ensemble.level_in_use(4) == NEXT_LEVEL
 
 
-def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
-    """As soon as it runs the newer release, and for good: the one before does not start any more."""
+def test_standalone_node_raises_its_level_immediately_and_permanently(tmp_path: Path) -> None:
     node = Node(tmp_path, ensemble_feature_level_max=CURRENT_LEVEL)
     with node:
         assert node.events("ensemble.feature_level")[-1]["in_use"] == CURRENT_LEVEL
@@ -163,24 +163,26 @@ def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
         assert "unset ensemble.feature_level_max" in node.events("node.failed")[-1]["reason"]
 
 
-def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None:
-    """Both sides say it in their logs, with what to do; the others serve, and it does not."""
+def test_member_two_levels_ahead_is_rejected_with_upgrade_advice(tmp_path: Path) -> None:
     level = NEXT_LEVEL + 2
     ensemble = MixedEnsemble(tmp_path)
     ensemble.nodes[ODD].environment["PYTHONPATH"] = python_path_for_level(tmp_path, level)
     try:
         ensemble.launch()
         for number in (1, 2):
-            wait_until(lambda n=number: ensemble.nodes[n].readiness()[0] == 200, "the others serve")  # type: ignore[misc]
-        wait_until(lambda: _told(ensemble), "each side has told that it refuses the other")
+            wait_until(
+                lambda n=number: ensemble.nodes[n].readiness()[0] == 200,
+                "the other members are ready",
+            )  # type: ignore[misc]
+        wait_until(lambda: _mutual_rejections(ensemble), "each side logs the rejection")
         here = f"the local feature level is {NEXT_LEVEL} and the peer's is {level}"
         there = f"the local feature level is {level} and the peer's is {NEXT_LEVEL}"
-        for line in _told(ensemble):
+        for line in _mutual_rejections(ensemble):
             assert line["level"] == "warning"
             assert line["cause"] == "protocol"
             assert line["reason"].startswith((here, there))
             assert line["reason"].endswith("upgrade members one release at a time")
-        _ask(ensemble, 1, "create", "/goes-on", b"")
+        _call(ensemble, 1, "create", "/goes-on", b"")
         assert ensemble.nodes[ODD].readiness()[0] != 200
         assert ensemble.status(ODD)["leader_id"] == 0
     finally:
@@ -188,11 +190,11 @@ def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None
             node.kill()
 
 
-def _told(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
-    """The lines of both sides; none before each has one."""
+def _mutual_rejections(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
+    """Return the rejections logged by all members, or [] until each has logged one."""
     both = []
     for number in ensemble.nodes:
-        lines = ensemble.refusals(number)
+        lines = ensemble.rejections(number)
         if not lines:
             return []
         both += lines
@@ -202,15 +204,14 @@ def _told(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
 def _make_leader(ensemble: MixedEnsemble, number: int) -> None:
     if ensemble.leader() != number:
         ensemble.client().change("POST", "/v1/leader/transfer", {"to": number}, None)
-        wait_until(lambda: ensemble.leader() == number, "leadership was handed over")
+        wait_until(lambda: ensemble.leader() == number, "leadership has been transferred")
 
 
-def _ask(ensemble: MixedEnsemble, number: int, what: str, *arguments: object) -> Any:
-    """One request through one member."""
+def _call(ensemble: MixedEnsemble, number: int, method: str, *arguments: object) -> Any:
     client = KazooClient(ensemble.hosts(number), timeout=10)
     client.start(timeout=20)
     try:
-        return getattr(client, what)(*arguments)
+        return getattr(client, method)(*arguments)
     finally:
         client.stop()
         client.close()
@@ -218,5 +219,7 @@ def _ask(ensemble: MixedEnsemble, number: int, what: str, *arguments: object) ->
 
 def _wait_for_level(ensemble: MixedEnsemble, level: int) -> None:
     for number, node in ensemble.nodes.items():
-        wait_until(lambda n=node: n.readiness()[0] == 200, "the member serves")  # type: ignore[misc]
-        wait_until(lambda n=number: ensemble.level_in_use(n) == level, "it knows the level")  # type: ignore[misc]
+        wait_until(lambda n=node: n.readiness()[0] == 200, "the member is ready")  # type: ignore[misc]
+        wait_until(
+            lambda n=number: ensemble.level_in_use(n) == level, "the member reports the level"
+        )  # type: ignore[misc]

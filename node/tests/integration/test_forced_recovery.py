@@ -1,7 +1,8 @@
-"""Claims about a forced recovery: what the survivor had is there, time goes on, and no old disk ever votes.
+"""Forced recovery after two of three members are permanently lost.
 
-Two of three are lost for good. The third becomes another ensemble, by the command or by its setting;
-fresh members join it; and the disks that were given up come back.
+The survivor becomes a new ensemble, through the command or the setting. Its data must be intact,
+zxids must keep
+increasing, and old disks that return must never vote.
 """
 
 import shutil
@@ -22,15 +23,15 @@ from harness.polling import wait_until
 pytestmark = pytest.mark.slow
 
 WRITES = 300
-"""Acknowledged before the loss; enough for a log that is no single block."""
+"""The number of writes before the loss, enough to fill several log blocks."""
 
 
 class Load:
-    """Writes in a session that is older than the loss, and remembers what was acknowledged, by zxid."""
+    """A background writer that records the zxid of each acknowledged write."""
 
     def __init__(self, hosts: str) -> None:
-        patient = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
-        self.client = KazooClient(hosts, timeout=30, connection_retry=patient)
+        retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
+        self.client = KazooClient(hosts, timeout=30, connection_retry=retry_forever)
         self.states: list[str] = []
         self.acknowledged: dict[str, int] = {}
         self._stop = threading.Event()
@@ -68,7 +69,7 @@ class Load:
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """All three serve; each knows by its address which of the list it is."""
+    """Yield an ensemble whose members find their IDs by address."""
     ensemble = AdminEnsemble(tmp_path)
     for number, node in ensemble.nodes.items():
         del node.settings["ensemble_member"]
@@ -90,8 +91,8 @@ def command(ensemble: AdminEnsemble, number: int, *more: object) -> list[object]
     return ["data", "recover", *where, *(more or ["--epoch", 1, "--acknowledge-data-loss"])]
 
 
-def lose(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
-    """Kills them and takes their disks away; where these are now."""
+def remove_disks(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
+    """Kill the members and move their data directories away. Returns the new paths."""
     for number in numbers:
         ensemble.nodes[number].kill()
     kept = {}
@@ -101,16 +102,16 @@ def lose(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
     return kept
 
 
-def take_in(ensemble: AdminEnsemble, number: int, *voters: int) -> int:
-    """Adds the node that waits at this number, and promotes it; its id."""
-    wait_until(lambda: ensemble.is_waiting(number), "the node waits")
+def add_and_promote(ensemble: AdminEnsemble, number: int, *voters: int) -> int:
+    """Add a waiting node as a learner, promote it, and return its member ID."""
+    wait_until(lambda: ensemble.is_waiting(number), "the node is waiting")
     incarnation = ensemble.status(number)["identity"]["incarnation"]
     admin = ensemble.client(*voters)
     body = {"address": address(ensemble, number), "incarnation": incarnation}
     new = int(admin.change("POST", "/v1/members", body, None)["member_id"])
     wait_until(lambda: ensemble.caught_up(new), "the learner has caught up")
     assert admin.change("POST", f"/v1/members/{new}/promote", {}, None)["changed"]
-    wait_until(lambda: ensemble.nodes[number].readiness()[0] == 200, "the new member serves")
+    wait_until(lambda: ensemble.nodes[number].readiness()[0] == 200, "the new member is ready")
     return new
 
 
@@ -120,55 +121,56 @@ def identity(ensemble: AdminEnsemble, number: int) -> dict[str, Any]:
 
 
 def check_load(load: Load, client: KazooClient, known_zxid: int) -> int:
-    """Everything that the survivor had is there; how much that is."""
-    had = [path for path, zxid in load.acknowledged.items() if zxid <= known_zxid]
-    there = set(client.get_children("/load"))
-    assert {path.rpartition("/")[2] for path in had} <= there
-    for path in had[:: max(1, len(had) // 50)]:
+    """Assert that all writes up to `known_zxid` are present, and return their number."""
+    expected = [path for path, zxid in load.acknowledged.items() if zxid <= known_zxid]
+    present = set(client.get_children("/load"))
+    assert {path.rpartition("/")[2] for path in expected} <= present
+    for path in expected[:: max(1, len(expected) // 50)]:
         assert client.get(path)[0] == path.encode()
-    return len(had)
+    return len(expected)
 
 
 def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsemble) -> None:
-    """The whole story: loss under load, the command, clients that come back, new members, old disks."""
     survivor, *others = (2, 1, 3)
     with Load(ensemble.hosts()) as load:
         load.wait_for(WRITES)
         session = load.client.client_id[0]
         old_cluster = identity(ensemble, survivor)["cluster_id"]
-        kept = lose(ensemble, *others)
+        kept = remove_disks(ensemble, *others)
         ensemble.nodes[survivor].kill()
         seen_by_clients = max(load.acknowledged.values())
         before = len(load.acknowledged)
 
-        said, _ = run(*command(ensemble, survivor))
-        assert said["recovered"]
-        assert said["from_cluster_id"] == old_cluster != said["cluster_id"]
-        assert (said["from_member_id"], said["member_id"]) == (survivor, 4)
-        assert Path(said["old_data"]) == data(ensemble, survivor) / "discarded-1"
-        assert int(said["zxid_after"], 16) > seen_by_clients
+        output, _ = run(*command(ensemble, survivor))
+        assert output["recovered"]
+        assert output["from_cluster_id"] == old_cluster != output["cluster_id"]
+        assert (output["from_member_id"], output["member_id"]) == (survivor, 4)
+        assert Path(output["old_data"]) == data(ensemble, survivor) / "discarded-1"
+        assert int(output["zxid_after"], 16) > seen_by_clients
         again, _ = run(*command(ensemble, survivor))
         assert not again["recovered"]
         assert "already been performed" in again["reason"]
 
-        order = f"1@{address(ensemble, survivor)}"
+        directive = f"1@{address(ensemble, survivor)}"
         for node in ensemble.nodes.values():
-            node.settings["ensemble_recovery"] = order
+            node.settings["ensemble_recovery"] = directive
         ensemble.nodes[survivor].start()
         load.wait_for(before + 50)
-        assert KazooState.LOST in load.states, "it may have seen what is lost, and is told so"
+        assert KazooState.LOST in load.states, "sessions from before the recovery must expire"
         assert load.client.client_id[0] > session
         mine = load.client.exists("/mine")
-        assert mine is None or mine.ephemeralOwner == session, "its locks go when it has timed out"
-        known = int(said["zxid"], 16)
+        assert mine is None or mine.ephemeralOwner == session, (
+            "only the old session may own the znode"
+        )
+        known = int(output["zxid"], 16)
         assert check_load(load, load.client, known) >= WRITES // 2
         later = [zxid for zxid in load.acknowledged.values() if zxid > seen_by_clients]
         assert len(later) >= 50
-        assert min(later) > int(said["zxid_after"], 16)
+        assert min(later) > int(output["zxid_after"], 16)
 
         for number in others:
             ensemble.nodes[number].launch()
-            take_in(ensemble, number, survivor)
+            add_and_promote(ensemble, number, survivor)
         assert {n: identity(ensemble, n)["member_id"] for n in (1, 2, 3)} == {2: 4, 1: 5, 3: 6}
         assert {identity(ensemble, n)["recovery_epoch"] for n in (1, 2, 3)} == {1}
 
@@ -178,7 +180,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         shutil.rmtree(data(ensemble, back))
         kept[back].rename(data(ensemble, back))
         node.launch()
-        wait_until(lambda: ensemble.is_waiting(back), "the old disk waits")
+        wait_until(lambda: ensemble.is_waiting(back), "the node with the old disk is waiting")
         assert node.events("data.set_aside")
         assert (data(ensemble, back) / "discarded-1/identity").exists()
         assert identity(ensemble, back)["recovery_epoch"] == 1
@@ -187,12 +189,14 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         node = ensemble.nodes[survivor]
         assert node.terminate() == 0
         node.start()
-        assert identity(ensemble, survivor)["cluster_id"] == said["cluster_id"]
+        assert identity(ensemble, survivor)["cluster_id"] == output["cluster_id"]
         check_load(load, load.client, known)
 
 
-def test_order_alone_makes_one_leader_and_sets_the_others_aside(ensemble: AdminEnsemble) -> None:
-    """As an operator does it: every node starts with the setting, and all have their old disks."""
+def test_recovery_setting_promotes_one_survivor_and_resets_the_others(
+    ensemble: AdminEnsemble,
+) -> None:
+    """As under the operator, every node starts with the setting and its old disk."""
     with Load(ensemble.hosts()) as load:
         load.wait_for(WRITES)
         old_cluster = identity(ensemble, 3)["cluster_id"]
@@ -201,40 +205,39 @@ def test_order_alone_makes_one_leader_and_sets_the_others_aside(ensemble: AdminE
         for node in ensemble.nodes.values():
             node.settings["ensemble_recovery"] = f"1@{address(ensemble, 3)}"
             node.launch()
-        wait_until(lambda: ensemble.nodes[3].readiness()[0] == 200, "the survivor serves")
+        wait_until(lambda: ensemble.nodes[3].readiness()[0] == 200, "the survivor is ready")
         (recovered,) = ensemble.nodes[3].events("ensemble.recovered")
-        load.wait_for(len(load.acknowledged) + 1)  # in its next session
+        load.wait_for(len(load.acknowledged) + 1)  # The write needs a new session.
         assert check_load(load, load.client, int(recovered["zxid"], 16)) >= WRITES // 2
         for number in (1, 2):
-            wait_until(lambda number=number: ensemble.is_waiting(number), "it waits")  # type: ignore[misc]
+            wait_until(lambda number=number: ensemble.is_waiting(number), "the node is waiting")  # type: ignore[misc]
             assert identity(ensemble, number)["cluster_id"] == ""
         assert identity(ensemble, 3)["cluster_id"] != old_cluster
         for number in (1, 2):
-            take_in(ensemble, number, 3)
+            add_and_promote(ensemble, number, 3)
         incarnations = {n: identity(ensemble, n)["incarnation"] for n in (1, 2, 3)}
         for number in (1, 2, 3):
             assert ensemble.nodes[number].terminate() == 0
             ensemble.nodes[number].start()
         assert {n: identity(ensemble, n)["incarnation"] for n in (1, 2, 3)} == incarnations, (
-            "the same order again asks for nothing"
+            "restarting with the same setting must not repeat the recovery"
         )
 
 
-def test_old_member_without_the_order_is_refused_by_the_new_ensemble(
+def test_old_member_is_rejected_by_the_recovered_ensemble(
     ensemble: AdminEnsemble,
 ) -> None:
-    """The clusters' ids keep them apart; it finds no leader and serves nobody."""
     for node in ensemble.nodes.values():
         node.kill()
-    said, _ = run(*command(ensemble, 1))
+    output, _ = run(*command(ensemble, 1))
     ensemble.nodes[1].start()
     ensemble.nodes[2].launch()
     wait_until(
         lambda: any(
-            "cluster" in str(line.get("reason", "")) and said["cluster_id"] in str(line)
+            "cluster" in str(line.get("reason", "")) and output["cluster_id"] in str(line)
             for line in ensemble.nodes[2].log_records()
         ),
-        "the old member is turned away",
+        "the old member is rejected",
     )
     assert ensemble.nodes[2].readiness()[0] != 200
     assert ensemble.status(2)["leader_id"] == 0
@@ -246,7 +249,7 @@ def _unacknowledged(ensemble: AdminEnsemble) -> list[object]:
     return command(ensemble, 1, "--epoch", 1)
 
 
-def _nowhere(ensemble: AdminEnsemble) -> list[object]:
+def _missing_directory(ensemble: AdminEnsemble) -> list[object]:
     return [*command(ensemble, 1), "--data-dir", ensemble.directory / "nowhere"]
 
 
@@ -254,7 +257,7 @@ def _no_epoch(ensemble: AdminEnsemble) -> list[object]:
     return command(ensemble, 1, "--epoch", 0, "--acknowledge-data-loss")
 
 
-def _damaged(ensemble: AdminEnsemble) -> list[object]:
+def _corrupt(ensemble: AdminEnsemble) -> list[object]:
     ensemble.nodes[1].kill()
     segment = min((data(ensemble, 1) / "log").iterdir())
     content = bytearray(segment.read_bytes())
@@ -268,18 +271,17 @@ def _damaged(ensemble: AdminEnsemble) -> list[object]:
     [
         (_unacknowledged, 2, "--acknowledge-data-loss"),
         (command, 1, "the data directory is locked by another process"),
-        (_nowhere, 1, "is no node's data folder"),
+        (_missing_directory, 1, "is no node's data folder"),
         (_no_epoch, 2, "the epoch must be between 1"),
-        (_damaged, 1, "recover the member that knows most of the others"),
+        (_corrupt, 1, "recover the member that knows most of the others"),
     ],
-    ids=["unacknowledged", "in use", "no data", "no epoch", "damaged"],
+    ids=["unacknowledged", "in use", "no data", "no epoch", "corrupt"],
 )
-def test_what_may_not_be_recovered_is_refused_and_left_as_it_is(
-    ensemble: AdminEnsemble, ask: Callable[..., list[object]], code: int, words: str
+def test_invalid_recovery_is_rejected_without_changes(
+    ensemble: AdminEnsemble, make_command: Callable[..., list[object]], code: int, message: str
 ) -> None:
-    """With a sentence that says what to do."""
-    arguments = ask(ensemble, 1) if ask is command else ask(ensemble)
-    _, said = run(*arguments, code=code)
-    assert words in said
+    arguments = make_command(ensemble, 1) if make_command is command else make_command(ensemble)
+    _, output = run(*arguments, code=code)
+    assert message in output
     assert not (data(ensemble, 1) / "discarded-1").exists()
     assert not (ensemble.directory / "nowhere").exists()

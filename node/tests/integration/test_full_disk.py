@@ -1,6 +1,4 @@
-"""Claims about a log that cannot grow, for want of space or of file descriptors: writes are refused, reads go
-on, and it heals by itself.
-"""
+"""When disk space or file descriptors run out, the node rejects writes, serves reads, and recovers automatically."""
 
 import os
 import resource
@@ -32,8 +30,9 @@ def mount_namespace(tmp_path: Path) -> Iterator[int]:
         yield int(pid)
 
 
-def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int) -> None:
-    """SYSTEMERROR for writes, reads as ever; after space returned, writes again, and no restart."""
+def test_full_disk_rejects_writes_until_space_is_freed(
+    tmp_path: Path, mount_namespace: int
+) -> None:
     small_disk = Path(f"/proc/{mount_namespace}/root{tmp_path}/disk")
     ballast = small_disk / "ballast"
     node = Node(
@@ -54,8 +53,10 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
             while error == 0 and written < 64:
                 error = client.set("/a", b"x" * 500_000).error
                 written += error == 0
-            assert error == -1, f"{written} writes of 0.5 MB were taken by a full disk"
-            assert "full disk" in describe_error(error), "so a migration into this node names it"
+            assert error == -1, f"{written} writes of 0.5 MB were accepted on a full disk"
+            assert "full disk" in describe_error(error), (
+                "the migration's message must mention the disk"
+            )
             assert len(client.get("/a").data()) == 500_000
             assert node.readiness()[1]["writes_rejected"]
             assert node.events("storage.full")
@@ -69,8 +70,9 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
             assert client.get("/a").data() == b"after"
 
 
-def test_node_without_descriptors_refuses_writes_and_heals(tmp_path: Path) -> None:
-    """As with a full disk. Its limit is lowered while it runs: whoever else may have taken them all."""
+def test_node_without_file_descriptors_rejects_writes_until_they_are_available(
+    tmp_path: Path,
+) -> None:
     with (
         Node(tmp_path, storage_segment_bytes=9 * MIB, storage_batch_bytes_max=64 * 1024) as node,
         RawClient(node.port) as client,
@@ -90,7 +92,7 @@ def test_node_without_descriptors_refuses_writes_and_heals(tmp_path: Path) -> No
 
 
 def fill(ballast: Path, disk: Path) -> None:
-    """Takes what is free, except for less than a segment."""
+    """Fill the disk until less than one segment is free."""
     with ballast.open("wb") as file:
         free = os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize
         file.write(b"\0" * max(0, free - 4 * MIB))

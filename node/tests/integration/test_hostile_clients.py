@@ -1,4 +1,4 @@
-"""Claims about clients that misbehave: each harms itself and nobody else."""
+"""A misbehaving client affects only its own connection."""
 
 import socket
 import struct
@@ -15,7 +15,7 @@ from raftkeeper.client.wire import GET_DATA, buffer, read_request_frame
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
-    """A node with small bounds on what is unsent, and a patience of a second."""
+    """Yield a node with a small output buffer limit and a stall timeout of one second."""
     with Node(
         tmp_path, client_unsent_bytes_max=4 * 1024 * 1024, client_unsent_stall_ms=1000
     ) as node:
@@ -24,7 +24,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
 
 @pytest.fixture
 def witness(node: Node) -> Iterator[RawClient]:
-    """A well-behaved client that must not notice anything."""
+    """Yield a well-behaved client, and check afterwards that it was unaffected."""
     with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/witness", b"here")
@@ -34,7 +34,7 @@ def witness(node: Node) -> Iterator[RawClient]:
 
 @pytest.mark.usefixtures("witness")
 @pytest.mark.parametrize(
-    "said",
+    "data",
     [
         b"GET / HTTP/1.1\r\n\r\n",
         struct.pack(">i", 2**31 - 1),
@@ -45,27 +45,24 @@ def witness(node: Node) -> Iterator[RawClient]:
     ],
     ids=["http", "length of 2 GiB", "negative length", "empty", "no handshake", "noise"],
 )
-def test_garbage_in_place_of_a_handshake_closes_its_connection(node: Node, said: bytes) -> None:
-    """At once, and nothing is kept of it."""
+def test_invalid_handshake_closes_the_connection(node: Node, data: bytes) -> None:
     with RawClient(node.port) as hostile:
-        hostile.sock.sendall(said)
-        if said == buffer(b"\xff" * 45):
+        hostile.sock.sendall(data)
+        if data == buffer(b"\xff" * 45):
             hostile.sock.shutdown(socket.SHUT_WR)
         assert hostile.closed_by_server()
 
 
 @pytest.mark.usefixtures("witness")
 @pytest.mark.parametrize("length", [2**31 - 1, -5, 0x100000])
-def test_bad_length_after_the_handshake_closes_its_connection(node: Node, length: int) -> None:
-    """A frame longer than allowed is refused before it is read."""
+def test_invalid_frame_length_closes_the_connection(node: Node, length: int) -> None:
     with RawClient(node.port) as hostile:
         hostile.handshake()
         hostile.sock.sendall(struct.pack(">i", length) + b"x" * 100)
         assert hostile.closed_by_server()
 
 
-def test_half_a_frame_waits_without_harm(node: Node, witness: RawClient) -> None:
-    """The rest may come later; others are served meanwhile."""
+def test_partial_frame_does_not_block_other_clients(node: Node, witness: RawClient) -> None:
     with RawClient(node.port) as slow:
         slow.handshake()
         request = read_request_frame(1, GET_DATA, "/witness")
@@ -76,10 +73,9 @@ def test_half_a_frame_waits_without_harm(node: Node, witness: RawClient) -> None
         assert slow.read_response().data() == b"here"
 
 
-def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
+def test_client_that_never_reads_is_disconnected_with_bounded_memory(
     node: Node, witness: RawClient
 ) -> None:
-    """It asks for gigabytes; the node holds megabytes, and closes it at its bound."""
     witness.create("/big", b"x" * 1_000_000)
     before = int(dict(read_monitor(node))["zk_resident_memory_bytes"])
     request = read_request_frame(1, GET_DATA, "/big")
@@ -97,8 +93,7 @@ def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
 
 
 @pytest.mark.usefixtures("witness")
-def test_reading_client_gets_all_it_asked_for_at_once(node: Node) -> None:
-    """Backpressure delays a client that reads; it does not lose its answers."""
+def test_backpressure_loses_no_responses(node: Node) -> None:
     request = read_request_frame(7, GET_DATA, "/big")
     with RawClient(node.port) as client:
         client.handshake()
@@ -108,8 +103,7 @@ def test_reading_client_gets_all_it_asked_for_at_once(node: Node) -> None:
     assert sizes == {100_000}
 
 
-def test_connections_above_the_bound_are_refused(tmp_path: Path) -> None:
-    """The door is shut for the one too many, and opens when one leaves."""
+def test_connections_above_the_per_address_limit_are_rejected(tmp_path: Path) -> None:
     with Node(tmp_path, client_connections_per_address_max=2) as node:
         first, second = RawClient(node.port).handshake(), RawClient(node.port).handshake()
         with RawClient(node.port) as third:
@@ -121,7 +115,7 @@ def test_connections_above_the_bound_are_refused(tmp_path: Path) -> None:
 
 
 def session_of(port: int) -> int:
-    """A session's id, 0 when there was no way in."""
+    """Open a session and return its ID, or 0 if the connection was rejected."""
     try:
         with RawClient(port) as client:
             return client.handshake().session
@@ -130,13 +124,7 @@ def session_of(port: int) -> int:
 
 
 def read_monitor(node: Node) -> list[tuple[str, str]]:
-    """The metrics of `mntr`."""
-    with socket.create_connection(("127.0.0.1", node.port), 5.0) as sock:
-        sock.sendall(b"mntr")
-        text = b""
-        while piece := sock.recv(65536):
-            text += piece
-    pairs = [line.partition("\t") for line in text.decode().splitlines()]
+    pairs = [line.partition("\t") for line in node.four_letter("mntr").splitlines()]
     return [(name, value) for name, _, value in pairs]
 
 

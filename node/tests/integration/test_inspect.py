@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper data inspect` on the folder of a real node: all is told, nothing is changed."""
+"""`raftkeeper data inspect` on the data directory of a real node."""
 
 import fcntl
 import hashlib
@@ -29,12 +29,12 @@ TOKEN = "a token for tests only"
 
 @pytest.fixture(scope="module")
 def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with a snapshot, and a log behind it, of a node that was killed."""
-    directory = tmp_path_factory.mktemp("inspected")
-    token = directory / "token"
+    """Return the data directory of a killed node, with a snapshot and later log entries."""
+    root = tmp_path_factory.mktemp("inspected")
+    token = root / "token"
     token.write_text(TOKEN)
     settings = {"admin_token_file": token, "admin_port": free_port()}
-    with Node(directory, **settings) as node, RawClient(node.port) as client:
+    with Node(root, **settings) as node, RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/before", b"saved")
         client.create("/before/child", b"")
@@ -46,59 +46,54 @@ def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
         urllib.request.urlopen(request, timeout=10).close()
         client.create("/after", b"logged only", EPHEMERAL)
         node.kill()
-    return directory / "data"
+    return root / "data"
 
 
 @pytest.fixture
-def folder(origin: Path, tmp_path: Path) -> Path:
-    """A copy of its own for each test."""
+def directory(origin: Path, tmp_path: Path) -> Path:
     copy = tmp_path / "data"
     shutil.copytree(origin, copy)
     return copy
 
 
-def report(folder: Path) -> dict[str, Any]:
-    """What it tells as JSON."""
-    value: dict[str, Any] = json.loads(inspect_folder(folder, "--json").stdout)
+def report(directory: Path) -> dict[str, Any]:
+    value: dict[str, Any] = json.loads(inspect_folder(directory, "--json").stdout)
     return value
 
 
-def fingerprint(folder: Path) -> dict[str, tuple[str, int]]:
-    """Content and time of change of every file."""
+def fingerprint(directory: Path) -> dict[str, tuple[str, int]]:
     return {
-        str(path.relative_to(folder)): (
+        str(path.relative_to(directory)): (
             hashlib.sha256(path.read_bytes()).hexdigest(),
             path.stat().st_mtime_ns,
         )
-        for path in folder.rglob("*")
+        for path in directory.rglob("*")
         if path.is_file()
     }
 
 
-def last_block(folder: Path) -> tuple[Path, int]:
-    """The segment that is written, and where its last block begins."""
-    used = [one for one in report(folder)["segments"] if one["last_index"]][-1]
-    segment = folder / "log" / used["file"]
+def last_block(directory: Path) -> tuple[Path, int]:
+    """Return the current segment and the offset of its last block."""
+    used = [one for one in report(directory)["segments"] if one["last_index"]][-1]
+    segment = directory / "log" / used["file"]
     return segment, used["used_bytes"] - SECTOR_BYTES
 
 
-def forget_end(folder: Path) -> None:
-    """As a power cut does: what was durable last is not marked, so it may be torn."""
-    data = bytearray((folder / "hard_state").read_bytes())
+def clear_durability_mark(directory: Path) -> None:
+    """Clear the durability mark, as a power failure can, so that the last block may count as torn."""
+    data = bytearray((directory / "hard_state").read_bytes())
     data[MARK_OFFSET:] = encode_mark(LogMark())
-    (folder / "hard_state").write_bytes(data)
+    (directory / "hard_state").write_bytes(data)
 
 
 def flip(path: Path, offset: int) -> None:
-    """Damages one byte."""
     data = bytearray(path.read_bytes())
     data[offset] ^= 0xFF
     path.write_bytes(data)
 
 
-def test_whole_folder_is_told(folder: Path) -> None:
-    """Identity, term, vote, log, snapshots, members."""
-    found = report(folder)
+def test_reports_identity_term_log_and_snapshots(directory: Path) -> None:
+    found = report(directory)
     assert len(found["identity"]["cluster_id"]) == 32
     assert (found["identity"]["member_id"], found["vote"]) == (1, 1)
     assert found["term"] == found["last_term"] >= 1
@@ -107,15 +102,14 @@ def test_whole_folder_is_told(folder: Path) -> None:
     assert snapshot["valid"]
     assert snapshot["index"] < found["last_index"] == found["log"]["last_index"]
     assert found["errors"] == []
-    result = inspect_folder(folder)
+    result = inspect_folder(directory)
     assert result.returncode == 0
     assert found["identity"]["cluster_id"] in result.stdout
     assert "good" in result.stdout
 
 
-def test_log_is_told_request_by_request(folder: Path) -> None:
-    """By the code that would apply it; data is not shown."""
-    text = inspect_folder(folder, "--log").stdout
+def test_log_option_lists_requests_without_their_data(directory: Path) -> None:
+    text = inspect_folder(directory, "--log").stdout
     for line in (
         "voters 1",
         "bootstrap cluster",
@@ -125,16 +119,15 @@ def test_log_is_told_request_by_request(folder: Path) -> None:
     ):
         assert line in text, text
     assert "logged only" not in text
-    last = report(folder)["last_index"]
-    rows = inspect_folder(folder, "--log", "--json", "--from", str(last)).stdout.splitlines()
+    last = report(directory)["last_index"]
+    rows = inspect_folder(directory, "--log", "--json", "--from", str(last)).stdout.splitlines()
     (row,) = map(json.loads, rows)
     assert (row["index"], row["kind"]) == (last, "batch")
     assert "create /after" in row["requests"][0]
 
 
-def test_snapshot_is_told_znode_by_znode(folder: Path) -> None:
-    """As it would be served: what is only in the log is not in it."""
-    result = inspect_folder(folder, "--snapshot", "newest", "--json", "--data")
+def test_snapshot_option_lists_znodes(directory: Path) -> None:
+    result = inspect_folder(directory, "--snapshot", "newest", "--json", "--data")
     rows = [json.loads(line) for line in result.stdout.splitlines()]
     by_path = {row["path"]: row for row in rows}
     assert bytes.fromhex(by_path["/before"]["data_hex"]) == b"saved"
@@ -142,134 +135,126 @@ def test_snapshot_is_told_znode_by_znode(folder: Path) -> None:
     assert "/zookeeper/config" in by_path
     assert "/after" not in by_path
     assert [row["path"] for row in rows] == sorted(by_path)
-    snapshot = report(folder)["snapshots"][0]
-    named = inspect_folder(folder, "--snapshot", f"{snapshot['index']}-{snapshot['term']}")
+    snapshot = report(directory)["snapshots"][0]
+    named = inspect_folder(directory, "--snapshot", f"{snapshot['index']}-{snapshot['term']}")
     assert "/before/child  0 bytes, version 0" in named.stdout
-    missing = inspect_folder(folder, "--snapshot", "1-1")
+    missing = inspect_folder(directory, "--snapshot", "1-1")
     assert missing.returncode == 2
     assert f"{snapshot['index']}-{snapshot['term']}" in missing.stderr
 
 
-def test_nothing_is_changed(folder: Path) -> None:
-    """Neither contents nor times, also where a start would repair."""
-    segment, block = last_block(folder)
-    forget_end(folder)
-    (folder / "log" / "x.tmp").write_bytes(b"left")
+def test_does_not_modify_files_that_startup_would_repair(directory: Path) -> None:
+    segment, block = last_block(directory)
+    clear_durability_mark(directory)
+    (directory / "log" / "x.tmp").write_bytes(b"left")
     data = bytearray(segment.read_bytes())
     data[block + 100 : block + SECTOR_BYTES] = bytes(SECTOR_BYTES - 100)
     segment.write_bytes(data)
-    flip(folder / "hard_state", 10)
-    before = fingerprint(folder)
+    flip(directory / "hard_state", 10)
+    before = fingerprint(directory)
     for options in ((), ("--log",), ("--snapshot", "newest"), ("--json",)):
-        assert inspect_folder(folder, *options).returncode == 0
-    assert fingerprint(folder) == before
+        assert inspect_folder(directory, *options).returncode == 0
+    assert fingerprint(directory) == before
 
 
-def test_last_block_that_was_durable_is_damage(folder: Path) -> None:
-    """A killed process has left its mark, so a bit that turned over is not taken for a torn write."""
-    segment, block = last_block(folder)
-    assert inspect_folder(folder).returncode == 0
+def test_bit_flip_in_a_durable_last_block_is_corruption(directory: Path) -> None:
+    segment, block = last_block(directory)
+    assert inspect_folder(directory).returncode == 0
     flip(segment, block + 40)
-    result = inspect_folder(folder)
+    result = inspect_folder(directory)
     assert result.returncode == 1
     assert "was durable up to byte" in result.stderr
     assert "the original log files" in result.stderr
 
 
-def test_torn_tail_is_no_damage_and_is_told(folder: Path) -> None:
-    """It was never acknowledged; the next start cuts it off."""
-    forget_end(folder)
-    whole = report(folder)
-    segment, block = last_block(folder)
+def test_torn_tail_is_reported_as_a_repair(directory: Path) -> None:
+    clear_durability_mark(directory)
+    intact = report(directory)
+    segment, block = last_block(directory)
     flip(segment, block + 40)
-    found = report(folder)
+    found = report(directory)
     assert found["errors"] == []
-    assert found["last_index"] < whole["last_index"]
+    assert found["last_index"] < intact["last_index"]
     assert any(segment.name in repair for repair in found["repairs"])
 
 
-def test_damage_is_told_with_its_place_and_the_way_out(folder: Path) -> None:
-    """And all before it is still shown. Where a snapshot covers it, it is none."""
-    segment, block = last_block(folder)
-    whole = report(folder)
+def test_log_corruption_is_reported_unless_a_snapshot_covers_it(directory: Path) -> None:
+    segment, block = last_block(directory)
+    intact = report(directory)
     flip(segment, SECTOR_BYTES + 40)
-    assert report(folder)["errors"] == []
-    assert report(folder)["last_index"] == whole["last_index"]
+    assert report(directory)["errors"] == []
+    assert report(directory)["last_index"] == intact["last_index"]
     flip(segment, SECTOR_BYTES + 40)
-    next((folder / "snapshots").glob("*.snap")).unlink()
+    next((directory / "snapshots").glob("*.snap")).unlink()
     flip(segment, block - SECTOR_BYTES + 40)
-    result = inspect_folder(folder)
+    result = inspect_folder(directory)
     assert result.returncode == 1
     assert f"{segment} at byte" in result.stderr
     assert "restart the member with an empty one" in result.stderr
-    found = report(folder)
+    found = report(directory)
     assert found["log"]["last_index"] >= 1
-    assert "create /before" in inspect_folder(folder, "--log").stdout
+    assert "create /before" in inspect_folder(directory, "--log").stdout
 
 
-def test_damaged_snapshot_is_told_and_the_log_is_shown(folder: Path) -> None:
-    """With a log that goes back to its beginning that is no loss."""
-    (snapshot,) = (folder / "snapshots").glob("*.snap")
+def test_corrupt_snapshot_is_reported_and_the_log_is_still_listed(directory: Path) -> None:
+    (snapshot,) = (directory / "snapshots").glob("*.snap")
     flip(snapshot, snapshot.stat().st_size // 2)
-    found = report(folder)
+    found = report(directory)
     assert [one["valid"] for one in found["snapshots"]] == [False]
     assert "checksum" in found["snapshots"][0]["error"]
-    assert "create /after" in inspect_folder(folder, "--log").stdout
-    missing = inspect_folder(folder, "--snapshot", "newest")
+    assert "create /after" in inspect_folder(directory, "--log").stdout
+    missing = inspect_folder(directory, "--snapshot", "newest")
     assert "there are: none" in missing.stderr
 
 
-def test_damaged_identity_and_hard_state_are_told(folder: Path) -> None:
-    """Term and vote are there twice; both must be gone."""
-    flip(folder / "hard_state", 10)
-    assert report(folder)["term"] >= 1
-    flip(folder / "hard_state", 4096 + 10)
-    found = report(folder)
+def test_corrupt_identity_and_hard_state_are_reported(directory: Path) -> None:
+    """The hard state has two copies, so both must be corrupt."""
+    flip(directory / "hard_state", 10)
+    assert report(directory)["term"] >= 1
+    flip(directory / "hard_state", 4096 + 10)
+    found = report(directory)
     assert found["errors"]
     assert "term and vote are corrupt" in found["errors"][0]
     assert found["log"]["last_index"] > 0
-    flip(folder / "identity", 10)
-    result = inspect_folder(folder)
+    flip(directory / "identity", 10)
+    result = inspect_folder(directory)
     assert (result.returncode, "identity" in result.stderr) == (1, True)
 
 
-def test_verdict_is_that_of_a_start(folder: Path) -> None:
-    """Also where every file is whole and they do not go together: good is what a node starts from."""
-    whole = shutil.copytree(folder, folder.with_name("no-log"))
-    for segment in (whole / "log").iterdir():
+def test_intact_but_inconsistent_files_are_reported(directory: Path) -> None:
+    intact = shutil.copytree(directory, directory.with_name("no-log"))
+    for segment in (intact / "log").iterdir():
         segment.unlink()
-    for snapshot in (whole / "snapshots").iterdir():
+    for snapshot in (intact / "snapshots").iterdir():
         snapshot.unlink()
-    result = inspect_folder(whole)
+    result = inspect_folder(intact)
     assert (result.returncode, "the log is missing" in result.stderr) == (1, True)
-    older = shutil.copytree(folder, folder.with_name("older-term"))
+    older = shutil.copytree(directory, directory.with_name("older-term"))
     HardStateFile.create(RealFiles(), older / "hard_state")
     result = inspect_folder(older)
     assert (result.returncode, "is older than the log's" in result.stderr) == (1, True)
 
 
-def test_snapshot_that_no_engine_takes_is_no_good_verdict(folder: Path) -> None:
-    """Its sums agree and the node does not start with it: one of another release, say."""
-    (snapshot,) = (folder / "snapshots").glob("*.snap")
+def test_snapshot_in_an_unknown_format_is_reported(directory: Path) -> None:
+    (snapshot,) = (directory / "snapshots").glob("*.snap")
     files = RealFiles()
     with opened(files, files.open(snapshot)) as fd:
         meta = next(read_chunks(files, fd, snapshot))
     assert isinstance(meta, SnapshotMeta)
     snapshot.unlink()
-    job = SnapshotStore(files, folder / "snapshots", StorageOptions()).begin(meta)
+    job = SnapshotStore(files, directory / "snapshots", StorageOptions()).begin(meta)
     job.add(b"of a format to come")
     job.finish()
-    result = inspect_folder(folder)
+    result = inspect_folder(directory)
     assert result.returncode == 1
     assert "do not make a state" in result.stderr
-    assert inspect_folder(folder, "--log").returncode == 0
+    assert inspect_folder(directory, "--log").returncode == 0
 
 
-def test_folder_in_use_and_other_folders_are_refused(folder: Path, tmp_path: Path) -> None:
-    """With a sentence."""
-    with (folder / "lock").open("rb") as lock:
+def test_locked_or_unrelated_directory_is_rejected(directory: Path, tmp_path: Path) -> None:
+    with (directory / "lock").open("rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        result = inspect_folder(folder)
+        result = inspect_folder(directory)
     assert (result.returncode, "stop it first" in result.stderr) == (2, True)
     assert inspect_folder(tmp_path).returncode == 2
     assert inspect_folder(tmp_path / "nowhere").returncode == 2

@@ -1,7 +1,8 @@
-"""Claims about members that lost their disk and come back at the same address: never the old id.
+"""A member that loses its disk returns at the same address with a new member ID.
 
-What a Kubernetes operator does after a volume is lost: the pod is there again under its name, waits,
-is added as a learner beside its own former self, and takes its place in one joint step.
+The tests follow the operator's procedure: add the empty node as a learner, then replace the old
+member in one joint
+configuration change.
 """
 
 import shutil
@@ -20,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """All three serve; each knows by its address which of the list it is."""
+    """Yield an ensemble whose members find their IDs by address."""
     ensemble = AdminEnsemble(tmp_path)
     for number, node in ensemble.nodes.items():
         del node.settings["ensemble_member"]
@@ -31,10 +32,12 @@ def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
 
 @pytest.fixture
 def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
-    """A client of all three. What it does by `retry` is tried again when its node dies."""
-    patient = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
+    retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
     client = KazooClient(
-        ensemble.hosts(), timeout=10, connection_retry=patient, command_retry=patient.copy()
+        ensemble.hosts(),
+        timeout=10,
+        connection_retry=retry_forever,
+        command_retry=retry_forever.copy(),
     )
     client.start(timeout=20)
     yield client
@@ -43,7 +46,7 @@ def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
 
 
 def wipe(ensemble: AdminEnsemble, number: int) -> str:
-    """Kills a member, empties its disk, starts it at the same address; the incarnation that waits."""
+    """Restart a member with an empty disk, and return its new incarnation ID."""
     node = ensemble.nodes[number]
     node.kill()
     shutil.rmtree(node.directory / "data")
@@ -51,12 +54,12 @@ def wipe(ensemble: AdminEnsemble, number: int) -> str:
         node.settings.pop(name, None)
     node.settings["ensemble_join"] = "true"
     node.launch()
-    wait_until(lambda: ensemble.is_waiting(number), "the wiped node waits")
+    wait_until(lambda: ensemble.is_waiting(number), "the wiped node is waiting")
     return str(ensemble.status(number)["identity"]["incarnation"])
 
 
-def take_in(ensemble: AdminEnsemble, number: int, old: int, incarnation: str) -> int:
-    """Adds the waiting node beside its former self and lets it take its place; the new id."""
+def replace_member(ensemble: AdminEnsemble, number: int, old: int, incarnation: str) -> int:
+    """Add the waiting node as a learner, replace member `old` with it, and return its ID."""
     address = f"127.0.0.1:{ensemble.peer_ports[number]}"
     others = [other for other in ensemble.nodes if other != number]
     admin = ensemble.client(*others)
@@ -71,16 +74,14 @@ def take_in(ensemble: AdminEnsemble, number: int, old: int, incarnation: str) ->
     return new
 
 
-def test_founders_know_themselves_by_their_address(ensemble: AdminEnsemble) -> None:
-    """Nobody was told its number."""
+def test_initial_members_find_their_id_by_address(ensemble: AdminEnsemble) -> None:
     assert {n: ensemble.status(n)["identity"]["member_id"] for n in (1, 2, 3)} == {1: 1, 2: 2, 3: 3}
 
 
 @pytest.mark.parametrize("which", ["leader", "follower"])
-def test_wiped_member_takes_its_own_place_at_the_same_address(
+def test_wiped_member_replaces_itself_at_the_same_address(
     ensemble: AdminEnsemble, client: KazooClient, which: str
 ) -> None:
-    """Learner with a new id, caught up, joint replace; afterwards it is worth a vote, and restarts."""
     client.create("/kept", b"before")
     leader = ensemble.leader()
     number = leader if which == "leader" else next(n for n in (1, 2, 3) if n != leader)
@@ -89,7 +90,7 @@ def test_wiped_member_takes_its_own_place_at_the_same_address(
     assert (status["role"], status["ready"]) == ("waiting", False)
     assert "live" in ensemble.nodes[number].http_get("/health/live")
     client.retry(client.set, "/kept", b"between")
-    new = take_in(ensemble, number, number, incarnation)
+    new = replace_member(ensemble, number, number, incarnation)
     assert new == 4
     roles = {row["id"]: row["role"] for row in ensemble.client().members()["members"]}
     assert sorted(roles) == sorted({1, 2, 3, 4} - {number})
@@ -109,7 +110,6 @@ def test_wiped_member_takes_its_own_place_at_the_same_address(
 def test_disk_wiped_twice_is_added_under_a_third_id(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """A learner that loses its disk before it was promoted is one more stranger."""
     client.create("/kept", b"before")
     number = next(n for n in (1, 2, 3) if n != ensemble.leader())
     first = wipe(ensemble, number)
@@ -120,21 +120,23 @@ def test_disk_wiped_twice_is_added_under_a_third_id(
     second = wipe(ensemble, number)
     assert second != first
     assert admin.change("DELETE", "/v1/members/4", {}, None)["changed"]
-    assert take_in(ensemble, number, number, second) == 5
+    assert replace_member(ensemble, number, number, second) == 5
     client.retry(client.set, "/kept", b"after")
 
 
-def test_wiped_founder_with_its_first_settings_waits_and_is_taken_in(
+def test_wiped_initial_member_does_not_bootstrap_again(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """Bootstrap is still configured; the empty disk must not do it again, nor end in a loop."""
     client.create("/kept", b"before")
     node = ensemble.nodes[1]
     node.kill()
     shutil.rmtree(node.directory / "data")
     node.launch()
-    wait_until(lambda: "ensemble.exists" in node.log_path.read_text(), "it finds the ensemble")
+    wait_until(
+        lambda: "ensemble.exists" in node.log_path.read_text(),
+        "the node discovers the existing ensemble",
+    )
     incarnation = ensemble.status(1)["identity"]["incarnation"]
-    assert take_in(ensemble, 1, 1, incarnation) == 4
-    wait_until(lambda: node.readiness()[0] == 200, "it serves")
+    assert replace_member(ensemble, 1, 1, incarnation) == 4
+    wait_until(lambda: node.readiness()[0] == 200, "the node is ready")
     client.retry(client.set, "/kept", b"after")

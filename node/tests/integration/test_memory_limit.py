@@ -48,7 +48,7 @@ def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path)
             assert 0 < full_bytes < LIMIT_BYTES
             follower.kill()
             follower.launch()
-            wait_until(follower.check_ready, "the follower serves again")
+            wait_until(follower.check_ready, "the follower is ready again")
             assert metric(follower, "memory_alarm") == 1
             wait_until(
                 lambda: any(line["event"] == "memory.alarm" for line in leader.log_records()),

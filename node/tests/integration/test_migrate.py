@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper migrate`, between nodes of ours."""
+"""`raftkeeper migrate` between RaftKeeper servers."""
 
 import signal
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ from raftkeeper.server.superuser_token import read_token
 
 @contextmanager
 def running(directory: Path, nodes: int) -> Iterator[str]:
-    """The connection string of a node alone, or of three."""
+    """Run a standalone node or an ensemble, and yield its connection string."""
     directory.mkdir()
     if nodes == 1:
         with Node(directory) as node:
@@ -36,13 +36,12 @@ def running(directory: Path, nodes: int) -> Iterator[str]:
             yield ensemble.hosts()
 
 
-@pytest.fixture(params=[(1, 3), (3, 1)], ids=["lone-to-three", "three-to-lone"])
+@pytest.fixture(params=[(1, 3), (3, 1)], ids=["standalone-to-ensemble", "ensemble-to-standalone"])
 def both(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[str, str]]:
-    """Source and target."""
-    here, there = request.param
+    source_nodes, target_nodes = request.param
     with ExitStack() as stack:
-        source = stack.enter_context(running(tmp_path / "source", here))
-        yield source, stack.enter_context(running(tmp_path / "target", there))
+        source = stack.enter_context(running(tmp_path / "source", source_nodes))
+        yield source, stack.enter_context(running(tmp_path / "target", target_nodes))
 
 
 @contextmanager
@@ -55,8 +54,7 @@ def client_of(address: str) -> Iterator[KazooClient]:
         client.close()
 
 
-def test_changes_are_followed_until_the_cut_over(both: tuple[str, str]) -> None:
-    """Both trees are the same then, and sequential names go on where they were."""
+def test_changes_are_followed_until_the_cutover(both: tuple[str, str]) -> None:
     source, target = both
     with client_of(source) as old, client_of(target) as new:
         furnish(old)
@@ -80,8 +78,7 @@ def test_changes_are_followed_until_the_cut_over(both: tuple[str, str]) -> None:
 
 
 @pytest.fixture
-def lone(tmp_path: Path) -> Iterator[tuple[Node, Node]]:
-    """Two nodes alone."""
+def standalone(tmp_path: Path) -> Iterator[tuple[Node, Node]]:
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     with Node(tmp_path / "a") as source, Node(tmp_path / "b") as target:
@@ -93,11 +90,10 @@ def address(node: Node) -> str:
 
 
 @pytest.mark.slow
-def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
-    lone: tuple[Node, Node],
+def test_migration_survives_restarts_and_resumes_after_an_interrupt(
+    standalone: tuple[Node, Node],
 ) -> None:
-    """What was changed meanwhile comes along. A target that has znodes is only changed when told so."""
-    source, target = lone
+    source, target = standalone
     with client_of(address(source)) as old:
         furnish(old)
         with MigrationProcess(address(source), address(target)) as migration:
@@ -112,9 +108,9 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
             migration.process.send_signal(signal.SIGINT)
             assert migration.report(3)["cut_over"] is False
         old.create("/app/between", b"3")
-        with MigrationProcess(address(source), address(target)) as refused:
-            assert refused.process.wait(60) == 1
-            assert "the target already has znodes under /, such as app" in refused.said()
+        with MigrationProcess(address(source), address(target)) as rejected:
+            assert rejected.process.wait(60) == 1
+            assert "the target already has znodes under /, such as app" in rejected.said()
         with MigrationProcess(address(source), address(target), "--resume", "--cut-over") as last:
             assert last.report(0)["done"]
         with client_of(address(target)) as new:
@@ -123,9 +119,9 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
 
 
 @pytest.mark.slow
-def test_other_writers_of_the_target_are_reported(lone: tuple[Node, Node]) -> None:
+def test_other_writers_of_the_target_are_reported(standalone: tuple[Node, Node]) -> None:
     """Their changes stay until --resume discards them."""
-    source, target = lone
+    source, target = standalone
     with client_of(address(source)) as old, client_of(address(target)) as new:
         furnish(old)
         with MigrationProcess(address(source), address(target)) as migration:
@@ -170,9 +166,9 @@ def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
         assert read_token(token, target.port) is not None
         assert read_token(token, source.port) is None
         assert read_token(token.rename(token.with_name("other")), target.port) is None
-        with MigrationProcess(*ends, "--dry-run") as refused:
-            assert refused.process.wait(60) == 1
-            assert "requires a superuser" in refused.said()
+        with MigrationProcess(*ends, "--dry-run") as rejected:
+            assert rejected.process.wait(60) == 1
+            assert "requires a superuser" in rejected.said()
         with MigrationProcess(*ends, "--cut-over", "--target-auth", "digest:super:secret") as done:
             assert done.report(0)["done"]
         assert source.terminate() == 0
@@ -189,7 +185,7 @@ def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Pa
         client_of(source) as old,
     ):
         furnish(old)
-        for depth in range(1, 200):  # one import for each level
+        for depth in range(1, 200):  # Each level needs its own import request.
             old.create("/deep" * depth, b"x")
         with MigrationProcess(source, ensemble.hosts()) as migration:
             with client_of(ensemble.hosts()) as new:
@@ -209,8 +205,7 @@ def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Pa
 
 
 @pytest.mark.slow
-def test_a_source_that_gives_few_connections_is_copied_too(tmp_path: Path) -> None:
-    """ZooKeeper has a limit for each address, and some have set it low."""
+def test_source_with_a_low_connection_limit_is_copied(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     few = {"client_connections_per_address_max": 3}
@@ -225,9 +220,10 @@ def test_a_source_that_gives_few_connections_is_copied_too(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_what_cannot_be_read_is_named(lone: tuple[Node, Node]) -> None:
-    """It makes the end no success, and a dry run says it before."""
-    source, target = lone
+def test_unreadable_znodes_are_reported_and_fail_the_migration(
+    standalone: tuple[Node, Node],
+) -> None:
+    source, target = standalone
     with client_of(address(source)) as old:
         old.create("/open", b"1")
         old.create("/closed", b"2", acl=[make_digest_acl("another", "secret", all=True)])
@@ -241,11 +237,10 @@ def test_what_cannot_be_read_is_named(lone: tuple[Node, Node]) -> None:
 
 
 @pytest.mark.slow
-async def test_a_source_that_stays_away_ends_it_with_the_way_on(
-    lone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
+async def test_unreachable_source_fails_with_advice_to_resume(
+    standalone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What was copied until then need not be copied again."""
-    source, target = lone
+    source, target = standalone
     with client_of(address(source)) as old:
         old.create("/app", b"1")
     monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 1.0)
@@ -255,30 +250,28 @@ async def test_a_source_that_stays_away_ends_it_with_the_way_on(
 
 
 @pytest.mark.slow
-def test_a_dry_run_looks_at_both_sides(lone: tuple[Node, Node]) -> None:
-    """A target that is away, or that has znodes, is named before the day of the move. Nothing is written."""
-    source, target = lone
+def test_dry_run_checks_the_target_without_writing(standalone: tuple[Node, Node]) -> None:
+    source, target = standalone
     with client_of(address(target)) as new:
         with MigrationProcess(address(source), address(target), "--dry-run") as migration:
             assert migration.report(0)["done"] is False
         new.create("/own", b"1")
         before = new.get("/")[1]
-        with MigrationProcess(address(source), address(target), "--dry-run") as refused:
-            assert refused.process.wait(60) == 1
-            assert "znodes under /, such as own; nothing was written" in refused.said()
+        with MigrationProcess(address(source), address(target), "--dry-run") as rejected:
+            assert rejected.process.wait(60) == 1
+            assert "znodes under /, such as own; nothing was written" in rejected.said()
         assert new.get("/")[1] == before
     target.terminate()
-    with MigrationProcess(address(source), address(target), "--dry-run") as refused:
-        assert refused.process.wait(60) == 1
-        assert f"cannot reach {address(target)}" in refused.said()
+    with MigrationProcess(address(source), address(target), "--dry-run") as rejected:
+        assert rejected.process.wait(60) == 1
+        assert f"cannot reach {address(target)}" in rejected.said()
 
 
 @pytest.mark.slow
-def test_a_subtree_comes_with_the_parents_that_are_missing(
-    lone: tuple[Node, Node],
+def test_subtree_is_migrated_with_its_missing_parents(
+    standalone: tuple[Node, Node],
 ) -> None:
-    """What stands beside it on either side stays as it is."""
-    source, target = lone
+    source, target = standalone
     with client_of(address(source)) as old, client_of(address(target)) as new:
         old.create("/shop/one/a", b"1", makepath=True)
         old.create("/shop/two", b"2")
@@ -286,16 +279,16 @@ def test_a_subtree_comes_with_the_parents_that_are_missing(
         options = ("--path", "/shop/one", "--cut-over")
         with MigrationProcess(address(source), address(target), *options) as migration:
             assert migration.report(0)["cut_over"]["znodes"] == 2
-            assert "press Enter" not in migration.said(), "nobody is asked what was said already"
+            assert "press Enter" not in migration.said(), "--cut-over must not prompt"
         assert sorted(read_tree(new)) == ["/", "/own", "/shop", "/shop/one", "/shop/one/a"]
 
 
 @pytest.mark.slow
 async def test_cut_over_fails_while_the_source_is_written(
-    lone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
+    standalone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A write precedes every request of the tool, so no pause of the writer can look like its end."""
-    source, target = lone
+    """The proxy writes before forwarding each request, so the source never looks idle."""
+    source, target = standalone
     monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.5)
     with client_of(address(source)) as old:
         old.create("/app", b"")
@@ -312,10 +305,9 @@ async def test_cut_over_fails_while_the_source_is_written(
 
 @pytest.mark.slow
 async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
-    lone: tuple[Node, Node],
+    standalone: tuple[Node, Node],
 ) -> None:
-    """The second read of the source finds it."""
-    source, target = lone
+    source, target = standalone
     with client_of(address(source)) as old:
         old.create("/app", b"")
 
@@ -330,8 +322,7 @@ async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
 
 
 @pytest.mark.slow
-def test_either_side_may_want_tls(tmp_path: Path) -> None:
-    """Each with a CA of its own. A server that another CA has signed gets nothing."""
+def test_source_and_target_use_separate_cas(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     with Node(tmp_path / "a", tls=True) as source, Node(tmp_path / "b", tls=True) as target:

@@ -1,6 +1,7 @@
-"""Runs the commands of the offline migration guide for each kind of source.
+"""Run the commands of the offline migration guide for each kind of source.
 
-A machine of the page is a folder here. Names of hosts, ports and paths are replaced, and nothing else.
+Each machine in the guide is simulated by a directory. Only host names, ports and paths are
+substituted.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ MACHINES = (1, 2, 3)
 SHELL = f"""
 raftkeeper() {{
   if [ "$1" = server ]; then
-    setsid {sys.executable} -m raftkeeper "$@" >> "$FOLDER/node.log" 2>&1 & echo $! > "$FOLDER/pid"
+    setsid {sys.executable} -m raftkeeper "$@" >> "$MACHINE/node.log" 2>&1 & echo $! > "$MACHINE/pid"
   else {sys.executable} -m raftkeeper "$@"; fi
 }}
 chown() {{ test -e "${{@: -1}}"; }}  # the service's user does not exist here
@@ -42,31 +43,31 @@ set -e
 
 
 class Machines:
-    """Three old servers that are stopped, and what is installed beside them."""
+    """Three simulated machines, each with a stopped old server."""
 
-    def __init__(self, root: Path, replaced: dict[str, str]) -> None:
+    def __init__(self, root: Path, substitutions: dict[str, str]) -> None:
         self.root = root
-        self.replaced = replaced
-        """Words of the page; `{folder}` in what they become is that of the machine."""
+        self.substitutions = substitutions
+        """Text to replace in the guide. `{directory}` stands for the machine's directory."""
         self.clients, self.peers, self.admins, self.https = (
             {number: free_port() for number in MACHINES} for _ in range(4)
         )
 
-    def folder(self, number: int) -> Path:
+    def directory(self, number: int) -> Path:
         return self.root / str(number)
 
     def run(self, block: str) -> None:
-        """On the machines that its first line names."""
+        """Run a shell block on the first machine, or on all machines if its first line says so."""
         for number in MACHINES if block.startswith("# on each machine") else MACHINES[:1]:
-            folder = self.folder(number)
+            directory = self.directory(number)
             environment = {
-                "FOLDER": str(folder),
+                "MACHINE": str(directory),
                 "RAFTKEEPER__ADMIN__PORT": str(self.admins[number]),
                 "RAFTKEEPER__HTTP__PORT": str(self.https[number]),
                 "RAFTKEEPER_ADMIN_ENDPOINTS": f"127.0.0.1:{self.admins[number]}",
             }
             done = subprocess.run(
-                ["bash", "-c", SHELL + self._here(block, number)],
+                ["bash", "-c", SHELL + self._localize(block, number)],
                 env={**os.environ, **environment},
                 capture_output=True,
                 text=True,
@@ -74,29 +75,27 @@ class Machines:
                 check=False,
             )
             assert done.returncode == 0, f"{block}\n{done.stderr}"
-            settings = folder / "node.toml"
-            settings.write_text(self._here(settings.read_text(), number))
+            settings = directory / "node.toml"
+            settings.write_text(self._localize(settings.read_text(), number))
 
-    def _here(self, text: str, number: int) -> str:
-        for word, meant in self.replaced.items():
-            text = text.replace(word, meant.format(folder=self.folder(number)))
+    def _localize(self, text: str, number: int) -> str:
+        for original, replacement in self.substitutions.items():
+            text = text.replace(original, replacement.format(directory=self.directory(number)))
         return re.sub(r"\w+-([123]):\d+", lambda at: f"127.0.0.1:{self.peers[int(at[1])]}", text)
 
     def log(self, number: int) -> str:
-        path = self.folder(number) / "node.log"
+        path = self.directory(number) / "node.log"
         return path.read_text() if path.exists() else ""
 
     def stop(self) -> None:
         for path in self.root.glob("*/pid"):
-            with suppress(
-                ProcessLookupError
-            ):  # a node that failed must not keep the others running
+            with suppress(ProcessLookupError):
                 os.kill(int(path.read_text()), signal.SIGKILL)
 
 
 def zookeeper(machines: Machines, number: int) -> str:
-    """The configuration of one server, beside its data."""
-    data = machines.folder(number) / "old"
+    """Write one server's data, and return its configuration."""
+    data = machines.directory(number) / "old"
     (data / "version-2").mkdir(parents=True)
     (data / "myid").write_text(f"{number}\n")
     server = Server()
@@ -108,7 +107,7 @@ def zookeeper(machines: Machines, number: int) -> str:
 
 
 def clickhouse(machines: Machines, number: int) -> str:
-    data = machines.folder(number) / "old"
+    data = machines.directory(number) / "old"
     (data / "snapshots").mkdir(parents=True)
     (data / "log").mkdir()
     write_clickhouse(data / "snapshots")
@@ -127,7 +126,7 @@ def clickhouse(machines: Machines, number: int) -> str:
 
 
 def raftkeeper_2(machines: Machines, number: int) -> str:
-    data = machines.folder(number) / "old"
+    data = machines.directory(number) / "old"
     (data / "snapshot").mkdir(parents=True)
     (data / "log").mkdir()
     write_raftkeeper(data / "snapshot")
@@ -162,19 +161,18 @@ def steps(source: str) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("source", SOURCES)
-def test_guide_leads_to_an_ensemble_with_the_data(tmp_path: Path, source: str) -> None:
-    """From the old configurations and files to three members that serve the same."""
-    replaced = {
-        "/etc/zookeeper/zoo.cfg": "{folder}/old.config",
-        "/var/lib/zookeeper": "{folder}/old",
-        "/var/lib/raftkeeper": "{folder}/new",
-        "/etc/raftkeeper/node.toml": "{folder}/node.toml",
+def test_guide_produces_an_ensemble_with_the_old_data(tmp_path: Path, source: str) -> None:
+    substitutions = {
+        "/etc/zookeeper/zoo.cfg": "{directory}/old.config",
+        "/var/lib/zookeeper": "{directory}/old",
+        "/var/lib/raftkeeper": "{directory}/new",
+        "/etc/raftkeeper/node.toml": "{directory}/node.toml",
         "/etc/raftkeeper/": f"{tmp_path}/",
     }
-    machines = Machines(tmp_path, replaced)
+    machines = Machines(tmp_path, substitutions)
     for number in MACHINES:
         text = SOURCES[source](machines, number)
-        (machines.folder(number) / "old.config").write_text(text)
+        (machines.directory(number) / "old.config").write_text(text)
     with ExitStack() as stack:
         stack.callback(machines.stop)
         for block in steps(source):
@@ -185,7 +183,7 @@ def test_guide_leads_to_an_ensemble_with_the_data(tmp_path: Path, source: str) -
                     wait_until(
                         lambda n=number: "node.waiting" in machines.log(n), timeout_s=DEADLINE_S
                     )
-            if "add-learner" in block:
+            if "member add" in block:
                 for number in (2, 3):
                     wait_until(
                         lambda n=number: "node.serving" in machines.log(n), timeout_s=DEADLINE_S
@@ -200,8 +198,7 @@ def test_guide_leads_to_an_ensemble_with_the_data(tmp_path: Path, source: str) -
         assert voters.count(":participant") == len(MACHINES)
 
 
-def test_running_node_takes_converted_data_in(tmp_path: Path) -> None:
-    """Beside what it has, and with the counters of sequential names."""
+def test_converted_snapshot_is_restored_into_a_running_node(tmp_path: Path) -> None:
     old, new = tmp_path / "old", tmp_path / "new"
     old.mkdir()
     write_clickhouse(old)
@@ -223,7 +220,6 @@ def test_running_node_takes_converted_data_in(tmp_path: Path) -> None:
 
 
 def client_config(machines: Machines) -> str:
-    """What /zookeeper/config says."""
     client = KazooClient(f"127.0.0.1:{machines.clients[1]}", timeout=30)
     with closing(client):
         client.start(timeout=DEADLINE_S)

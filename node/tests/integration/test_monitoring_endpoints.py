@@ -1,4 +1,4 @@
-"""Claims about what a real node shows: four-letter commands, metrics, health, status."""
+"""The monitoring endpoints of a real node: four-letter commands, metrics, AdminServer commands and `status`."""
 
 import json
 import re
@@ -17,14 +17,13 @@ from raftkeeper.client.wire import EPHEMERAL, GET_DATA, read_body
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
-    """A node that serves."""
     with Node(tmp_path) as node:
         yield node
 
 
 @pytest.fixture
 def client(node: Node) -> Iterator[RawClient]:
-    """A session with an ephemeral and a watch."""
+    """Yield a session with an ephemeral znode and a watch."""
     with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/mine", b"data", EPHEMERAL)
@@ -32,8 +31,7 @@ def client(node: Node) -> Iterator[RawClient]:
         yield client
 
 
-def test_mntr_counts_what_clients_did(node: Node, client: RawClient) -> None:
-    """One session, one ephemeral, one watch."""
+def test_mntr_counts_sessions_ephemerals_and_watches(node: Node, client: RawClient) -> None:
     lines = four_letter(node.port, "mntr").splitlines()
     values = dict(line.split("\t") for line in lines)
     assert values["zk_server_state"] == "standalone"
@@ -44,8 +42,7 @@ def test_mntr_counts_what_clients_did(node: Node, client: RawClient) -> None:
     assert int(values["zk_cnt_fsynctime"]) >= 1
 
 
-def test_cons_shows_the_connection_in_zookeepers_form(node: Node, client: RawClient) -> None:
-    """First the one that asks; the client with its own port, the session and the last request."""
+def test_cons_uses_zookeepers_format(node: Node, client: RawClient) -> None:
     port = client.sock.getsockname()[1]
     pattern = (
         r" /127\.0\.0\.1:\d+\[0\]\(queued=0,recved=1,sent=0\)\n"
@@ -57,7 +54,6 @@ def test_cons_shows_the_connection_in_zookeepers_form(node: Node, client: RawCli
 
 
 def test_dump_and_watches_show_the_session(node: Node, client: RawClient) -> None:
-    """By its id in hexadecimal."""
     name = f"0x{client.session:x}"
     assert f"{name}:\n\t/mine\n" in four_letter(node.port, "dump")
     assert four_letter(node.port, "wchc") == f"{name}\n\t/mine\n\n"
@@ -66,8 +62,7 @@ def test_dump_and_watches_show_the_session(node: Node, client: RawClient) -> Non
 
 
 @pytest.mark.usefixtures("client")
-def test_metrics_page_is_prometheus_text(node: Node) -> None:
-    """With ZooKeeper's names and latency histograms that add up."""
+def test_metrics_are_valid_prometheus_text(node: Node) -> None:
     samples = {}
     for family in text_string_to_metric_families(node.http_get("/metrics")):
         for sample in family.samples:
@@ -80,7 +75,6 @@ def test_metrics_page_is_prometheus_text(node: Node) -> None:
 
 @pytest.mark.usefixtures("client")
 def test_admin_server_commands_are_json(node: Node) -> None:
-    """ZooKeeper's fields."""
     body = json.loads(node.http_get("/commands/srvr"))
     assert (body["command"], body["error"]) == ("server_stats", None)
     assert body["server_stats"]["server_state"] == "standalone"
@@ -88,16 +82,14 @@ def test_admin_server_commands_are_json(node: Node) -> None:
 
 
 @pytest.mark.usefixtures("client")
-def test_status_shows_a_node_to_a_person(node: Node) -> None:
-    """Through the command."""
+def test_status_command_reports_a_healthy_node(node: Node) -> None:
     command = [sys.executable, "-m", "raftkeeper", "status", "--server", f"127.0.0.1:{node.port}"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=20)
     assert done.stdout.startswith("Healthy: standalone node\n")
     assert "standalone" in done.stdout
 
 
-def test_default_whitelist_refuses_costly_commands(tmp_path: Path) -> None:
-    """In ZooKeeper's words; the cheap ones answer."""
+def test_default_whitelist_rejects_expensive_commands(tmp_path: Path) -> None:
     default = "conf cons crst dirs envi isro lgif mntr ruok srst srvr stat uptm wchs"
     with Node(tmp_path, four_letter_whitelist=default) as node:
         assert four_letter(node.port, "ruok") == "imok"

@@ -1,4 +1,4 @@
-"""Claims about a real node from start to end: what survives, and how it stops."""
+"""The lifecycle of a real node: sessions, restarts, crashes and shutdown."""
 
 import threading
 from collections.abc import Iterator
@@ -14,21 +14,18 @@ from raftkeeper.client.wire import EPHEMERAL, PING
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
-    """A node that serves."""
     with Node(tmp_path) as node:
         yield node
 
 
-def test_session_is_given_with_a_timeout_in_bounds(node: Node) -> None:
-    """Wishes are clamped to 4 s and 40 s."""
-    for wish, given in ((1, 4_000), (10_000, 10_000), (100_000, 40_000)):
+def test_session_timeout_is_clamped(node: Node) -> None:
+    for requested, granted in ((1, 4_000), (10_000, 10_000), (100_000, 40_000)):
         with RawClient(node.port) as client:
-            client.handshake(timeout_ms=wish)
-            assert (client.timeout_ms, client.session != 0) == (given, True)
+            client.handshake(timeout_ms=requested)
+            assert (client.timeout_ms, client.session != 0) == (granted, True)
 
 
 def test_created_znode_can_be_read_and_written(node: Node) -> None:
-    """The shortest useful conversation."""
     with RawClient(node.port) as client:
         client.handshake()
         assert client.create("/a", b"one").data() == b"/a"
@@ -39,7 +36,6 @@ def test_created_znode_can_be_read_and_written(node: Node) -> None:
 
 
 def test_restart_keeps_data_and_sessions(node: Node) -> None:
-    """An orderly stop exits 0; the same session goes on afterwards, its ephemeral still there."""
     with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/kept", b"data")
@@ -53,35 +49,33 @@ def test_restart_keeps_data_and_sessions(node: Node) -> None:
         assert again.exists("/mine").error == 0
 
 
-def test_session_is_not_given_to_a_wrong_password(node: Node) -> None:
-    """Guessing an id is not enough."""
+def test_session_cannot_be_resumed_with_a_wrong_password(node: Node) -> None:
     with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
-        with RawClient(node.port) as thief:
-            thief.handshake(30_000, client.session, b"x" * 16)
-            assert (thief.session, thief.timeout_ms) == (0, 0)
-            assert thief.closed_by_server()
+        with RawClient(node.port) as attacker:
+            attacker.handshake(30_000, client.session, b"x" * 16)
+            assert (attacker.session, attacker.timeout_ms) == (0, 0)
+            assert attacker.closed_by_server()
 
 
 class WriteLoad:
-    """A thread that creates znodes one by one, and remembers what was acknowledged."""
+    """A thread that creates znodes and records which creates were acknowledged."""
 
     def __init__(self, port: int) -> None:
         self.acknowledged: list[str] = []
         self._port = port
-        self._thread = threading.Thread(target=self._write_on)
+        self._thread = threading.Thread(target=self._write)
         self._thread.start()
         wait_until(lambda: len(self.acknowledged) > 300)
 
     def missing_after_restart(self, node: Node) -> list[str]:
-        """What was acknowledged and is not there."""
         self._thread.join(10)
         node.start()
         with RawClient(node.port) as client:
             client.handshake()
             return [path for path in self.acknowledged if client.exists(path).error]
 
-    def _write_on(self) -> None:
+    def _write(self) -> None:
         try:
             with RawClient(self._port) as client:
                 client.handshake()
@@ -93,14 +87,12 @@ class WriteLoad:
 
 
 def test_sigkill_loses_no_acknowledged_write(node: Node) -> None:
-    """Killed under a write load; everything that was answered is there afterwards."""
     load = WriteLoad(node.port)
     node.kill()
     assert load.missing_after_restart(node) == []
 
 
-def test_sigterm_under_load_ends_in_order(node: Node) -> None:
-    """Exit code 0, clients closed, and everything that was answered is there afterwards."""
+def test_sigterm_under_load_shuts_down_gracefully(node: Node) -> None:
     load = WriteLoad(node.port)
     with RawClient(node.port) as idle:
         idle.handshake()
@@ -111,24 +103,22 @@ def test_sigterm_under_load_ends_in_order(node: Node) -> None:
     assert load.missing_after_restart(node) == []
 
 
-def test_expired_session_takes_its_ephemerals(tmp_path: Path) -> None:
-    """Silence for longer than the timeout ends a session, and only that one."""
+def test_session_expiry_deletes_only_its_own_ephemerals(tmp_path: Path) -> None:
     with (
         Node(tmp_path, session_min_timeout_ms=500) as node,
         RawClient(node.port) as silent,
-        RawClient(node.port) as lively,
+        RawClient(node.port) as active,
     ):
         silent.handshake(timeout_ms=500)
-        lively.handshake(timeout_ms=4_000)
+        active.handshake(timeout_ms=4_000)
         silent.create("/silent", b"", EPHEMERAL)
-        lively.create("/lively", b"", EPHEMERAL)
-        wait_until(lambda: lively.exists("/silent").error == -101)
-        assert lively.exists("/lively").error == 0
+        active.create("/lively", b"", EPHEMERAL)
+        wait_until(lambda: active.exists("/silent").error == -101)
+        assert active.exists("/lively").error == 0
         assert silent.closed_by_server()
 
 
-def test_snapshot_and_log_together_hold_everything(tmp_path: Path) -> None:
-    """Snapshots are taken under load, and a killed node comes back from the newest and the log."""
+def test_killed_node_recovers_from_snapshot_and_log(tmp_path: Path) -> None:
     with Node(tmp_path, snapshot_every_entries=100) as node:
         with RawClient(node.port) as client:
             client.handshake(timeout_ms=30_000)
@@ -146,8 +136,7 @@ def test_snapshot_and_log_together_hold_everything(tmp_path: Path) -> None:
             assert client.call(PING, b"").error == 0
 
 
-def test_snapshot_on_exit_is_taken_when_asked(tmp_path: Path) -> None:
-    """The next start begins from it."""
+def test_snapshot_on_exit_setting_takes_a_snapshot(tmp_path: Path) -> None:
     with Node(tmp_path, snapshot_on_exit="true") as node:
         with RawClient(node.port) as client:
             client.handshake()

@@ -1,8 +1,10 @@
-"""Forty sessions that ask again before they have their answers, on all I/O threads of three nodes, which are killed.
+"""Ordering guarantees for forty pipelined sessions, spread over all I/O threads, while members are killed.
 
-`crates/client-io/src/tests/ordering.rs` checks the same rules without Raft, and shows that they find deliberate bugs.
+`crates/client-io/src/tests/ordering.rs` checks the same rules without Raft, and shows that they
+catch injected bugs.
 """
 
+import os
 import socket
 from collections import deque
 from collections.abc import Callable
@@ -20,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 SESSIONS = 40
 ROUNDS = 25
-"""Between two faults."""
+"""The number of rounds between two faults."""
 SHARED = ("/shared-0", "/shared-1", "/shared-2")
 IO_THREADS = 3
 
@@ -29,11 +31,11 @@ import functools
 from raftkeeper import _engine
 _engine.ClientServer = functools.partial(_engine.ClientServer, threads={IO_THREADS})
 """
-"""What each node does first (as its `sitecustomize`). By itself it would start one thread on two processors."""
+"""A `sitecustomize` module that starts several I/O threads. On two CPUs, a node would start only one."""
 
 
 class Session:
-    """Counts a znode of its own up, and watches znodes that all share. It moves on when its node is gone."""
+    """A session that increments its own znode, watches shared znodes, and reconnects when its node dies."""
 
     def __init__(self, number: int, ports: list[int]) -> None:
         self.moves = self.events = 0
@@ -42,75 +44,77 @@ class Session:
         self._connected = wire.ConnectResponse(40_000, 0, bytes(16))
         self._xid = self._zxid = 0
         self._sent = self._acknowledged = 0
-        """Versions of the own znode."""
-        self._asked: deque[tuple[int, Callable[[wire.Response], None]]] = deque()
+        """The versions of its own znode."""
+        self._pending: deque[tuple[int, Callable[[wire.Response], None]]] = deque()
         self._watched: dict[str, int] = {}
-        """When a shared znode was changed last, of those that are watched and of which no event came since."""
-        wait_until(self._connect, "a session begins")
+        """The mzxid of each shared znode whose watch has not fired yet."""
+        wait_until(self._connect, "a session is opened")
         for path in (self._own, *SHARED):
-            self._ask(wire.CREATE, wire.create_body(path, b""), lambda _: None)
+            self._send(wire.CREATE, wire.create_body(path, b""), lambda _: None)
         self.read(0)
 
     def send(self, number: int) -> None:
-        """One round. A write names the version before it, so it fails if an earlier one was lost or is done twice."""
+        """Send one round. Writes are conditional, so they fail if an earlier one was lost or duplicated."""
         shared = SHARED[number % len(SHARED)]
         self._sent = version = self._sent + 1
 
-        def written(reply: wire.Response) -> None:
-            assert reply.error == wire.OK, "writes are done in order, each once"
+        def written(response: wire.Response) -> None:
+            assert response.error == wire.OK, "writes must be applied once and in order"
             self._acknowledged = version
 
-        def read_back(reply: wire.Response) -> None:
-            assert wire.parse_data_and_stat(reply.body)[1].version == version, (
-                "a read shows the write before it"
+        def read_back(response: wire.Response) -> None:
+            assert wire.parse_data_and_stat(response.body)[1].version == version, (
+                "a read must see the preceding write"
             )
 
-        def watched(reply: wire.Response) -> None:
-            changed = wire.parse_data_and_stat(reply.body)[1].mzxid
-            assert self._watched.setdefault(shared, changed) == changed, "the event comes first"
+        def watched(response: wire.Response) -> None:
+            changed = wire.parse_data_and_stat(response.body)[1].mzxid
+            assert self._watched.setdefault(shared, changed) == changed, (
+                "the watch event must precede the new data"
+            )
 
-        self._ask(wire.SET_DATA, wire.set_body(self._own, b"", version - 1), written)
-        self._ask(wire.GET_DATA, wire.read_body(shared, watch=True), watched)
+        self._send(wire.SET_DATA, wire.set_body(self._own, b"", version - 1), written)
+        self._send(wire.GET_DATA, wire.read_body(shared, watch=True), watched)
         if number % 8 == 0:
-            self._ask(wire.SET_DATA, wire.set_body(shared, b""), lambda _: None)
-        self._ask(wire.GET_DATA, wire.read_body(self._own), read_back)
+            self._send(wire.SET_DATA, wire.set_body(shared, b""), lambda _: None)
+        self._send(wire.GET_DATA, wire.read_body(self._own), read_back)
 
-    def read(self, left: int) -> None:
-        """Until at most so many answers are to come."""
-        while len(self._asked) > left:
+    def read(self, outstanding_max: int) -> None:
+        """Read responses until at most `outstanding_max` are pending."""
+        while len(self._pending) > outstanding_max:
             try:
                 self._check(wire.parse_response(self._next_frame()))
             except ConnectionError:
                 self._move()
-                left = 0
+                outstanding_max = 0
 
     def close(self) -> None:
         self._input.close()
         self._socket.close()
 
-    def _check(self, reply: wire.Response) -> None:
-        if reply.xid == wire.XID_EVENT:
+    def _check(self, response: wire.Response) -> None:
+        if response.xid == wire.XID_EVENT:
             self.events += 1
-            del self._watched[wire.parse_event(reply.body)[1]]
+            del self._watched[wire.parse_event(response.body)[1]]
             return
-        xid, check = self._asked.popleft()
-        assert reply.xid == xid, "answers have the order of the requests"
-        assert reply.zxid >= self._zxid, "nobody goes back in time"
-        self._zxid = reply.zxid
-        check(reply)
+        xid, check = self._pending.popleft()
+        assert response.xid == xid, "responses must be in request order"
+        assert response.zxid >= self._zxid, "zxids must not decrease"
+        self._zxid = response.zxid
+        check(response)
 
     def _move(self) -> None:
-        def found(reply: wire.Response) -> None:
-            version = wire.parse_data_and_stat(reply.body)[1].version
-            assert self._acknowledged <= version <= self._sent, "no acknowledged write is lost"
+        def found(response: wire.Response) -> None:
+            version = wire.parse_data_and_stat(response.body)[1].version
+            assert self._acknowledged <= version <= self._sent, "an acknowledged write was lost"
             self._sent = self._acknowledged = version
 
         self.close()
         self.moves += 1
-        self._asked.clear()
+        self._pending.clear()
         self._watched.clear()
-        wait_until(self._connect, "a session goes on at another node")
-        self._ask(wire.GET_DATA, wire.read_body(self._own), found)
+        wait_until(self._connect, "the session is resumed on another node")
+        self._send(wire.GET_DATA, wire.read_body(self._own), found)
 
     def _connect(self) -> bool:
         self._socket = socket.socket()
@@ -124,13 +128,13 @@ class Session:
         except ConnectionError:
             self.close()
             return False
-        assert self._connected.session, "a session outlives its node"
+        assert self._connected.session, "the session must survive its node"
         return True
 
-    def _ask(self, op: int, body: bytes, check: Callable[[wire.Response], None]) -> None:
+    def _send(self, op: int, body: bytes, check: Callable[[wire.Response], None]) -> None:
         self._xid += 1
-        self._asked.append((self._xid, check))
-        with suppress(ConnectionError):  # the next read notices it
+        self._pending.append((self._xid, check))
+        with suppress(ConnectionError):  # The next read detects the failure.
             self._socket.sendall(wire.request_frame(self._xid, op, body))
 
     def _next_frame(self) -> bytes:
@@ -142,10 +146,10 @@ class Session:
 
 
 def work(sessions: list[Session], fault: Callable[[], object]) -> None:
-    """Some rounds. Each is sent while the one before it is under way, and so is the fault."""
+    """Run ROUNDS rounds, injecting `fault` halfway while requests are in flight."""
     for number in range(ROUNDS):
-        for place, session in enumerate(sessions):
-            session.send(number + place)
+        for position, session in enumerate(sessions):
+            session.send(number + position)
         if number == ROUNDS // 2:
             fault()
         for session in sessions:
@@ -154,12 +158,13 @@ def work(sessions: list[Session], fault: Callable[[], object]) -> None:
         session.read(0)
 
 
-def test_sessions_see_everything_in_order_while_members_are_killed(tmp_path: Path) -> None:
-    """The leader, a follower, and the next leader."""
+def test_session_order_holds_while_members_are_killed(tmp_path: Path) -> None:
     (tmp_path / "sitecustomize.py").write_text(MORE_THREADS)
     ensemble = Ensemble(tmp_path)
     for node in ensemble.nodes.values():
-        node.environment["PYTHONPATH"] = str(tmp_path)
+        node.environment["PYTHONPATH"] = os.pathsep.join(
+            filter(None, [str(tmp_path), os.environ.get("PYTHONPATH")])
+        )
     ports = [node.port for node in ensemble.nodes.values()]
     with ensemble, ExitStack() as stack:
         sessions = [

@@ -1,4 +1,4 @@
-"""Links between members over real sockets: made, replaced, lost, made again; strangers kept out."""
+"""Peer connections over real sockets: dialing, reconnecting and rejecting unknown peers."""
 
 import asyncio
 import random
@@ -21,8 +21,7 @@ from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
 
 @on_uvloop
-async def test_messages_pass_both_ways_on_one_connection() -> None:
-    """Whoever has dialed, both send and hear."""
+async def test_one_connection_carries_messages_in_both_directions() -> None:
     async with linked_pair() as (one, two):
         append = Append(1, 2, 3, 4, 3, (Entry(5, 3, 2, b"payload"),), 4, 9)
         beat = Heartbeat(2, 1, 3, 4, 5)
@@ -47,8 +46,7 @@ async def test_messages_pass_both_ways_on_one_connection() -> None:
 
 
 @on_uvloop
-async def test_dials_that_cross_end_in_one_link() -> None:
-    """At whatever moment both dial, one connection stays, and nobody hears of a loss."""
+async def test_simultaneous_dials_result_in_one_link() -> None:
     rng = random.Random(4)
     for _ in range(25):
         one, two = await Node(1).serve(), await Node(2).serve()
@@ -67,8 +65,7 @@ async def test_dials_that_cross_end_in_one_link() -> None:
 
 
 @on_uvloop
-async def test_a_member_whose_membership_is_old_answers_the_new_leader() -> None:
-    """It knows neither the caller nor its address, and the reply finds its way all the same."""
+async def test_member_with_a_stale_membership_can_reply_to_an_unknown_leader() -> None:
     old, new = await Node(1).serve(), await Node(9).serve()
     new.knows(old)
     await async_wait_until(lambda: old.is_up(new))
@@ -78,8 +75,7 @@ async def test_a_member_whose_membership_is_old_answers_the_new_leader() -> None
 
 
 @on_uvloop
-async def test_a_leaving_process_is_noticed_at_once() -> None:
-    """The link's end is told as a reset, once, though redials are refused again and again."""
+async def test_peer_shutdown_is_reported_once_as_a_reset() -> None:
     async with linked_pair() as (one, two):
         await two.transport.stop()
         await async_wait_until(lambda: one.events[1:])
@@ -88,8 +84,7 @@ async def test_a_leaving_process_is_noticed_at_once() -> None:
 
 
 @on_uvloop
-async def test_a_member_that_is_back_is_linked_again() -> None:
-    """Under its old address; the new link carries nothing of the old."""
+async def test_restarted_member_is_reconnected() -> None:
     async with linked_pair() as (one, two):
         await two.transport.stop()
         await async_wait_until(lambda: one.events[1:])
@@ -102,8 +97,7 @@ async def test_a_member_that_is_back_is_linked_again() -> None:
 
 
 @on_uvloop
-async def test_a_changed_address_is_dialed() -> None:
-    """The membership moves a member to another address while it cannot be reached."""
+async def test_changed_address_is_dialed() -> None:
     one, two = await Node(1).serve(), await Node(2).serve()
     one.knows(two, m2="127.0.0.1:1")
     await async_wait_until(lambda: one.transport.metrics.connects_failed)
@@ -113,23 +107,23 @@ async def test_a_changed_address_is_dialed() -> None:
 
 
 @on_uvloop
-async def test_a_name_is_looked_up_at_every_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A pod comes back with another address under the same name."""
+async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A restarted pod keeps its name but gets a new IP address."""
     one, two = await Node(1).serve(), await Node(2).serve()
     loop = asyncio.get_running_loop()
-    places = [("127.0.0.1", 1), ("127.0.0.1", 1), ("127.0.0.1", two.port)]
-    asked = []
+    addresses = [("127.0.0.1", 1), ("127.0.0.1", 1), ("127.0.0.1", two.port)]
+    lookups = []
 
     class Resolving:
-        """The loop, except for names."""
+        """An event loop proxy with a fake resolver."""
 
         def __getattr__(self, name: str) -> object:
             return getattr(loop, name)
 
         async def getaddrinfo(self, host: str, port: int, **_: object) -> list[object]:
-            asked.append(host)
-            place = places[min(len(asked), len(places)) - 1]
-            return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", place)]
+            lookups.append(host)
+            address = addresses[min(len(lookups), len(addresses)) - 1]
+            return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", address)]
 
     monkeypatch.setattr(
         "raftkeeper.server.peers.peer_connection.asyncio.get_running_loop", Resolving
@@ -137,13 +131,12 @@ async def test_a_name_is_looked_up_at_every_attempt(monkeypatch: pytest.MonkeyPa
     one.knows(two, m2="node-2.test:2182")
     await async_wait_until(lambda: one.is_up(two))
     monkeypatch.undo()
-    assert asked[:3] == ["node-2.test"] * 3
+    assert lookups[:3] == ["node-2.test"] * 3
     await stop(one, two)
 
 
 @on_uvloop
-async def test_a_member_that_is_removed_is_let_go() -> None:
-    """Its link ends, and it is not dialed any more."""
+async def test_removed_member_is_disconnected() -> None:
     async with linked_pair() as (one, two):
         two.knows()
         one.knows()
@@ -152,8 +145,7 @@ async def test_a_member_that_is_removed_is_let_go() -> None:
 
 
 @on_uvloop
-async def test_a_guest_with_another_disk_than_the_membership_names_is_cut_off() -> None:
-    """It came in while its id was not known here, and must not be taken for the one that has it."""
+async def test_unknown_peer_is_disconnected_when_the_membership_names_another_incarnation() -> None:
     one, guest = await Node(1).serve(), await Node(4).serve(incarnation=b"x" * 16)
     guest.knows(one)
     await async_wait_until(lambda: one.is_up(guest))
@@ -165,8 +157,7 @@ async def test_a_guest_with_another_disk_than_the_membership_names_is_cut_off() 
 
 
 @on_uvloop
-async def test_a_dropped_link_is_made_again() -> None:
-    """The driver ends a link that brought nonsense; the other side resends from the start."""
+async def test_dropped_link_is_reconnected() -> None:
     async with linked_pair() as (one, two):
         one.transport.drop(2, "a malformed batch")
         await async_wait_until(lambda: one.events[1:] and one.is_up(two) and two.is_up(one))
@@ -179,10 +170,9 @@ async def test_a_dropped_link_is_made_again() -> None:
     [(b"x" * 16, disk(2), "cluster"), (CLUSTER, b"x" * 16, "incarnation")],
 )
 @on_uvloop
-async def test_who_does_not_belong_gets_no_link(
+async def test_wrong_cluster_or_incarnation_is_rejected(
     cluster: bytes, incarnation: bytes, cause: str
 ) -> None:
-    """Another cluster, or a wiped disk under an old id: refused on both sides, without an end."""
     one, two = await Node(1).serve(), await Node(2).serve(cluster, incarnation)
     one.knows(two)
     two.knows(one)
@@ -193,8 +183,7 @@ async def test_who_does_not_belong_gets_no_link(
 
 
 @on_uvloop
-async def test_a_waiting_node_is_adopted_by_who_knows_its_disk() -> None:
-    """It says so in discovery, learns its cluster and id from the handshake, and is then linked."""
+async def test_waiting_node_is_adopted_by_a_leader_that_knows_its_incarnation() -> None:
     leader, fresh = await Node(1).serve(), Node(4)
     await fresh.transport.start(fresh.socket)
     adopted = []
@@ -218,8 +207,7 @@ async def test_a_waiting_node_is_adopted_by_who_knows_its_disk() -> None:
 
 
 @on_uvloop
-async def test_a_waiting_node_refuses_who_means_another_disk() -> None:
-    """An address that leads to the wrong empty node makes no member of it."""
+async def test_waiting_node_rejects_a_handshake_for_another_incarnation() -> None:
     leader, fresh = await Node(1).serve(), Node(4)
     await fresh.transport.start(fresh.socket)
     fresh.transport.wait(b"z" * 16, lambda *_: pytest.fail("adopted"))
@@ -229,8 +217,7 @@ async def test_a_waiting_node_refuses_who_means_another_disk() -> None:
 
 
 @on_uvloop
-async def test_a_discovery_of_nobody_is_none() -> None:
-    """And one of a member says who it is."""
+async def test_discovery_returns_the_member_or_none_if_unreachable() -> None:
     async with linked_pair() as (one, two):
         assert await one.transport.discover("127.0.0.1:1", 2.0) is None
         assert await one.transport.discover("no address", 2.0) is None
@@ -251,14 +238,13 @@ async def test_a_discovery_of_nobody_is_none() -> None:
     ],
 )
 @on_uvloop
-async def test_a_stranger_harms_only_its_own_connection(words: bytes) -> None:
-    """HTTP, a client's handshake, broken msgpack: it is closed, and the members hear nothing."""
+async def test_invalid_handshake_closes_only_its_own_connection(data: bytes) -> None:
     async with linked_pair() as (one, two):
-        # A dial that crossed may have ended as one, too.
+        # A simultaneous dial may already have counted as a failed handshake.
         failed = one.transport.metrics.handshakes_failed
         reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
-        writer.write(words)
-        if not words:
+        writer.write(data)
+        if not data:
             writer.write_eof()
         with pytest.raises((asyncio.IncompleteReadError, ConnectionError)):
             await asyncio.wait_for(reader.readexactly(1), 10.0)
@@ -270,25 +256,25 @@ async def test_a_stranger_harms_only_its_own_connection(words: bytes) -> None:
 
 
 @on_uvloop
-async def test_silent_strangers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Beyond the bound they are closed unseen; within it, when their time is up."""
+async def test_pending_handshakes_are_limited_in_number_and_time(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(link_limits, "HANDSHAKES_MAX", 3)
     monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 0.3)
     one = await Node(1).serve()
-    strangers = [await asyncio.open_connection("127.0.0.1", one.port) for _ in range(5)]
-    for reader, _ in strangers:
+    idle = [await asyncio.open_connection("127.0.0.1", one.port) for _ in range(5)]
+    for reader, _ in idle:
         with pytest.raises((asyncio.IncompleteReadError, ConnectionError)):
             await asyncio.wait_for(reader.readexactly(1), 10.0)
     assert one.transport.metrics.handshakes_overflowed == 2
     assert one.transport.metrics.handshakes_failed == 3
-    for _, writer in strangers:
+    for _, writer in idle:
         writer.close()
     await stop(one)
 
 
 @on_uvloop
-async def test_a_cut_network_is_healed_by_itself() -> None:
-    """Connections are reset and refused for a while; afterwards the members are linked again."""
+async def test_link_recovers_after_a_network_failure() -> None:
     one, two = await Node(1).serve(), await Node(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.knows(two, m2=proxy.address)
@@ -305,8 +291,7 @@ async def test_a_cut_network_is_healed_by_itself() -> None:
 
 
 @on_uvloop
-async def test_a_frozen_direction_delays_and_loses_nothing() -> None:
-    """What was sent while one way stood still comes when it moves again, in order."""
+async def test_stalled_direction_delays_messages_without_loss() -> None:
     one, two = await Node(1).serve(), await Node(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.knows(two, m2=proxy.address)
@@ -325,8 +310,8 @@ async def test_a_frozen_direction_delays_and_loses_nothing() -> None:
 
 
 @on_uvloop
-async def test_a_stuck_receiver_costs_bounded_memory() -> None:
-    """Messages are dropped when the queue is full; a batch then ends the link, never silently."""
+async def test_stalled_receiver_uses_bounded_memory() -> None:
+    """A full queue drops Raft messages, but a forwarded batch that does not fit resets the link."""
     one, two = await Node(1).serve(), await Node(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.knows(two, m2=proxy.address)
@@ -365,7 +350,7 @@ OTHER_PROCESS = """
 
 
 def start_other(address: str) -> "subprocess.Popen[bytes]":
-    """Member 2 in a process of its own."""
+    """Run member 2 in a subprocess."""
     return subprocess.Popen(
         [sys.executable, "-c", textwrap.dedent(OTHER_PROCESS), address],
         stdout=subprocess.DEVNULL,
@@ -374,15 +359,14 @@ def start_other(address: str) -> "subprocess.Popen[bytes]":
 
 
 @on_uvloop
-async def test_a_killed_process_is_noticed_at_once_and_a_stopped_one_is_not() -> None:
-    """SIGSTOP keeps the link, SIGKILL ends it as a reset, not by a timeout."""
+async def test_sigkill_resets_the_link_but_sigstop_does_not() -> None:
     one = await Node(1).serve()
     process = start_other(one.address)
     try:
         await async_wait_until(lambda: one.transport.is_up(2))
         process.send_signal(signal.SIGSTOP)
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await asyncio.sleep(0.2)  # that nothing happens takes some time to see
+        await asyncio.sleep(0.2)  # Give an unwanted event time to occur.
         assert one.events == [("up", 2)]
         process.kill()
         await async_wait_until(lambda: one.events[1:])

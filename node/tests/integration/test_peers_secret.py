@@ -1,4 +1,4 @@
-"""The shared secret on real links: every purpose is behind it, on both sides, and it can be replaced."""
+"""Peer authentication with a shared secret, including rotation."""
 
 import asyncio
 import socket
@@ -28,51 +28,49 @@ OURS, NEW, THEIRS = "o" * 40, "n" * 40, "t" * 40
 
 
 def secret(directory: Path, *lines: str) -> Path:
-    """A file of its own for each member."""
+    """Write a new secret file."""
     path = directory / f"secret-{len(list(directory.iterdir()))}"
     path.write_text("\n".join(lines))
     return path
 
 
 def hello(purpose: Purpose) -> bytes:
-    """Member 2 dials member 1, as anybody could say who has heard their names."""
-    stranger = LocalMember(CLUSTER, 2, disk(2), 7, "127.0.0.1:1", "stranger", 1 << 20)
-    return encode_hello(Hello.of(stranger, purpose, 1, disk(1)))
+    """Encode a hello from member 2 to member 1, which needs only public information."""
+    impostor = LocalMember(CLUSTER, 2, disk(2), 7, "127.0.0.1:1", "impostor", 1 << 20)
+    return encode_hello(Hello.of(impostor, purpose, 1, disk(1)))
 
 
 async def write(port: int, *bodies: bytes) -> list[bytes]:
-    """What a stranger hears that says this, until it is sent away."""
+    """Send handshake frames and return the frames received."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
-    frames, heard = FrameReader(link_limits.HELLO_BYTES_MAX), []
+    frames, received = FrameReader(link_limits.HELLO_BYTES_MAX), []
     for body in bodies:
         writer.write(frame_body(body))
         frames.add(await reader.read(1 << 16))
-        while (answer := frames.next_body()) is not None:
-            heard.append(answer)
+        while (response := frames.next_body()) is not None:
+            received.append(response)
     writer.close()
-    return heard
+    return received
 
 
 @pytest.mark.parametrize("purpose", list(Purpose))
 @on_uvloop
-async def test_a_stranger_learns_nothing_and_gets_nothing(tmp_path: Path, purpose: Purpose) -> None:
-    """Whatever it wants: it hears a random number, and that it does not know the secret."""
+async def test_unauthenticated_peer_gets_only_a_challenge_and_a_rejection(
+    tmp_path: Path, purpose: Purpose
+) -> None:
     one = await Node(1, secret_file=secret(tmp_path, OURS)).serve()
     for proof in ({"nonce": b"", "proofs": []}, {"nonce": b"n" * 16, "proofs": [b"p" * 32]}):
-        challenge, refused = await write(one.port, hello(purpose), pack(proof))
+        challenge, rejection = await write(one.port, hello(purpose), pack(proof))
         assert is_challenge(challenge)
-        answer = decode_hello(refused)
-        assert isinstance(answer, Rejection)
-        assert answer.cause is RejectionCause.SECRET
+        response = decode_hello(rejection)
+        assert isinstance(response, Rejection)
+        assert response.cause is RejectionCause.SECRET
     assert one.events == []
     await stop(one)
 
 
 @on_uvloop
-async def test_members_without_the_same_secret_get_no_link(tmp_path: Path) -> None:
-    """Neither side is taken in, whoever dials; and a discover finds nobody, and says why. One without a secret
-    asks nothing.
-    """
+async def test_members_with_different_secrets_cannot_connect(tmp_path: Path) -> None:
     one = await Node(1, secret_file=secret(tmp_path, OURS)).serve()
     two = await Node(2, secret_file=secret(tmp_path, THEIRS)).serve()
     three = await Node(3).serve()
@@ -92,8 +90,7 @@ async def test_members_without_the_same_secret_get_no_link(tmp_path: Path) -> No
 
 
 @on_uvloop
-async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
-    """The new one beside the old one on each, then the old one out on each: every link can be made anew."""
+async def test_secret_is_rotated_without_a_restart(tmp_path: Path) -> None:
     files = [secret(tmp_path, OURS), secret(tmp_path, OURS)]
     one, two = [
         await Node(number, secret_file=file).serve() for number, file in enumerate(files, 1)
@@ -117,22 +114,21 @@ async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("tls", [False, True])
 @on_uvloop
-async def test_silent_connections_keep_no_member_out(
+async def test_idle_connections_do_not_block_members(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, tls: bool
 ) -> None:
-    """As many as there are places, each for as long as it is left alone."""
     monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 1000.0)
     authority = Authority(tmp_path / "ca")
-    shown = [authority.sign(name) if tls else None for name in ("node-1", "node-2")]
+    tls_settings = [authority.sign(name) if tls else None for name in ("node-1", "node-2")]
     file = secret(tmp_path, OURS)
-    one = await Node(1, secret_file=file, tls=shown[0]).serve()
+    one = await Node(1, secret_file=file, tls=tls_settings[0]).serve()
     silent = [
         socket.create_connection(("127.0.0.1", one.port)) for _ in range(link_limits.HANDSHAKES_MAX)
     ]
     listener = one.transport._listener
     assert listener is not None
     await async_wait_until(lambda: len(listener._greetings) == link_limits.HANDSHAKES_MAX)
-    two = await Node(2, secret_file=file, tls=shown[1]).serve()
+    two = await Node(2, secret_file=file, tls=tls_settings[1]).serve()
     two.knows(one)
     await async_wait_until(lambda: one.is_up(two))
     assert one.transport.metrics.handshakes_overflowed > 0

@@ -1,4 +1,4 @@
-"""Snapshots between members over real sockets: resumed, paced, bounded, told exactly once."""
+"""Snapshot transfer between members over real sockets."""
 
 import asyncio
 import os
@@ -15,7 +15,7 @@ from raftkeeper.storage import StorageError
 
 
 class Disk:
-    """Snapshots in memory, with the calls of the store."""
+    """An in-memory fake of the snapshot store and of an open snapshot file."""
 
     def __init__(self, content: bytes = b"", index: int = 7) -> None:
         self.content = content
@@ -28,18 +28,18 @@ class Disk:
         self.may_receive = threading.Event()
         self.may_receive.set()
         self.closed = 0
-        self.damaged = False
-        self.looked_at = 0
-        self.before = b""
-        """What stands in for `content` when that is looked at and found damaged."""
+        self.corrupt = False
+        self.checks = 0
+        self.fallback = b""
+        """The older snapshot that replaces `content` when that is quarantined."""
 
-    # the store
+    # The store's interface.
     def newest(self) -> "Disk | None":
         return self if self.content else None
 
     def quarantine_corrupt(self) -> None:
-        self.looked_at += 1
-        self.content = self.before or self.content
+        self.checks += 1
+        self.content = self.fallback or self.content
 
     def receive(self, index: int, term: int, size: int) -> "Receipt":
         self.receiving.set()
@@ -48,7 +48,7 @@ class Disk:
         self.offsets.append(len(part))
         return Receipt(self, (index, term, size), part)
 
-    # an open file
+    # The open file's interface.
     @property
     def size(self) -> int:
         return len(self.content)
@@ -61,7 +61,7 @@ class Disk:
 
 
 class Receipt:
-    """One that comes in."""
+    """A snapshot that is being received."""
 
     def __init__(self, disk: Disk, key: tuple[int, int, int], part: bytearray) -> None:
         self.disk, self.key, self.part = disk, key, part
@@ -74,10 +74,10 @@ class Receipt:
         self.part += data
 
     def finish(self) -> Any:
-        if self.disk.damaged:
+        if self.disk.corrupt:
             from pathlib import Path
 
-            raise StorageError(Path("x.snap"), "a checksum does not agree", "Try again")
+            raise StorageError(Path("x.snap"), "checksum mismatch", "Try again")
         self.disk.finished.append(bytes(self.part))
         return self.key
 
@@ -91,7 +91,7 @@ class Receipt:
 async def members(
     content: bytes, *, bytes_per_s: int = 0, **addresses: str
 ) -> tuple[Node, Node, Disk]:
-    """One that has a snapshot, one that has none, and the second one's disk."""
+    """Return a leader with a snapshot, a follower without one, and the follower's store."""
     leader = await Node(1, bytes_per_s=bytes_per_s).serve(snapshots=Disk(content))
     disk = Disk()
     follower = await Node(2).serve(snapshots=disk)
@@ -101,8 +101,7 @@ async def members(
 
 
 @on_uvloop
-async def test_a_snapshot_arrives_whole() -> None:
-    """Byte for byte, told once, and the links go on meanwhile."""
+async def test_snapshot_is_transferred_intact() -> None:
     content = os.urandom(3_000_000)
     leader, follower, disk = await members(content)
     follower.transport.fetch_snapshot(1, 7)
@@ -114,8 +113,7 @@ async def test_a_snapshot_arrives_whole() -> None:
 
 
 @on_uvloop
-async def test_a_cut_transfer_goes_on_where_it_was(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What has come is not sent again."""
+async def test_interrupted_transfer_resumes_at_its_offset(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.02)
     content = os.urandom(4_000_000)
     leader, follower, disk = await members(content)
@@ -135,8 +133,7 @@ async def test_a_cut_transfer_goes_on_where_it_was(monkeypatch: pytest.MonkeyPat
 
 
 @on_uvloop
-async def test_a_send_keeps_to_its_rate() -> None:
-    """So that appends and clients have the rest of the network."""
+async def test_transfer_respects_the_rate_limit() -> None:
     leader, follower, _ = await members(bytes(1_000_000), bytes_per_s=2_000_000)
     loop = asyncio.get_running_loop()
     began = loop.time()
@@ -148,8 +145,9 @@ async def test_a_send_keeps_to_its_rate() -> None:
 
 @on_uvloop
 @pytest.mark.parametrize("content", [b"", b"x" * 100])
-async def test_a_snapshot_that_covers_too_little_is_given_up_at_once(content: bytes) -> None:
-    """None there, or only an older one: the core hears it without a row of tries."""
+async def test_fetch_fails_immediately_if_the_snapshot_is_missing_or_too_old(
+    content: bytes,
+) -> None:
     leader, follower, disk = await members(content)
     follower.transport.fetch_snapshot(1, 8)
     await async_wait_until(lambda: follower.snapshots)
@@ -159,15 +157,14 @@ async def test_a_snapshot_that_covers_too_little_is_given_up_at_once(content: by
 
 
 @on_uvloop
-async def test_a_damaged_snapshot_is_dropped_and_given_up() -> None:
-    """Nothing of it is continued with; the next offer begins anew."""
+async def test_corrupt_snapshot_is_discarded_and_fetched_again() -> None:
     leader, follower, disk = await members(b"x" * 1000)
-    disk.damaged = True
+    disk.corrupt = True
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
     assert disk.parts == {}
-    disk.damaged = False
+    disk.corrupt = False
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: len(follower.snapshots) == 2)
     assert disk.finished == [b"x" * 1000]
@@ -175,26 +172,26 @@ async def test_a_damaged_snapshot_is_dropped_and_given_up() -> None:
 
 
 @on_uvloop
-async def test_who_asks_for_the_same_again_has_the_sender_look_at_it() -> None:
-    """It was damaged on its way, or lies damaged on the sender's disk: then another stands in."""
-    leader, follower, disk = await members(b"rotten")
+async def test_repeated_fetch_makes_the_sender_verify_its_snapshot() -> None:
+    leader, follower, disk = await members(b"corrupt")
     sender = leader.snapshot_store
-    sender.before = b"older, and whole"
-    disk.damaged = True
+    sender.fallback = b"older and intact"
+    disk.corrupt = True
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: follower.snapshots)
-    assert (follower.snapshots, sender.looked_at) == ([None], 0)
-    disk.damaged = False
+    assert (follower.snapshots, sender.checks) == ([None], 0)
+    disk.corrupt = False
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: len(follower.snapshots) == 2)
-    assert sender.looked_at == 1
-    assert disk.finished == [b"older, and whole"]
+    assert sender.checks == 1
+    assert disk.finished == [b"older and intact"]
     await stop(leader, follower)
 
 
 @on_uvloop
-async def test_an_unreachable_sender_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """After a bounded number of tries, told once."""
+async def test_fetch_from_an_unreachable_sender_fails_after_retries(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.01)
     follower = await Node(2).serve(snapshots=Disk())
     follower.transport.fetch_snapshot(1, 7)
@@ -205,8 +202,7 @@ async def test_an_unreachable_sender_is_given_up(monkeypatch: pytest.MonkeyPatch
 
 
 @on_uvloop
-async def test_nothing_is_told_of_a_cancelled_fetch() -> None:
-    """And the next one is told of alone."""
+async def test_cancelled_fetch_reports_no_result() -> None:
     leader, follower, disk = await members(bytes(2_000_000), bytes_per_s=1_000_000)
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: disk.offsets)
@@ -218,8 +214,7 @@ async def test_nothing_is_told_of_a_cancelled_fetch() -> None:
 
 
 @on_uvloop
-async def test_a_fetch_that_is_cancelled_while_its_file_is_opened_closes_it() -> None:
-    """Its thread opens it all the same, and nobody else knows of it."""
+async def test_fetch_cancelled_while_opening_its_file_closes_it() -> None:
     leader, follower, disk = await members(b"x" * 1000)
     disk.may_receive.clear()
     follower.transport.fetch_snapshot(1, 7)
@@ -232,14 +227,13 @@ async def test_a_fetch_that_is_cancelled_while_its_file_is_opened_closes_it() ->
 
 
 @on_uvloop
-async def test_a_member_whose_state_is_wrong_sends_no_snapshot(
+async def test_diverged_member_sends_no_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Whoever asks is told to come again, and gets one when the state is right."""
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.01)
-    wrong = ["its state differs"]
+    problem = ["its state differs"]
     leader, disk = (
-        await Node(1).serve(snapshots=Disk(b"x" * 1000), why_none=lambda: wrong[0]),
+        await Node(1).serve(snapshots=Disk(b"x" * 1000), why_none=lambda: problem[0]),
         Disk(),
     )
     follower = await Node(2).serve(snapshots=disk)
@@ -249,7 +243,7 @@ async def test_a_member_whose_state_is_wrong_sends_no_snapshot(
     await async_wait_until(lambda: follower.snapshots)
     assert (follower.snapshots, disk.finished) == ([None], [])
     assert leader.transport.metrics.rejections["busy"]
-    wrong[0] = ""
+    problem[0] = ""
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: len(follower.snapshots) == 2)
     assert disk.finished == [b"x" * 1000]

@@ -1,4 +1,4 @@
-"""Mutual TLS between members: who is let in, and certificates that change while nodes run."""
+"""Mutual TLS between members, including certificate renewal."""
 
 import asyncio
 import os
@@ -25,8 +25,7 @@ class Authority(CertificateAuthority):
 
 
 @on_uvloop
-async def test_members_of_one_ca_speak_in_secret(tmp_path: Path) -> None:
-    """The link carries messages, and a certificate renewed in place is used by the next one."""
+async def test_link_works_over_tls_and_uses_a_renewed_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "ca")
     first, second = authority.sign("node-1"), authority.sign("node-2")
     one, two = await Node(1, tls=first).serve(), await Node(2, tls=second).serve()
@@ -44,8 +43,7 @@ async def test_members_of_one_ca_speak_in_secret(tmp_path: Path) -> None:
 
 
 @on_uvloop
-async def test_strangers_get_no_link(tmp_path: Path) -> None:
-    """Another CA, or no TLS at all, on either side."""
+async def test_peer_with_another_ca_or_without_tls_is_rejected(tmp_path: Path) -> None:
     ours, theirs = Authority(tmp_path / "a"), Authority(tmp_path / "b")
     one = await Node(1, tls=ours.sign("node-1")).serve()
     two = await Node(2, tls=theirs.sign("node-2")).serve()
@@ -59,8 +57,7 @@ async def test_strangers_get_no_link(tmp_path: Path) -> None:
 
 
 @on_uvloop
-async def test_a_name_that_is_not_allowed_is_refused(tmp_path: Path) -> None:
-    """The CA may sign others than members; the pattern tells them apart, for who dials in."""
+async def test_certificate_name_must_match_the_allowed_patterns(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     mine = authority.sign("node-1.rk")
     strict = PeerTlsSettings(mine.certificate_file, mine.key_file, mine.ca_file, ("*.RK",))
@@ -75,8 +72,7 @@ async def test_a_name_that_is_not_allowed_is_refused(tmp_path: Path) -> None:
     await stop(one, two, three)
 
 
-def test_files_that_do_not_fit_keep_the_old_ones_in_use(tmp_path: Path) -> None:
-    """Half a renewal is said once; the whole one is taken. At the start it ends the node."""
+def test_invalid_key_fails_startup_but_is_ignored_on_reload(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     settings = authority.sign("node-1")
     contexts = PeerTls(settings)

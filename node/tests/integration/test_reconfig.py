@@ -1,4 +1,4 @@
-"""Claims about ZooKeeper's reconfig and /zookeeper/config, with kazoo against three real nodes."""
+"""ZooKeeper's reconfig operation and /zookeeper/config, with kazoo against a real ensemble."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -26,7 +26,6 @@ CONFIG = "/zookeeper/config"
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """All three serve, and take reconfig requests of the super user."""
     settings = {"features_reconfig": "true", "auth_super_digest": DIGEST}
     with AdminEnsemble(tmp_path, **settings) as running:
         yield running
@@ -34,7 +33,7 @@ def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
 
 @pytest.fixture(params=["leader", "follower"])
 def client(ensemble: AdminEnsemble, request: pytest.FixtureRequest) -> Iterator[KazooClient]:
-    """The super user: at the leader, which carries requests out, and at who sends them there."""
+    """Yield a superuser session on the leader, or on a follower that forwards to it."""
     leader = ensemble.leader()
     at = leader if request.param == "leader" else next(n for n in (1, 2, 3) if n != leader)
     client = KazooClient(ensemble.hosts(at), timeout=10)
@@ -46,12 +45,10 @@ def client(ensemble: AdminEnsemble, request: pytest.FixtureRequest) -> Iterator[
 
 
 def lines(data: bytes) -> dict[str, str]:
-    """The config by its keys."""
     return dict(line.split("=", 1) for line in data.decode().splitlines())
 
 
 def test_config_is_the_same_on_every_member(ensemble: AdminEnsemble) -> None:
-    """With its addresses and the index of the membership."""
     texts = set()
     for number in (1, 2, 3):
         client = KazooClient(ensemble.hosts(number), timeout=10)
@@ -70,7 +67,6 @@ def test_config_is_the_same_on_every_member(ensemble: AdminEnsemble) -> None:
 def test_member_joins_and_another_leaves_by_reconfig(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """The answer is the new config, its watches fire, and the admin API sees the same."""
     seen: list[str] = []
     client.get(CONFIG, watch=lambda event: seen.append(event.type))
     address = ensemble.start_waiting(4)
@@ -78,7 +74,9 @@ def test_member_joins_and_another_leaves_by_reconfig(
     joining = f"server.4=127.0.0.1:{port}:{port}:observer;2181"
     data, _ = client.reconfig(joining, None, None)
     clients = f"127.0.0.1:{ensemble.nodes[4].port}"
-    assert lines(data)["server.4"].endswith(f":observer;{clients}"), "what the member says counts"
+    assert lines(data)["server.4"].endswith(f":observer;{clients}"), (
+        "the member's own address must be used"
+    )
     wait_until(lambda: seen == ["CHANGED"], "the watch fires")
     wait_until(lambda: ensemble.caught_up(4), "the learner has caught up")
     mine = client._connection._socket.getpeername()[1]
@@ -98,25 +96,27 @@ def test_member_joins_and_another_leaves_by_reconfig(
     assert client.get(CONFIG)[0] == data
 
 
-def test_whole_list_replaces_the_members(ensemble: AdminEnsemble, client: KazooClient) -> None:
-    """Two join; of the old members one leaves and one only listens, the leader if that is another than the client's."""
+def test_full_member_list_replaces_the_membership(
+    ensemble: AdminEnsemble, client: KazooClient
+) -> None:
+    """Two members join, one leaves and one is demoted. The leader is demoted unless the client is connected to it."""
     client.create("/kept", b"x")
     mine = client._connection._socket.getpeername()[1]
     leader = ensemble.leader()
-    staying, listening, _ = sorted(
+    staying, demoted, _ = sorted(
         (1, 2, 3), key=lambda number: (ensemble.nodes[number].port != mine, number != leader)
     )
     old = lines(client.get(CONFIG)[0])
     members = [f"server.{staying}={old[f'server.{staying}']}"]
-    observer = old[f"server.{listening}"].replace("participant", "observer")
-    members.append(f"server.{listening}={observer}")
+    observer = old[f"server.{demoted}"].replace("participant", "observer")
+    members.append(f"server.{demoted}={observer}")
     for number in (4, 5):
         port = ensemble.start_waiting(number).rpartition(":")[2]
         members.append(f"server.{number}=127.0.0.1:{port}:{port}:participant;2181")
     data = b""
 
     def replaced() -> bool:
-        """Who has not caught up in time has joined all the same, and the same list goes on from there."""
+        """Retry until the new members, which the first attempt adds as learners, have caught up."""
         nonlocal data
         try:
             data, _ = client.reconfig(None, None, "\n".join(members))
@@ -125,7 +125,7 @@ def test_whole_list_replaces_the_members(ensemble: AdminEnsemble, client: KazooC
         return True
 
     wait_until(replaced, "the new members have caught up")
-    new = {f"server.{number}" for number in (staying, listening, 4, 5)}
+    new = {f"server.{number}" for number in (staying, demoted, 4, 5)}
     assert lines(data).keys() == {*new, "version"}
     assert client.get(CONFIG)[0] == data
     rows = ensemble.client(staying, 4, 5).members()["members"]
@@ -137,10 +137,9 @@ def test_whole_list_replaces_the_members(ensemble: AdminEnsemble, client: KazooC
     joined.close()
 
 
-def test_reconfig_is_compared_with_the_version(
+def test_reconfig_rejects_a_wrong_version_and_invalid_arguments(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """And refused with ZooKeeper's errors; the connection goes on."""
     version = int(lines(client.get(CONFIG)[0])["version"], 16)
     with pytest.raises(BadVersionError):
         client.reconfig(None, "3", None, from_config=version + 1)
@@ -154,8 +153,7 @@ def test_reconfig_is_compared_with_the_version(
     assert len(ensemble.client().members()["members"]) == 3
 
 
-def test_only_those_who_may_write_the_config_reconfigure(ensemble: AdminEnsemble) -> None:
-    """Nobody but the super user, by default."""
+def test_reconfig_requires_write_access_to_the_config(ensemble: AdminEnsemble) -> None:
     client = KazooClient(ensemble.hosts(ensemble.leader()), timeout=10)
     client.start(timeout=20)
     with pytest.raises(NoAuthError):

@@ -1,4 +1,4 @@
-"""Claims about clients that read slowly, or ask for more than they read: they live, and cost little."""
+"""Clients that read slowly keep their sessions and use bounded memory."""
 
 import contextlib
 import socket
@@ -30,14 +30,13 @@ PING_EVERY_S = 0.5
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
-    """With a certificate, and sessions that may be short."""
     with Node(tmp_path, tls=True, session_min_timeout_ms=2000) as node:
         yield node
 
 
 @pytest.fixture
 def witness(node: Node) -> Iterator[RawClient]:
-    """A client that does nothing special, and has made a znode of a megabyte."""
+    """Yield a well-behaved client that has created a 1 MB znode."""
     with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/big", b"x" * 1_000_000)
@@ -45,12 +44,11 @@ def witness(node: Node) -> Iterator[RawClient]:
 
 
 def resident_bytes(node: Node) -> int:
-    """What the node has of the memory."""
     return int(dict(read_monitor(node))["zk_resident_memory_bytes"])
 
 
-def take(sock: socket.socket, rate: float, seconds: float) -> int:
-    """Takes about so many bytes a second, pings, and reads nothing of what it takes; how much it was."""
+def read_slowly(sock: socket.socket, rate: float, seconds: float) -> int:
+    """Read and discard about `rate` bytes per second while pinging. Returns the number of bytes read."""
     begin, pinged, taken = time.monotonic(), 0.0, 0
     while (passed := time.monotonic() - begin) < seconds:
         if passed - pinged > PING_EVERY_S:
@@ -64,10 +62,10 @@ def take(sock: socket.socket, rate: float, seconds: float) -> int:
 
 
 @pytest.mark.parametrize(("rate", "secure"), [(4e6, False), (5e4, False), (5e4, True)])
-def test_session_of_a_client_that_takes_its_answers_slowly_lives(
+def test_slow_reader_keeps_its_session(
     node: Node, witness: RawClient, rate: float, secure: bool
 ) -> None:
-    """It pings in time, but what it says lies behind answers that it has not taken yet."""
+    """Its pings are on time, but are queued behind requests whose responses it has not read."""
     with contextlib.ExitStack() as stack:
         slow = stack.enter_context(RawClient(node.tls_port if secure else node.port))
         if secure:
@@ -78,12 +76,11 @@ def test_session_of_a_client_that_takes_its_answers_slowly_lives(
         slow.handshake(timeout_ms=2000)
         assert slow.create("/alive", flags=EPHEMERAL).error == 0
         slow.sock.sendall(read_request_frame(7, GET_DATA, "/big") * 200)
-        assert take(slow.sock, rate, seconds=4.0) > 0
+        assert read_slowly(slow.sock, rate, seconds=4.0) > 0
         assert witness.exists("/alive").error == 0
 
 
-def test_reads_behind_a_write_cost_bounded_memory(node: Node, witness: RawClient) -> None:
-    """They are answered as they are taken, all of them, and others are served meanwhile."""
+def test_reads_queued_behind_a_write_use_bounded_memory(node: Node, witness: RawClient) -> None:
     before = resident_bytes(node)
     count, data = 300, b"y" * 1_000_000
     greedy = [RawClient(node.port).handshake() for _ in range(2)]

@@ -1,4 +1,4 @@
-"""Claims about starts that cannot succeed: one clear line and an exit code, no traceback."""
+"""A failed startup logs one clear error and exits without a traceback."""
 
 import socket
 from pathlib import Path
@@ -9,7 +9,7 @@ from harness.cluster import Node
 
 
 def fail(node: Node) -> str:
-    """The one reason why the node did not start; it must exit with 1."""
+    """Start a node that must exit with code 1, and return the logged reason."""
     assert node.launch().wait() == 1
     (line,) = node.events("node.failed")
     assert "Traceback" not in node.log_path.read_text()
@@ -18,8 +18,7 @@ def fail(node: Node) -> str:
 
 
 @pytest.mark.parametrize("which", ["client", "http"])
-def test_port_in_use_is_told(tmp_path: Path, which: str) -> None:
-    """With the setting that chooses another."""
+def test_port_in_use_is_reported_with_its_setting(tmp_path: Path, which: str) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
@@ -29,8 +28,7 @@ def test_port_in_use_is_told(tmp_path: Path, which: str) -> None:
     assert f"{which}.port" in reason
 
 
-def test_second_process_on_the_same_data_is_told(tmp_path: Path) -> None:
-    """And the first goes on."""
+def test_second_process_on_the_same_data_directory_fails(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     with Node(tmp_path) as first:
         second = Node(tmp_path / "second", storage_data_dir=tmp_path / "data")
@@ -38,20 +36,17 @@ def test_second_process_on_the_same_data_is_told(tmp_path: Path) -> None:
         assert first.readiness()[0] == 200
 
 
-def test_file_in_place_of_the_data_folder_is_told(tmp_path: Path) -> None:
-    """By its name."""
-    (tmp_path / "data").write_text("not a folder")
+def test_data_directory_that_is_a_file_is_reported(tmp_path: Path) -> None:
+    (tmp_path / "data").write_text("not a directory")
     assert str(tmp_path / "data") in fail(Node(tmp_path))
 
 
-def test_address_of_another_host_is_told(tmp_path: Path) -> None:
-    """With the setting to correct."""
+def test_non_local_listen_address_is_reported(tmp_path: Path) -> None:
     reason = fail(Node(tmp_path, client_listen="203.0.113.1"))
     assert reason == "203.0.113.1 is no address of this host: correct client.listen"
 
 
-def test_wrong_configuration_exits_2(tmp_path: Path) -> None:
-    """Before anything is opened."""
+def test_unknown_flag_exits_with_code_2(tmp_path: Path) -> None:
     node = Node(tmp_path, client_prot=1).launch()
     assert node.wait() == 2
     assert "did you mean --client-port?" in node.log_path.read_text()

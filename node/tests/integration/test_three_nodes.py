@@ -1,4 +1,4 @@
-"""Claims about three real nodes as one: bootstrap, forwarding, failover, restart, wiped disks."""
+"""A real three-node ensemble: bootstrap, forwarding, failover, restarts and wiped disks."""
 
 import shutil
 import threading
@@ -23,19 +23,17 @@ Connect = Callable[[str], KazooClient]
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
-    """All three serve."""
     with Ensemble(tmp_path) as running:
         yield running
 
 
 @pytest.fixture
 def connect() -> Iterator[Connect]:
-    """Makes clients, and ends them."""
     clients: list[KazooClient] = []
 
     def make(hosts: str) -> KazooClient:
-        patient = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
-        client = KazooClient(hosts, timeout=10, connection_retry=patient.copy())
+        retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
+        client = KazooClient(hosts, timeout=10, connection_retry=retry_forever.copy())
         client.start(timeout=20)
         clients.append(client)
         return client
@@ -46,10 +44,9 @@ def connect() -> Iterator[Connect]:
         client.close()
 
 
-def test_every_node_takes_writes_and_sees_those_of_the_others(
+def test_every_member_accepts_writes_and_sees_all_writes_after_sync(
     ensemble: Ensemble, connect: Connect
 ) -> None:
-    """A follower forwards and answers itself; after a sync it is up to date."""
     clients = {number: connect(ensemble.hosts(number)) for number in ensemble.nodes}
     for number, client in clients.items():
         client.create(f"/from-{number}", b"%d" % number)
@@ -67,34 +64,33 @@ def test_every_node_takes_writes_and_sees_those_of_the_others(
     ]
 
 
-def test_first_start_has_nothing_to_warn_of(ensemble: Ensemble) -> None:
-    """Whoever reads the log of a new ensemble finds what is wrong, and no more."""
+def test_first_start_logs_no_warnings(ensemble: Ensemble) -> None:
     warned = {
         line["event"]
         for node in ensemble.nodes.values()
         for line in node.log_records()
         if line["level"] not in {"info", "debug"}
     }
-    # The first election may take longer than one timeout, on a machine that is busy.
+    # On a busy machine, the first election may take longer than one timeout.
     assert warned <= {"ensemble.no_leader"}
 
 
-def test_order_of_one_session_holds_over_a_follower(ensemble: Ensemble, connect: Connect) -> None:
-    """Writes and reads in a pipeline come back as if they were alone in the world."""
+def test_session_order_is_preserved_through_a_follower(
+    ensemble: Ensemble, connect: Connect
+) -> None:
     leader = ensemble.leader()
     client = connect(ensemble.hosts(next(n for n in ensemble.nodes if n != leader)))
     client.create("/order", b"")
-    asked = []
+    pending = []
     for value in range(300):
-        asked.append((client.set_async("/order", b"%d" % value), None))
-        asked.append((client.get_async("/order"), b"%d" % value))
-    for answer, expected in asked:
-        result = answer.get(timeout=20)
+        pending.append((client.set_async("/order", b"%d" % value), None))
+        pending.append((client.get_async("/order"), b"%d" % value))
+    for future, expected in pending:
+        result = future.get(timeout=20)
         assert expected is None or result[0] == expected
 
 
-def test_writes_go_on_when_the_leader_is_killed(ensemble: Ensemble, connect: Connect) -> None:
-    """Nothing acknowledged is lost, the session and its ephemeral live on, watches fire once."""
+def test_writes_continue_after_the_leader_is_killed(ensemble: Ensemble, connect: Connect) -> None:
     leader = ensemble.leader()
     others = [number for number in ensemble.nodes if number != leader]
     client = connect(ensemble.hosts(*others))
@@ -112,8 +108,9 @@ def test_writes_go_on_when_the_leader_is_killed(ensemble: Ensemble, connect: Con
     assert ensemble.leader() in others
 
 
-def test_session_of_a_killed_node_moves_to_another(ensemble: Ensemble, connect: Connect) -> None:
-    """The client reconnects elsewhere with the same session, and its ephemeral is still there."""
+def test_session_moves_to_another_member_when_its_node_is_killed(
+    ensemble: Ensemble, connect: Connect
+) -> None:
     leader = ensemble.leader()
     client = connect(ensemble.hosts(leader, *(n for n in ensemble.nodes if n != leader)))
     session = client.client_id[0]
@@ -127,20 +124,18 @@ def test_session_of_a_killed_node_moves_to_another(ensemble: Ensemble, connect: 
 
 
 def test_restarted_member_catches_up(ensemble: Ensemble, connect: Connect) -> None:
-    """What was written without it is there when it serves again, without a sync."""
     leader = ensemble.leader()
-    away = next(number for number in ensemble.nodes if number != leader)
+    stopped = next(number for number in ensemble.nodes if number != leader)
     writer = connect(ensemble.hosts(leader))
-    ensemble.nodes[away].kill()
+    ensemble.nodes[stopped].kill()
     for number in range(100):
         writer.create(f"/n{number:03d}")
-    ensemble.nodes[away].start()
-    reader = connect(ensemble.hosts(away))
+    ensemble.nodes[stopped].start()
+    reader = connect(ensemble.hosts(stopped))
     assert len([name for name in reader.get_children("/") if name.startswith("n")]) == 100
 
 
-def test_all_killed_at_once_remember_everything(ensemble: Ensemble, connect: Connect) -> None:
-    """A power cut in the whole house."""
+def test_data_survives_killing_all_members(ensemble: Ensemble, connect: Connect) -> None:
     client = connect(ensemble.hosts())
     for number in range(20):
         client.create(f"/n{number:02d}", b"kept")
@@ -153,58 +148,56 @@ def test_all_killed_at_once_remember_everything(ensemble: Ensemble, connect: Con
     assert [again.get(f"/n{number:02d}")[0] for number in range(20)] == [b"kept"] * 20
 
 
-def test_full_load_of_reads_costs_no_leader_its_office(
-    ensemble: Ensemble, connect: Connect
-) -> None:
-    """The threads that serve its clients are never idle, and share the engine with consensus."""
+def test_heavy_read_load_does_not_cause_an_election(ensemble: Ensemble, connect: Connect) -> None:
+    """The client I/O threads are never idle, and they share the engine lock with Raft."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts())
     client.create("/written")
     client.create("/read", b"x" * 100)
-    term = _figure(ensemble.nodes[leader], "raft_term")
-    over = threading.Event()
+    term = _metric_line(ensemble.nodes[leader], "raft_term")
+    done = threading.Event()
 
-    def read_all_the_time() -> None:
+    def read_continuously() -> None:
         with RawClient(ensemble.nodes[leader].port) as reader:
             reader.handshake(timeout_ms=30_000)
             one = read_request_frame(7, GET_DATA, "/read")
             reader.sock.sendall(one)
             length = 4 + len(reader.read_frame())
-            while not over.is_set():
+            while not done.is_set():
                 reader.sock.sendall(one * 500)
                 left = 500 * length
                 while left:
                     left -= len(reader.sock.recv(left)) or left
 
     with ThreadPoolExecutor() as pool:
-        readers = [pool.submit(read_all_the_time) for _ in range(4)]
+        readers = [pool.submit(read_continuously) for _ in range(4)]
         try:
             for number in range(200):
                 client.set("/written", b"%d" % number)
         finally:
-            over.set()
+            done.set()
         for reader in readers:
             reader.result(timeout=20)
     assert ensemble.leader() == leader
-    assert _figure(ensemble.nodes[leader], "raft_term") == term
+    assert _metric_line(ensemble.nodes[leader], "raft_term") == term
 
 
-def test_terminated_leader_hands_over_without_a_failed_write(
+def test_terminated_leader_transfers_leadership_without_failing_writes(
     ensemble: Ensemble, connect: Connect
 ) -> None:
-    """SIGTERM moves leadership first, so a client of another node sees no error."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts(*(n for n in ensemble.nodes if n != leader)))
     client.create("/count")
-    asked = [client.set_async("/count", b"%d" % value) for value in range(200)]
+    pending = [client.set_async("/count", b"%d" % value) for value in range(200)]
     ensemble.nodes[leader].process.terminate()
-    asked += [client.set_async("/count", b"%d" % value) for value in range(200, 400)]
-    assert [answer.get(timeout=20).version for answer in asked] == list(range(1, 401))
+    pending += [client.set_async("/count", b"%d" % value) for value in range(200, 400)]
+    assert [future.get(timeout=20).version for future in pending] == list(range(1, 401))
     assert ensemble.nodes[leader].wait() == 0
 
 
-def test_all_told_to_stop_at_once_wait_for_nobody(ensemble: Ensemble, connect: Connect) -> None:
-    """None waits out its deadline for a quorum that is going as well."""
+def test_simultaneous_shutdown_does_not_wait_for_a_leadership_transfer(
+    ensemble: Ensemble, connect: Connect
+) -> None:
     client = connect(ensemble.hosts())
     client.create("/busy")
     for _ in range(500):
@@ -219,7 +212,6 @@ def test_all_told_to_stop_at_once_wait_for_nobody(ensemble: Ensemble, connect: C
 
 
 def test_wiped_member_neither_votes_nor_bootstraps(ensemble: Ensemble, connect: Connect) -> None:
-    """Its empty disk is another incarnation: it waits, even where it was the founder."""
     client = connect(ensemble.hosts(2, 3))
     client.create("/before")
     wiped = ensemble.nodes[1]
@@ -227,11 +219,12 @@ def test_wiped_member_neither_votes_nor_bootstraps(ensemble: Ensemble, connect: 
     shutil.rmtree(wiped.directory / "data")
     wiped.launch()
     wait_until(
-        lambda: "ensemble.exists" in wiped.log_path.read_text(), "the founder finds the ensemble"
+        lambda: "ensemble.exists" in wiped.log_path.read_text(),
+        "the node discovers the existing ensemble",
     )
     client.create("/after")
     assert wiped.readiness()[0] == 503
-    ensemble.nodes[2].kill()  # two of three disks are gone: there must be no quorum now
+    ensemble.nodes[2].kill()  # With two of three disks unavailable, there must be no quorum.
     wait_until(lambda: ensemble.mode(3) not in {"leader", ""}, "member 3 has no quorum")
     log = wiped.log_path.read_text()
     assert "ensemble.joined" not in log
@@ -239,12 +232,10 @@ def test_wiped_member_neither_votes_nor_bootstraps(ensemble: Ensemble, connect: 
 
 
 def _seconds(line: dict[str, Any]) -> float:
-    """When it was logged."""
     return datetime.fromisoformat(line["timestamp"]).timestamp()
 
 
-def _figure(node: Node, name: str) -> str:
-    """One of /metrics."""
+def _metric_line(node: Node, name: str) -> str:
     lines = node.http_get("/metrics").splitlines()
     return next(line for line in lines if line.startswith(f"{name} "))
 

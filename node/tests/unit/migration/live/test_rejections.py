@@ -51,6 +51,6 @@ async def test_read_timeout_is_not_treated_as_deletion(
     """ClickHouse Keeper and RaftKeeper 2.x (C++) return a timeout error where ZooKeeper closes the connection."""
     reject(source, wire.path_request(wire.GET_ACL, "/a"), -7)
     messages: list[str] = []
-    with pytest.raises(MigrationError, match="not done it in time"):
+    with pytest.raises(MigrationError, match="operation timed out"):
         await Migration(Plan(source.server, target.server, cut_over=True), messages.append).run()
     assert not any("writers may start" in line for line in messages)
