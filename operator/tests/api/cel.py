@@ -7,7 +7,7 @@ from typing import Any
 import celpy
 from celpy.celtypes import BoolType, IntType
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import parse_quantity
 
 # The Kubernetes extensions to CEL that the rules use.
@@ -19,7 +19,7 @@ FUNCTIONS = {
 
 
 def violations(
-    rules: Iterable[Rule], model: type[Part], after: dict[str, Any], before: dict[str, Any]
+    rules: Iterable[Rule], model: type[ApiModel], after: dict[str, Any], before: dict[str, Any]
 ) -> list[str]:
     """Return the messages of the rules that an update from `before` to `after` violates."""
     variables = {"self": _with_defaults(model, after), "oldSelf": _with_defaults(model, before)}
@@ -32,7 +32,7 @@ def violations(
     return messages
 
 
-def _with_defaults(model: type[Part], given: dict[str, Any]) -> Any:
+def _with_defaults(model: type[ApiModel], given: dict[str, Any]) -> Any:
     dumped = model.model_validate(given).model_dump(mode="json", by_alias=True, exclude_none=True)
     return celpy.json_to_cel(dumped)
 

@@ -22,7 +22,7 @@ from raftkeeper_operator.manifests.backup_job import (
     job_name,
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
-from raftkeeper_operator.observe.fields import Object, name_of, part, uid_of
+from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.cluster_status import timestamp
@@ -122,7 +122,7 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
 
 async def _finish(context: BackupContext, action: FinishBackup) -> None:
     body = context.backups[action.backup]
-    before = part(body, "status") or {}
+    before = get_field(body, "status") or {}
     kept = {key: before[key] for key in ("jobName", "startedAt") if key in before}
     status: Object = {**kept, "completedAt": timestamp(context.now_ms)}
     if action.result is None:
@@ -177,12 +177,12 @@ async def put_status(
     now_ms: int,
 ) -> None:
     """Write a status with a single condition, unless it is unchanged."""
-    before = part(body, "status") or {}
-    generation = int(part(body, "metadata", "generation") or 0)
+    before = get_field(body, "status") or {}
+    generation = int(get_field(body, "metadata", "generation") or 0)
     status = status | {
         "observedGeneration": generation,
         "conditions": merge_conditions(
-            part(before, "conditions") or [], [verdict], generation, now_ms
+            get_field(before, "conditions") or [], [verdict], generation, now_ms
         ),
     }
     if status == before:
@@ -192,7 +192,7 @@ async def put_status(
             "apiVersion": resource.api_version,
             "kind": resource.kind,
             "metadata": {
-                "namespace": part(body, "metadata", "namespace"),
+                "namespace": get_field(body, "metadata", "namespace"),
                 "name": name_of(body),
                 # The UID prevents writing to a new object of the same name.
                 "uid": uid_of(body),

@@ -18,7 +18,7 @@ from raftkeeper_operator.decide.plan import (
     UpdateMember,
     operation_id,
 )
-from raftkeeper_operator.observe.fields import part, uid_of
+from raftkeeper_operator.observe.fields import get_field, uid_of
 
 
 async def add_learner(context: ActionContext, action: AddLearner) -> None:
@@ -106,5 +106,5 @@ def _change(context: ActionContext, action: Action, config_index: int) -> Change
 
 def _operation_id(context: ActionContext, action: Action) -> str:
     body = context.observation.body
-    generation = int(part(body, "metadata", "generation") or 0)
+    generation = int(get_field(body, "metadata", "generation") or 0)
     return operation_id(uid_of(body), generation, action)

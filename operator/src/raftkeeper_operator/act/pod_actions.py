@@ -15,7 +15,7 @@ from raftkeeper_operator.decide.plan import (
     RetireVolume,
 )
 from raftkeeper_operator.observe.ensemble import Ensemble
-from raftkeeper_operator.observe.fields import Object, label, ordinal_of, part, uid_of
+from raftkeeper_operator.observe.fields import Object, get_field, label, ordinal_of, uid_of
 from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.observe.stored_state import read_bootstrap_config
 from raftkeeper_operator.observe.volume_claims import is_unbound, stateful_set_owners
@@ -62,7 +62,7 @@ async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
 async def remove_volume_owner(context: ActionContext, action: RemoveVolumeOwner) -> None:
     """Remove a claim's StatefulSet and pod owner references, keeping any others."""
     claim = await _claim(context, action.volume, action.uid)
-    owners, tied = part(claim, "metadata", "ownerReferences") or [], stateful_set_owners(claim)
+    owners, tied = get_field(claim, "metadata", "ownerReferences") or [], stateful_set_owners(claim)
     rest = [owner for owner in owners if owner not in tied]
     await _patch(context, action.volume, action.uid, {"ownerReferences": rest})
 

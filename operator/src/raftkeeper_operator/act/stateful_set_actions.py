@@ -29,7 +29,7 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.manifests.pod_template import build_revisions, for_stateful_set
 from raftkeeper_operator.manifests.stateful_set import build_stateful_set
-from raftkeeper_operator.observe.fields import Object, label, part, version_of
+from raftkeeper_operator.observe.fields import Object, get_field, label, version_of
 from raftkeeper_operator.observe.stored_state import (
     GOOD,
     GOOD_LEVEL,
@@ -213,7 +213,7 @@ async def _record(
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:
         raise PreconditionFailed("the revisions ConfigMap has changed since the decision")
-    data = dict(part(body or {}, "data") or {})
+    data = dict(get_field(body or {}, "data") or {})
     before = dict(data)
     change(data)
     if body is None:

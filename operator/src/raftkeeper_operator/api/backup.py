@@ -5,7 +5,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.conditions import Conditions
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import DurationMs, ObjectName, Text
 
 MINUTE_MS = 60_000
@@ -19,7 +19,7 @@ RelativePath = Annotated[
 """A path relative to the root of a volume. `..` is not allowed."""
 
 
-class BackupVolume(Part):
+class BackupVolume(ApiModel):
     """A directory on a persistent volume."""
 
     claim_name: ObjectName
@@ -28,7 +28,7 @@ class BackupVolume(Part):
     """Directory, relative to the root of the volume."""
 
 
-class BackupBucket(Part):
+class BackupBucket(ApiModel):
     """An S3-compatible bucket."""
 
     bucket: Annotated[str, Field(pattern=r"^[a-z0-9][-.a-z0-9]+[a-z0-9]$", max_length=63)]
@@ -51,7 +51,7 @@ ONE_STORAGE = Rule(
 )
 
 
-class BackupDestination(Part):
+class BackupDestination(ApiModel):
     """Storage that backups are written to. Each backup is a single file."""
 
     rules: ClassVar[tuple[Rule, ...]] = (ONE_STORAGE,)
@@ -60,7 +60,7 @@ class BackupDestination(Part):
     s3: BackupBucket | None = None
 
 
-class BackupSource(Part):
+class BackupSource(ApiModel):
     """Location of an existing backup."""
 
     rules: ClassVar[tuple[Rule, ...]] = (ONE_STORAGE,)
@@ -71,7 +71,7 @@ class BackupSource(Part):
     """Name of the backup file, as reported in `status.file` of its RaftKeeperBackup."""
 
 
-class BackupSpec(Part):
+class BackupSpec(ApiModel):
     """Specification of a backup. Immutable."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -88,7 +88,7 @@ class BackupSpec(Part):
     """Maximum duration of the backup, after which it is marked as failed."""
 
 
-class BackupStatus(Part):
+class BackupStatus(ApiModel):
     """Observed state of the backup."""
 
     observed_generation: int | None = None
@@ -113,7 +113,7 @@ class BackupStatus(Part):
     conditions: Conditions = ()
 
 
-class BackupRetention(Part):
+class BackupRetention(ApiModel):
     """Retention policy for scheduled backups. A backup is deleted when it exceeds either limit."""
 
     keep_last: Annotated[int, Field(ge=1, le=1_000)] = 7
@@ -127,7 +127,7 @@ CronExpression = Annotated[
 ]
 
 
-class BackupScheduleSpec(Part):
+class BackupScheduleSpec(ApiModel):
     """Specification of a backup schedule."""
 
     cluster: ObjectName
@@ -145,7 +145,7 @@ class BackupScheduleSpec(Part):
     """Maximum duration of each backup, after which it is marked as failed."""
 
 
-class BackupScheduleStatus(Part):
+class BackupScheduleStatus(ApiModel):
     """Observed state of the backup schedule."""
 
     observed_generation: int | None = None
@@ -157,14 +157,14 @@ class BackupScheduleStatus(Part):
     conditions: Conditions = ()
 
 
-class RaftKeeperBackup(Part):
+class RaftKeeperBackup(ApiModel):
     """A single backup of a RaftKeeperCluster."""
 
     spec: BackupSpec
     status: BackupStatus | None = None
 
 
-class RaftKeeperBackupSchedule(Part):
+class RaftKeeperBackupSchedule(ApiModel):
     """A schedule that creates backups of a RaftKeeperCluster and prunes old ones."""
 
     spec: BackupScheduleSpec

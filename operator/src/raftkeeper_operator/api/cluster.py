@@ -5,6 +5,7 @@ from typing import Annotated, ClassVar
 from pydantic import Field
 
 from raftkeeper_operator.api.immutable_fields import IMMUTABLE_FIELDS
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.node_settings import KeeperSpec, LoggingSpec, RaftSpec
 from raftkeeper_operator.api.operations import (
     BootstrapSpec,
@@ -12,7 +13,6 @@ from raftkeeper_operator.api.operations import (
     RecoverySpec,
     UpgradeSpec,
 )
-from raftkeeper_operator.api.part import Part, Rule
 from raftkeeper_operator.api.placement import PlacementSpec
 from raftkeeper_operator.api.security import AuthSpec, NetworkPolicySpec, TlsSpec
 from raftkeeper_operator.api.serving import (
@@ -31,7 +31,7 @@ REPLICAS_MAX = 9
 Version = Annotated[str, Field(max_length=32, pattern=r"^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$")]
 
 
-class ClusterSpec(Part):
+class ClusterSpec(ApiModel):
     """The desired state of the cluster."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -77,7 +77,7 @@ class ClusterSpec(Part):
     recovery: RecoverySpec = RecoverySpec()
 
 
-class RaftKeeperCluster(Part):
+class RaftKeeperCluster(ApiModel):
     """A RaftKeeper ensemble. RaftKeeper is a ZooKeeper-compatible coordination service."""
 
     rules: ClassVar[tuple[Rule, ...]] = (

@@ -10,7 +10,7 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.part import Part
+from raftkeeper_operator.api.model import ApiModel
 
 
 class ConditionType(StrEnum):
@@ -270,7 +270,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
 """Valid reasons for each condition type. The healthy reason, if there is one, comes first."""
 
 
-class Condition(Part):
+class Condition(ApiModel):
     """A standard Kubernetes status condition."""
 
     type: Annotated[str, Field(max_length=316)]

@@ -15,7 +15,7 @@ from raftkeeper_operator.api.backup import (
 )
 from raftkeeper_operator.api.cluster import RaftKeeperCluster
 from raftkeeper_operator.api.labels import GROUP, VERSION
-from raftkeeper_operator.api.part import Part
+from raftkeeper_operator.api.model import ApiModel
 from raftkeeper_operator.api.status import ClusterStatus
 from raftkeeper_operator.api.structural import structural_schema
 
@@ -39,8 +39,8 @@ class Column:
 class CustomResource:
     """A custom resource kind with its names and printer columns."""
 
-    model: type[Part]
-    status: type[Part]
+    model: type[ApiModel]
+    status: type[ApiModel]
     plural: str
     short_names: tuple[str, ...]
     columns: tuple[Column, ...]

@@ -7,7 +7,7 @@ resource instead of to their fields.
 
 from typing import Final
 
-from raftkeeper_operator.api.part import Rule
+from raftkeeper_operator.api.model import Rule
 
 NOT_BOOTSTRAPPED: Final = "!has(self.status) || !has(self.status.clusterId)"
 

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import DurationMs, Quantity
 
 OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
@@ -30,7 +30,7 @@ _OWNED_RULE = " && ".join(
 )
 
 
-class RaftSpec(Part):
+class RaftSpec(ApiModel):
     """Raft timing and snapshot settings."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -76,7 +76,7 @@ class RaftSpec(Part):
 FourLetterWord = Annotated[str, Field(pattern=r"^([a-z]{4}|\*)$", max_length=4)]
 
 
-class KeeperSpec(Part):
+class KeeperSpec(ApiModel):
     """Client session, connection and feature settings."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -137,7 +137,7 @@ class KeeperSpec(Part):
     """
 
 
-class LoggingSpec(Part):
+class LoggingSpec(ApiModel):
     """Logging settings for the members."""
 
     level: Literal["debug", "info", "warning", "error"] = "info"

@@ -5,13 +5,13 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.backup import BackupSource
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import DurationMs, DurationMsOrNever, ObjectName
 
 MINUTE_MS = 60_000
 
 
-class UpgradeSpec(Part):
+class UpgradeSpec(ApiModel):
     """Rollout policy for version, image and configuration changes."""
 
     strategy: Literal["Auto", "OnDelete", "Paused"] = "Auto"
@@ -32,7 +32,7 @@ class UpgradeSpec(Part):
     """
 
 
-class DisruptionSpec(Part):
+class DisruptionSpec(ApiModel):
     """Policy for evicting and replacing members."""
 
     pod_disruption_budget: bool = True
@@ -53,7 +53,7 @@ class DisruptionSpec(Part):
     """
 
 
-class RestoreSpec(Part):
+class RestoreSpec(ApiModel):
     """Backup from which to initialize a new cluster."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -69,14 +69,14 @@ class RestoreSpec(Part):
     """Location of a backup that has no RaftKeeperBackup object."""
 
 
-class BootstrapSpec(Part):
+class BootstrapSpec(ApiModel):
     """Initialization of a new ensemble. Used only during bootstrap."""
 
     restore: RestoreSpec | None = None
     """Initialize the ensemble from a backup."""
 
 
-class ForceQuorumSpec(Part):
+class ForceQuorumSpec(ApiModel):
     """Forced recovery of a cluster that has permanently lost a majority of its volumes.
 
     Acknowledged writes may be lost.
@@ -113,7 +113,7 @@ class ForceQuorumSpec(Part):
     """Acknowledge that writes stored only on the lost members will be lost."""
 
 
-class RecoverySpec(Part):
+class RecoverySpec(ApiModel):
     """Manually triggered recovery operations."""
 
     force_quorum: ForceQuorumSpec = ForceQuorumSpec()

@@ -4,7 +4,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import LabelKey, Zone
 
 DEFAULT_TOPOLOGY_KEY = "topology.kubernetes.io/zone"
@@ -17,7 +17,7 @@ Zones = Annotated[
 ]
 
 
-class PlacementSpec(Part):
+class PlacementSpec(ApiModel):
     """Placement of members across nodes and zones."""
 
     rules: ClassVar[tuple[Rule, ...]] = (

@@ -4,11 +4,11 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import ObjectName, RawObject, SecretKey
 
 
-class IssuerReference(Part):
+class IssuerReference(ApiModel):
     """The cert-manager issuer that signs a certificate."""
 
     name: ObjectName
@@ -23,7 +23,7 @@ ONE_SOURCE = Rule(
 )
 
 
-class ClientTls(Part):
+class ClientTls(ApiModel):
     """TLS between clients and members, on port 2281."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -75,7 +75,7 @@ class ClientTls(Part):
     """
 
 
-class PeerTls(Part):
+class PeerTls(ApiModel):
     """TLS for peer connections and the admin API. Always enabled."""
 
     rules: ClassVar[tuple[Rule, ...]] = (ONE_SOURCE,)
@@ -93,21 +93,21 @@ class PeerTls(Part):
     The issuer must write ca.crt: issuers of kind CA or Vault do, ACME issuers do not."""
 
 
-class TlsSpec(Part):
+class TlsSpec(ApiModel):
     """TLS for clients and between members."""
 
     client: ClientTls = ClientTls()
     peer: PeerTls = PeerTls()
 
 
-class SecretReference(Part):
+class SecretReference(ApiModel):
     """A key of a Secret in the cluster's namespace."""
 
     name: ObjectName
     key: SecretKey
 
 
-class AuthSpec(Part):
+class AuthSpec(ApiModel):
     """Authentication settings."""
 
     super_digest: SecretReference | None = None
@@ -117,7 +117,7 @@ class AuthSpec(Part):
     """
 
 
-class NetworkPolicySpec(Part):
+class NetworkPolicySpec(ApiModel):
     """A NetworkPolicy for the members."""
 
     enabled: bool = False

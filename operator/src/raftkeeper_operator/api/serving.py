@@ -4,11 +4,11 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import Field, WithJsonSchema
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import Amount, DurationMs, ObjectName, StringMap
 
 
-class ImageSpec(Part):
+class ImageSpec(ApiModel):
     """Container image of the members. Defaults to the operator's default repository, tagged with `version`."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -39,14 +39,14 @@ class ImageSpec(Part):
 Amounts = Annotated[dict[str, Amount], Field(max_length=8)]
 
 
-class ResourcesSpec(Part):
+class ResourcesSpec(ApiModel):
     """CPU and memory requests and limits of each member's container."""
 
     requests: Amounts = {"cpu": "250m", "memory": "512Mi"}
     limits: Amounts = {"memory": "1Gi"}
 
 
-class ClientService(Part):
+class ClientService(ApiModel):
     """The Service that routes client connections to ready members."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -68,7 +68,7 @@ class ClientService(Part):
     """Networks (CIDR) from which the load balancer accepts connections."""
 
 
-class ServicesSpec(Part):
+class ServicesSpec(ApiModel):
     """Services of the cluster."""
 
     client: ClientService = ClientService()
@@ -123,14 +123,14 @@ PodSpecOverlay = Annotated[
 ]
 
 
-class PodMetadataOverlay(Part):
+class PodMetadataOverlay(ApiModel):
     """Labels and annotations of the pods."""
 
     labels: StringMap = {}
     annotations: StringMap = {}
 
 
-class PodTemplateSpec(Part):
+class PodTemplateSpec(ApiModel):
     """Overrides for the members' pods, applied like a strategic merge patch.
 
     Containers, volumes and environment variables are merged by name. The main container is named
@@ -142,7 +142,7 @@ class PodTemplateSpec(Part):
     spec: PodSpecOverlay = {}
 
 
-class MonitoringSpec(Part):
+class MonitoringSpec(ApiModel):
     """Prometheus Operator resources. Created only if its CRDs are installed."""
 
     service_monitor: bool = False

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.conditions import Conditions
-from raftkeeper_operator.api.part import Part
+from raftkeeper_operator.api.model import ApiModel
 
 Phase = Literal[
     "Pending",
@@ -27,7 +27,7 @@ VOLUMES_MAX = 256
 """Maximum number of retired volumes listed in the status."""
 
 
-class LeaderStatus(Part):
+class LeaderStatus(ApiModel):
     """The current leader."""
 
     id: int
@@ -36,7 +36,7 @@ class LeaderStatus(Part):
     since: str | None = None
 
 
-class MemberStatus(Part):
+class MemberStatus(ApiModel):
     """A member and its pod."""
 
     id: int
@@ -58,7 +58,7 @@ class MemberStatus(Part):
     """Time of the leader's last contact with the member. Set only while the member is unresponsive."""
 
 
-class ZoneStatus(Part):
+class ZoneStatus(ApiModel):
     """Voter count and fault tolerance of a zone."""
 
     name: str
@@ -67,7 +67,7 @@ class ZoneStatus(Part):
     """Whether a majority remains if the whole zone fails."""
 
 
-class PlanStatus(Part):
+class PlanStatus(ApiModel):
     """The operator's next action, or the reason why it is blocked."""
 
     action: str | None = None
@@ -82,7 +82,7 @@ class PlanStatus(Part):
     """Time at which this plan was first chosen."""
 
 
-class RetiredVolume(Part):
+class RetiredVolume(ApiModel):
     """A volume whose member was removed."""
 
     claim: str
@@ -91,7 +91,7 @@ class RetiredVolume(Part):
     delete_after: str | None = None
 
 
-class BackupReference(Part):
+class BackupReference(ApiModel):
     """The most recent successful backup."""
 
     name: str
@@ -99,7 +99,7 @@ class BackupReference(Part):
     index: int | None = None
 
 
-class SurvivorEvidence(Part):
+class SurvivorEvidence(ApiModel):
     """The log position of a member, reported while quorum is lost."""
 
     pod: str
@@ -109,7 +109,7 @@ class SurvivorEvidence(Part):
     reachable: bool = False
 
 
-class RecoveryStatus(Part):
+class RecoveryStatus(ApiModel):
     """State of forced recovery: the last recovery and the current candidates for survivor."""
 
     observed_epoch: int = 0
@@ -129,7 +129,7 @@ class RecoveryStatus(Part):
     ] = ()
 
 
-class Endpoints(Part):
+class Endpoints(ApiModel):
     """Client connection addresses."""
 
     client: str | None = None
@@ -141,7 +141,7 @@ class Endpoints(Part):
     """Address of each member, for clients that need a server list."""
 
 
-class RequestStatus(Part):
+class RequestStatus(ApiModel):
     """Result of a request made through an annotation."""
 
     name: str
@@ -151,7 +151,7 @@ class RequestStatus(Part):
     at: str | None = None
 
 
-class ClusterStatus(Part):
+class ClusterStatus(ApiModel):
     """The observed state of the cluster."""
 
     observed_generation: int | None = None

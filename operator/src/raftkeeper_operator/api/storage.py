@@ -4,13 +4,13 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import DurationMs, ObjectName, Quantity
 
 HOUR_MS = 3_600_000
 
 
-class DataVolume(Part):
+class DataVolume(ApiModel):
     """The data volume of each member. Holds snapshots, and also the log unless `storage.log` is set."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -32,7 +32,7 @@ class DataVolume(Part):
     """
 
 
-class LogVolume(Part):
+class LogVolume(ApiModel):
     """A dedicated log volume for each member, so that log writes do not compete with snapshots."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -53,7 +53,7 @@ class LogVolume(Part):
     """
 
 
-class VolumeRetention(Part):
+class VolumeRetention(ApiModel):
     """Retention policy for volumes that are no longer in use."""
 
     when_scaled: Literal["Quarantine", "Retain", "Delete"] = "Quarantine"
@@ -73,7 +73,7 @@ class VolumeRetention(Part):
     """
 
 
-class StorageSpec(Part):
+class StorageSpec(ApiModel):
     """Volumes of the members."""
 
     data: DataVolume = DataVolume()

@@ -7,7 +7,7 @@ added.
 from collections.abc import Iterator
 from typing import Any
 
-from raftkeeper_operator.api.part import Part, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import format_duration
 
 Schema = dict[str, Any]
@@ -29,7 +29,7 @@ _COPIED_KEYWORDS = (
 )
 
 
-def structural_schema(model: type[Part], *, defaults: bool = True) -> Schema:
+def structural_schema(model: type[ApiModel], *, defaults: bool = True) -> Schema:
     """Return the `openAPIV3Schema` of a model. Pass `defaults=False` for a status."""
     document = model.model_json_schema(by_alias=True, mode="validation")
     models = {found.__name__: found for found in _nested_models(model)}
@@ -37,15 +37,15 @@ def structural_schema(model: type[Part], *, defaults: bool = True) -> Schema:
     return converter.convert(document, model)
 
 
-def _nested_models(model: type[Part]) -> Iterator[type[Part]]:
+def _nested_models(model: type[ApiModel]) -> Iterator[type[ApiModel]]:
     """Yield the model and every model nested in its fields."""
-    seen: set[type[Part]] = set()
+    seen: set[type[ApiModel]] = set()
     pending: list[Any] = [model]
     while pending:
         found = pending.pop()
         pending.extend(getattr(found, "__args__", ()))
         pending.extend(getattr(found, "__metadata__", ()))
-        if isinstance(found, type) and issubclass(found, Part) and found not in seen:
+        if isinstance(found, type) and issubclass(found, ApiModel) and found not in seen:
             seen.add(found)
             pending.extend(field.annotation for field in found.model_fields.values())
             yield found
@@ -55,13 +55,13 @@ class _Converter:
     """Recursive converter for one JSON schema."""
 
     def __init__(
-        self, definitions: dict[str, Schema], models: dict[str, type[Part]], *, defaults: bool
+        self, definitions: dict[str, Schema], models: dict[str, type[ApiModel]], *, defaults: bool
     ) -> None:
         self._definitions = definitions
         self._models = models
         self._defaults = defaults
 
-    def convert(self, node: Schema, owner: type[Part] | None = None) -> Schema:
+    def convert(self, node: Schema, owner: type[ApiModel] | None = None) -> Schema:
         node = _without_null(node)
         if "$ref" in node:
             name = node["$ref"].rpartition("/")[2]

@@ -15,7 +15,7 @@ from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, SCHEDULES
 from raftkeeper_operator.decide.backup_plan import decide_backups, next_due_ms
 from raftkeeper_operator.observe.backup_reader import read_backups
-from raftkeeper_operator.observe.fields import name_of, part
+from raftkeeper_operator.observe.fields import get_field, name_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.backup_status import pending_backup_report, schedule_report
@@ -79,7 +79,7 @@ async def _report(context: BackupContext) -> None:
 async def _report_schedules(context: BackupContext) -> None:
     for schedule in context.observed.schedules:
         body = context.schedules[schedule.name]
-        before = {**(part(body, "status") or {}), **context.scheduled.get(schedule.name, {})}
+        before = {**(get_field(body, "status") or {}), **context.scheduled.get(schedule.name, {})}
         status, verdict = schedule_report(context.observed, schedule, before)
         await put_status(
             context.kube, SCHEDULES, body, status, verdict, now_ms=context.observed.now_ms
@@ -102,9 +102,9 @@ async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[
     for resource, kind in ((BACKUPS, "Complete"), (SCHEDULES, "Scheduled")):
         for namespace in namespaces or ("",):
             for body in await kube.list_objects(resource, namespace):
-                body_namespace = str(part(body, "metadata", "namespace"))
-                cluster = str(part(body, "spec", "cluster"))
-                status = part(body, "status") or {}
+                body_namespace = str(get_field(body, "metadata", "namespace"))
+                cluster = str(get_field(body, "spec", "cluster"))
+                status = get_field(body, "status") or {}
                 if (body_namespace, cluster) in clusters or status.get("phase") in {
                     "Succeeded",
                     "Failed",

@@ -28,7 +28,7 @@ from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.clients.resources import CLUSTERS
 from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
-from raftkeeper_operator.observe.fields import Object, is_deleting, name_of, part
+from raftkeeper_operator.observe.fields import Object, get_field, is_deleting, name_of
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observer
 from raftkeeper_operator.report.events import EventRecorder
@@ -165,8 +165,10 @@ def needs_task(body: Object) -> bool:
     A terminating cluster without our finalizer does not. It may wait indefinitely for other
     finalizers, for example during foreground deletion with a pod on a dead node.
     """
-    return not is_deleting(body) or labels.FINALIZER in (part(body, "metadata", "finalizers") or ())
+    return not is_deleting(body) or labels.FINALIZER in (
+        get_field(body, "metadata", "finalizers") or ()
+    )
 
 
 def _key(body: Object) -> Key:
-    return str(part(body, "metadata", "namespace")), name_of(body)
+    return str(get_field(body, "metadata", "namespace")), name_of(body)

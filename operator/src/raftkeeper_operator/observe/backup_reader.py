@@ -12,11 +12,11 @@ from raftkeeper_operator.clients.resources import BACKUPS, JOBS, PODS, SCHEDULES
 from raftkeeper_operator.manifests.backup_job import CONTAINER, job_name, removal_name
 from raftkeeper_operator.observe.fields import (
     Object,
+    get_field,
     is_deleting,
     label,
     milliseconds,
     name_of,
-    part,
     uid_of,
 )
 from raftkeeper_operator.observe.observed_backups import (
@@ -64,7 +64,7 @@ def _for_cluster(bodies: list[Object], cluster: str) -> dict[str, Object]:
     return {
         name_of(body): body
         for body in bodies
-        if part(body, "spec", "cluster") == cluster and not is_deleting(body)
+        if get_field(body, "spec", "cluster") == cluster and not is_deleting(body)
     }
 
 
@@ -90,7 +90,7 @@ async def _read_backup(
     kube: Kube, namespace: str, body: Object, spec: BackupSpec, jobs: Bodies
 ) -> ObservedBackup:
     name, uid = name_of(body), uid_of(body)
-    phase = str(part(body, "status", "phase") or "")
+    phase = str(get_field(body, "status", "phase") or "")
     job = _owned_job(jobs.get(job_name(name)), uid)
     removal = _owned_job(jobs.get(removal_name(name)), uid)
     termination_message = ""
@@ -99,10 +99,10 @@ async def _read_backup(
     return ObservedBackup(
         name,
         uid,
-        milliseconds(part(body, "metadata", "creationTimestamp")),
+        milliseconds(get_field(body, "metadata", "creationTimestamp")),
         spec,
         phase,
-        milliseconds(part(body, "status", "completedAt")),
+        milliseconds(get_field(body, "status", "completedAt")),
         label(body, labels.SCHEDULE),
         _read_job(job, termination_message) if job is not None else None,
         _read_job(removal, "") if removal is not None else None,
@@ -111,13 +111,13 @@ async def _read_backup(
 
 def _owned_job(job: Object | None, uid: str) -> Object | None:
     """Return the Job if this backup owns it, ignoring one left by an earlier backup of the same name."""
-    owners = part(job or {}, "metadata", "ownerReferences") or []
+    owners = get_field(job or {}, "metadata", "ownerReferences") or []
     return job if any(owner.get("uid") == uid for owner in owners) else None
 
 
 def _terminal_condition(job: Object) -> str:
     """Return `Complete` or `Failed` for a finished Job, or '' while it is running."""
-    for item in part(job, "status", "conditions") or []:
+    for item in get_field(job, "status", "conditions") or []:
         if item.get("status") == "True" and item.get("type") in {"Complete", "Failed"}:
             return str(item["type"])
     return ""
@@ -126,7 +126,7 @@ def _terminal_condition(job: Object) -> str:
 def _read_job(job: Object, termination_message: str) -> ObservedJob:
     ended = _terminal_condition(job)
     if not termination_message and ended == "Failed":
-        conditions = part(job, "status", "conditions") or []
+        conditions = get_field(job, "status", "conditions") or []
         termination_message = next(
             (str(c.get("message")) for c in conditions if c.get("type") == ended), ""
         )
@@ -139,10 +139,10 @@ async def _termination_message(kube: Kube, namespace: str, job: Object) -> str:
     """Return the termination message of the Job's newest pod that has one."""
     selector = f"batch.kubernetes.io/job-name={name_of(job)}"
     pods = await kube.list_objects(PODS, namespace, labels=selector)
-    pods.sort(key=lambda pod: str(part(pod, "metadata", "creationTimestamp")))
+    pods.sort(key=lambda pod: str(get_field(pod, "metadata", "creationTimestamp")))
     for pod in reversed(pods):
-        for status in part(pod, "status", "containerStatuses") or []:
-            termination_message = part(status, "state", "terminated", "message")
+        for status in get_field(pod, "status", "containerStatuses") or []:
+            termination_message = get_field(status, "state", "terminated", "message")
             if status.get("name") == CONTAINER and termination_message:
                 return str(termination_message)
     return ""
@@ -157,7 +157,7 @@ def _read_schedule(body: Object) -> ObservedSchedule | None:
     return ObservedSchedule(
         name_of(body),
         uid_of(body),
-        milliseconds(part(body, "metadata", "creationTimestamp")),
+        milliseconds(get_field(body, "metadata", "creationTimestamp")),
         spec,
-        milliseconds(part(body, "status", "lastScheduledAt")),
+        milliseconds(get_field(body, "status", "lastScheduledAt")),
     )

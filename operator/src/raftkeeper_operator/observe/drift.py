@@ -24,7 +24,14 @@ from raftkeeper_operator.manifests.credentials import build_authority_bundle
 from raftkeeper_operator.manifests.node_config import node_config_name
 from raftkeeper_operator.manifests.stateful_set import build_stateful_set
 from raftkeeper_operator.manifests.supporting_objects import unwanted_objects, wanted_objects
-from raftkeeper_operator.observe.fields import Object, annotation, label, name_of, part, version_of
+from raftkeeper_operator.observe.fields import (
+    Object,
+    annotation,
+    get_field,
+    label,
+    name_of,
+    version_of,
+)
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import DriftedObject
 from raftkeeper_operator.observe.secret_data import decode, missing_secrets
@@ -53,11 +60,11 @@ class Applied:
         """Record the resource version from an apply response."""
         if len(self._versions) >= APPLIED_MAX:
             self._versions.clear()
-        self._versions[str(part(response, "metadata", "uid"))] = version_of(response)
+        self._versions[str(get_field(response, "metadata", "uid"))] = version_of(response)
 
     def is_untouched(self, actual: Mapping[str, Any]) -> bool:
         """Return whether the object is unchanged since the last apply."""
-        uid = str(part(actual, "metadata", "uid"))
+        uid = str(get_field(actual, "metadata", "uid"))
         return bool(version_of(actual)) and self._versions.get(uid) == version_of(actual)
 
 
@@ -122,7 +129,7 @@ def _unused_configs(cluster: ClusterContext, objects: Objects) -> list[str]:
     for pod in objects.of(PODS).values():
         used |= config_maps_in(pod)
     for stateful_set in objects.of(STATEFUL_SETS).values():
-        used |= config_maps_in(part(stateful_set, "spec", "template") or {})
+        used |= config_maps_in(get_field(stateful_set, "spec", "template") or {})
     prefix = cluster.names.node_config("")
     return sorted(
         name for name in objects.of(CONFIG_MAPS) if name.startswith(prefix) and name not in used

@@ -10,7 +10,7 @@ from raftkeeper_operator.api.scalars import parse_quantity
 Object = dict[str, Any]
 
 
-def part(body: Mapping[str, Any], *path: str) -> Any:
+def get_field(body: Mapping[str, Any], *path: str) -> Any:
     """Return the nested value at `path`, or None if any key is missing."""
     value: Any = body
     for key in path:
@@ -21,27 +21,27 @@ def part(body: Mapping[str, Any], *path: str) -> Any:
 
 
 def name_of(body: Mapping[str, Any]) -> str:
-    return str(part(body, "metadata", "name") or "")
+    return str(get_field(body, "metadata", "name") or "")
 
 
 def uid_of(body: Mapping[str, Any]) -> str:
-    return str(part(body, "metadata", "uid") or "")
+    return str(get_field(body, "metadata", "uid") or "")
 
 
 def version_of(body: Mapping[str, Any]) -> str:
-    return str(part(body, "metadata", "resourceVersion") or "")
+    return str(get_field(body, "metadata", "resourceVersion") or "")
 
 
 def label(body: Mapping[str, Any], key: str) -> str:
-    return str((part(body, "metadata", "labels") or {}).get(key) or "")
+    return str((get_field(body, "metadata", "labels") or {}).get(key) or "")
 
 
 def annotation(body: Mapping[str, Any], key: str) -> str:
-    return str((part(body, "metadata", "annotations") or {}).get(key) or "")
+    return str((get_field(body, "metadata", "annotations") or {}).get(key) or "")
 
 
 def is_deleting(body: Mapping[str, Any]) -> bool:
-    return bool(part(body, "metadata", "deletionTimestamp"))
+    return bool(get_field(body, "metadata", "deletionTimestamp"))
 
 
 def milliseconds(time: object) -> int:
@@ -64,12 +64,12 @@ def size(quantity: object) -> int:
 
 def class_of(claim: Mapping[str, Any] | None) -> str:
     """Return the storage class of a claim or claim template, or '' for the default class."""
-    return str(part(claim or {}, "spec", "storageClassName") or "")
+    return str(get_field(claim or {}, "spec", "storageClassName") or "")
 
 
 def condition(body: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
     """Return the status condition of the given type, or an empty mapping."""
-    found = part(body, "status", "conditions") or []
+    found = get_field(body, "status", "conditions") or []
     return next((item for item in found if item.get("type") == kind), {})
 
 

@@ -19,10 +19,10 @@ from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import NODES, STORAGE_CLASSES, VOLUMES
 from raftkeeper_operator.observe.fields import (
     condition,
+    get_field,
     is_deleting,
     milliseconds,
     name_of,
-    part,
 )
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.volume_claims import (
@@ -90,7 +90,7 @@ class KubernetesNodes:
 
 def read_node(body: Body) -> KubernetesNode:
     """Parse a Node object, interning label strings because most nodes share them."""
-    found = part(body, "metadata", "labels")
+    found = get_field(body, "metadata", "labels")
     labels = found.items() if isinstance(found, Mapping) else ()
     ready = condition(body, "Ready")
     is_ready = ready.get("status") == "True"
@@ -98,7 +98,7 @@ def read_node(body: Body) -> KubernetesNode:
         name_of(body),
         {sys.intern(str(key)): sys.intern(str(value)) for key, value in labels},
         NodeReadiness(is_ready, milliseconds(ready.get("lastTransitionTime"))),
-        is_ready and not part(body, "spec", "unschedulable") and not is_deleting(body),
+        is_ready and not get_field(body, "spec", "unschedulable") and not is_deleting(body),
     )
 
 
@@ -131,10 +131,10 @@ class Infrastructure:
         await self._refresh()
         topologies = {}
         for claim in claims:
-            name = str(part(claim, "spec", "volumeName") or "")
+            name = str(get_field(claim, "spec", "volumeName") or "")
             if name:
                 topologies[name] = await self._topology(
-                    name, str(part(claim, "metadata", "uid") or "")
+                    name, str(get_field(claim, "metadata", "uid") or "")
                 )
         return Storage(topologies, self._kube_nodes.hosts(), self._classes)
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from raftkeeper_operator.clients.keeper import KeeperAccess, KeeperClient, KeeperError
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
-from raftkeeper_operator.observe.fields import part
+from raftkeeper_operator.observe.fields import get_field
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,12 +58,12 @@ async def query_members(
 def read_status(response: Mapping[str, Any]) -> NodeStatus:
     """Parse a /v1/status response, tolerating fields that other versions omit."""
     number, text = _reader(response)
-    free, log_free = (part(response, "disk", key) for key in ("free_bytes", "log_free_bytes"))
+    free, log_free = (get_field(response, "disk", key) for key in ("free_bytes", "log_free_bytes"))
     return NodeStatus(
-        state=str(part(response, "identity", "state") or "starting"),
-        member_id=int(part(response, "identity", "member_id") or 0),
-        cluster_id=str(part(response, "identity", "cluster_id") or ""),
-        incarnation=str(part(response, "identity", "incarnation") or ""),
+        state=str(get_field(response, "identity", "state") or "starting"),
+        member_id=int(get_field(response, "identity", "member_id") or 0),
+        cluster_id=str(get_field(response, "identity", "cluster_id") or ""),
+        incarnation=str(get_field(response, "identity", "incarnation") or ""),
         role=text("role"),
         leader_id=number("leader_id"),
         version=text("version"),
@@ -76,16 +76,16 @@ def read_status(response: Mapping[str, Any]) -> NodeStatus:
         config_index=number("config_index"),
         draining=bool(response.get("draining")),
         corruption=text("corruption"),
-        writes_rejected=str(part(response, "disk", "writes_rejected") or ""),
+        writes_rejected=str(get_field(response, "disk", "writes_rejected") or ""),
         diverged=text("diverged"),
-        memory_level=str(part(response, "memory", "level") or ""),
-        memory_reason=str(part(response, "memory", "reason") or ""),
+        memory_level=str(get_field(response, "memory", "level") or ""),
+        memory_reason=str(get_field(response, "memory", "reason") or ""),
         free_bytes=-1 if free is None else int(free),
         log_free_bytes=-1 if log_free is None else int(log_free),
         clients=number("clients"),
-        snapshot_running=bool(part(response, "snapshot", "running")),
+        snapshot_running=bool(get_field(response, "snapshot", "running")),
         reason=text("reason"),
-        recovery_epoch=int(part(response, "identity", "recovery_epoch") or 0),
+        recovery_epoch=int(get_field(response, "identity", "recovery_epoch") or 0),
         config=tuple(_read_member(row, 0) for row in response.get("config") or []),
     )
 
@@ -95,7 +95,7 @@ def read_ensemble(response: Mapping[str, Any], status: Mapping[str, Any]) -> Ens
     number, _ = _reader(response)
     leader_id = number("leader_id")
     return Ensemble(
-        cluster_id=str(part(status, "identity", "cluster_id") or ""),
+        cluster_id=str(get_field(status, "identity", "cluster_id") or ""),
         config_index=number("config_index"),
         term=number("term"),
         commit_index=number("commit_index"),
@@ -104,7 +104,7 @@ def read_ensemble(response: Mapping[str, Any], status: Mapping[str, Any]) -> Ens
         is_joint=bool(response.get("is_joint")),
         transferring=bool(status.get("transferring_to")),
         members=tuple(_read_member(row, leader_id) for row in response.get("members") or []),
-        recovery_epoch=int(part(status, "identity", "recovery_epoch") or 0),
+        recovery_epoch=int(get_field(status, "identity", "recovery_epoch") or 0),
     )
 
 

@@ -32,10 +32,10 @@ from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
+    get_field,
     is_deleting,
     label,
     milliseconds,
-    part,
     uid_of,
     version_of,
 )
@@ -148,7 +148,9 @@ class Observer:
         cluster = self._cluster(body)
         objects = await read_objects(self._kube, namespace, name, cluster.uid)
         bootstrap = read_bootstrap_config(objects.get(CONFIG_MAPS, cluster.names.bootstrap_config))
-        if part(body, "status", "clusterId") or (bootstrap is not None and bootstrap.cluster_id):
+        if get_field(body, "status", "clusterId") or (
+            bootstrap is not None and bootstrap.cluster_id
+        ):
             spec = keep_log_as_bootstrapped(cluster.spec, objects.of(STATEFUL_SETS).values())
             cluster = replace(cluster, spec=spec)
         restore, problem = await find_restore(self._kube, cluster, objects)
@@ -243,7 +245,7 @@ class Observer:
             uid=cluster.uid,
             name=cluster.name,
             namespace=cluster.namespace,
-            generation=int(part(body, "metadata", "generation") or 0),
+            generation=int(get_field(body, "metadata", "generation") or 0),
             desired=read_desired_of(cluster, observation.template.revision),
             deleting=is_deleting(body),
             stateful_sets=_stateful_sets(observation),
@@ -280,10 +282,10 @@ class Observer:
         known = self._leaders.get(uid)
         if known is not None and known[:2] == (term, leader_id):
             return known[2]
-        status = part(body, "status") or {}
+        status = get_field(body, "status") or {}
         since_ms = 0
-        if (status.get("term"), part(status, "leader", "id")) == (term, leader_id):
-            since_ms = milliseconds(part(status, "leader", "since"))
+        if (status.get("term"), get_field(status, "leader", "id")) == (term, leader_id):
+            since_ms = milliseconds(get_field(status, "leader", "since"))
         self._leaders[uid] = (term, leader_id, since_ms or self._clock_ms())
         return self._leaders[uid][2]
 
@@ -334,8 +336,8 @@ def _endpoint(pod: Mapping[str, Any]) -> str:
 
     Use the IP address, because the operator may run where cluster DNS names do not resolve.
     """
-    address = str(part(pod, "status", "podIP") or "")
-    if not address or part(pod, "status", "phase") != "Running":
+    address = str(get_field(pod, "status", "podIP") or "")
+    if not address or get_field(pod, "status", "phase") != "Running":
         return ""
     return f"[{address}]:{ADMIN_PORT}" if ":" in address else f"{address}:{ADMIN_PORT}"
 
@@ -344,7 +346,7 @@ def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:
     if body is None:
         return None
     return DisruptionBudget(
-        min_available=int(part(body, "spec", "minAvailable") or 0),
-        disruptions_allowed=int(part(body, "status", "disruptionsAllowed") or 0),
+        min_available=int(get_field(body, "spec", "minAvailable") or 0),
+        disruptions_allowed=int(get_field(body, "status", "disruptionsAllowed") or 0),
         resource_version=version_of(body),
     )

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from raftkeeper_operator.observe.fields import condition, milliseconds, part
+from raftkeeper_operator.observe.fields import condition, get_field, milliseconds
 
 MESSAGE_LENGTH_MAX = 300
 """Maximum length kept of the scheduler's message, which grows with the variety of nodes."""
@@ -43,7 +43,7 @@ def last_scheduling_attempt_ms(body: Mapping[str, Any]) -> int:
         return 0
     written = (
         milliseconds(entry.get("time"))
-        for entry in part(body, "metadata", "managedFields") or []
+        for entry in get_field(body, "metadata", "managedFields") or []
         if entry.get("subresource") == "status" and "scheduler" in str(entry.get("manager"))
     )
     return max(written, default=0)
@@ -60,9 +60,9 @@ def start_blocker_of(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness]
 
     Node readiness is ignored if `hosts` is None, which means that the operator cannot list nodes.
     """
-    if part(body, "status", "phase") in {"Succeeded", "Failed"}:
+    if get_field(body, "status", "phase") in {"Succeeded", "Failed"}:
         return ""
-    node_name = str(part(body, "spec", "nodeName") or "")
+    node_name = str(get_field(body, "spec", "nodeName") or "")
     if not node_name:
         return "it is not scheduled yet"
     if hosts is not None and node_name not in hosts:
@@ -78,7 +78,7 @@ def runnable_since_ms(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness
     """Return the time since which nothing has blocked the pod's containers, or 0 if blocked or unknown."""
     if start_blocker_of(body, hosts):
         return 0
-    host = (hosts or {}).get(str(part(body, "spec", "nodeName") or ""))
+    host = (hosts or {}).get(str(get_field(body, "spec", "nodeName") or ""))
     times = [
         milliseconds(condition(body, kind).get("lastTransitionTime"))
         for kind in ("PodScheduled", SANDBOX_READY)

@@ -13,7 +13,7 @@ from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, CONFIG_MAPS, SECRETS
 from raftkeeper_operator.manifests.bootstrap_config import CLUSTER_ID
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
-from raftkeeper_operator.observe.fields import part
+from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.tls.authority import BadCertificate, read_certificate_info
@@ -47,7 +47,7 @@ async def inspect_referenced_secrets(
             why = WITHOUT_CERT_MANAGER if field.endswith("issuerRef") and not issuers else ""
             missing.append(f"Secret {name} ({field}) does not exist{why}")
             continue
-        absent = [key for key in keys if not (part(secret, "data") or {}).get(key)]
+        absent = [key for key in keys if not (get_field(secret, "data") or {}).get(key)]
         if absent:
             missing.append(f"Secret {name} ({field}) is missing {', '.join(absent)}")
         elif CERTIFICATE[0] in keys:
@@ -102,7 +102,7 @@ async def find_restore(
     """Return the backup to restore and an error message. Both are empty after bootstrap."""
     restore = cluster.spec.bootstrap.restore
     bootstrap = objects.get(CONFIG_MAPS, cluster.names.bootstrap_config)
-    if restore is None or part(bootstrap or {}, "data", CLUSTER_ID):
+    if restore is None or get_field(bootstrap or {}, "data", CLUSTER_ID):
         return None, ""
     if restore.source is not None:
         return restore.source, ""
@@ -111,9 +111,9 @@ async def find_restore(
     where = f"spec.bootstrap.restore.backupName: RaftKeeperBackup {name}"
     if body is None:
         return None, f"{where} does not exist in namespace {cluster.namespace}"
-    if part(body, "status", "phase") != "Succeeded":
+    if get_field(body, "status", "phase") != "Succeeded":
         return None, f"{where} has not succeeded (yet)"
     destination = BackupSpec.model_validate(body["spec"]).destination
-    file = str(part(body, "status", "file") or "")
+    file = str(get_field(body, "status", "file") or "")
     source = BackupSource(volume=destination.volume, s3=destination.s3, file=file)
     return source, ""

@@ -13,7 +13,7 @@ from raftkeeper_operator.clients.keeper import KeeperAccess, trust
 from raftkeeper_operator.clients.resources import SECRETS
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.node_config import MEMBERS_SECRET_FILE, TOKEN_FILE
-from raftkeeper_operator.observe.fields import part
+from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import Certificate
 from raftkeeper_operator.tls.rotation import BUNDLE, NOW, Due, authority_due, leaf_due
@@ -27,7 +27,7 @@ CONTEXTS_MAX = 256
 def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
     """Decode a Secret's data, skipping values that are not valid UTF-8."""
     found = {}
-    for key, value in (part(secret or {}, "data") or {}).items():
+    for key, value in (get_field(secret or {}, "data") or {}).items():
         try:
             found[key] = base64.b64decode(value, validate=True).decode()
         except (binascii.Error, UnicodeDecodeError):

@@ -21,9 +21,9 @@ from raftkeeper_operator.observe.fields import (
     annotation,
     class_of,
     condition,
+    get_field,
     milliseconds,
     name_of,
-    part,
 )
 from raftkeeper_operator.observe.observed_state import (
     PreviousStatus,
@@ -84,28 +84,28 @@ def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object])
     stateful_set = next(iter(stateful_sets), None)
     if stateful_set is None:
         return spec
-    templates = part(stateful_set, "spec", "volumeClaimTemplates") or []
+    templates = get_field(stateful_set, "spec", "volumeClaimTemplates") or []
     claim = next((template for template in templates if name_of(template) == LOG_CLAIM), None)
     if (claim is None) == (spec.storage.log is None):
         return spec
-    size = str(part(claim or {}, "spec", "resources", "requests", "storage"))
+    size = str(get_field(claim or {}, "spec", "resources", "requests", "storage"))
     log = LogVolume(size=size, storage_class_name=class_of(claim) or None) if claim else None
     return spec.model_copy(update={"storage": spec.storage.model_copy(update={"log": log})})
 
 
 def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatus:
     """Parse the previous status, ignoring missing fields."""
-    status = part(body, "status") or {}
+    status = get_field(body, "status") or {}
     ready = condition(body, "Ready")
     leaderless = ready.get("status") != "True" and ready.get("reason") in LEADERLESS_REASONS
     return PreviousStatus(
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
-        recovery_epoch=int(part(status, "recovery", "observedEpoch") or 0),
-        order=RecoveryOrder.parse(str(part(status, "recovery", "order") or "")),
-        plan_reason=str(part(status, "plan", "reason") or ""),
-        plan_since_ms=milliseconds(part(status, "plan", "since")),
+        recovery_epoch=int(get_field(status, "recovery", "observedEpoch") or 0),
+        order=RecoveryOrder.parse(str(get_field(status, "recovery", "order") or "")),
+        plan_reason=str(get_field(status, "plan", "reason") or ""),
+        plan_since_ms=milliseconds(get_field(status, "plan", "since")),
         feature_level=int(status.get("featureLevel") or 0),
     )
 
@@ -132,7 +132,7 @@ def read_transfer_request(
     token, _, target = annotation(body, labels.TRANSFER_LEADER).partition("/")
     if not token:
         return None
-    handled = part(body, "status", "requests") or []
+    handled = get_field(body, "status", "requests") or []
     if any(row.get("name") == TRANSFER_REQUEST and row.get("token") == token for row in handled):
         return None
     return TransferRequest(token, members.get(target, target))

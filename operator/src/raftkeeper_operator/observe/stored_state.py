@@ -20,7 +20,7 @@ from raftkeeper_operator.manifests.bootstrap_config import (
 )
 from raftkeeper_operator.manifests.pod_template import PodTemplate, node_container
 from raftkeeper_operator.manifests.scheduling_requirements import requirements_of
-from raftkeeper_operator.observe.fields import Object, part, version_of
+from raftkeeper_operator.observe.fields import Object, get_field, version_of
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, RecoveryOrder, Revisions
 
 GOOD, GOOD_LEVEL = "good", "goodFeatureLevel"
@@ -35,7 +35,7 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
     """Parse the bootstrap ConfigMap, or return None if it does not exist."""
     if body is None:
         return None
-    data = part(body, "data") or {}
+    data = get_field(body, "data") or {}
     opened = str(data.get(OPENED_MS) or "")
     return BootstrapConfig(
         open=data.get(BOOTSTRAP) == "true",
@@ -50,7 +50,7 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
 
 def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = None) -> Revisions:
     """Parse the revisions ConfigMap. `wanted` is the desired template, which may not be recorded yet."""
-    data = part(body or {}, "data") or {}
+    data = get_field(body or {}, "data") or {}
     good, level = str(data.get(GOOD) or ""), str(data.get(GOOD_LEVEL) or "")
     recorded = templates_of(body)
     templates = dict(recorded) if wanted is None else {**recorded, wanted.revision: wanted.template}
@@ -74,7 +74,7 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
 def templates_of(body: Mapping[str, Any] | None) -> dict[str, Object]:
     """Return the recorded pod template of each revision, skipping malformed entries."""
     found: dict[str, Object] = {}
-    for key, text in (part(body or {}, "data") or {}).items():
+    for key, text in (get_field(body or {}, "data") or {}).items():
         if key.startswith(TEMPLATE_PREFIX):
             try:
                 template = json.loads(text)
@@ -87,8 +87,8 @@ def templates_of(body: Mapping[str, Any] | None) -> dict[str, Object]:
 
 def config_maps_in(template: Mapping[str, Any]) -> set[str]:
     """Return the names of the ConfigMaps that a pod mounts."""
-    volumes = part(template, "spec", "volumes") or []
-    return {str(name) for volume in volumes if (name := part(volume, "configMap", "name"))}
+    volumes = get_field(template, "spec", "volumes") or []
+    return {str(name) for volume in volumes if (name := get_field(volume, "configMap", "name"))}
 
 
 def target_template(wanted: PodTemplate, revisions: Revisions, recorded: Object | None) -> Object:

@@ -12,12 +12,12 @@ from raftkeeper_operator.observe.fields import (
     annotation,
     class_of,
     condition,
+    get_field,
     is_deleting,
     is_owned,
     label,
     name_of,
     ordinal_of,
-    part,
     size,
     uid_of,
 )
@@ -59,7 +59,7 @@ def read_volume_topology(volume: Mapping[str, Any]) -> VolumeTopology:
     """Parse the required node affinity of a PersistentVolume."""
     hosts: set[str] = set()
     zones: dict[str, set[str]] = {}
-    for term in part(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []:
+    for term in get_field(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []:
         for match in term.get("matchExpressions") or []:
             if match.get("operator") != "In":
                 continue
@@ -87,11 +87,13 @@ def is_lost(body: Mapping[str, Any], storage: Storage) -> bool:
     """
     hosts = _topology(body, storage).hosts
     unreachable = bool(hosts) and storage.hosts is not None and not hosts & storage.hosts
-    return part(body, "status", "phase") == "Lost" or unreachable
+    return get_field(body, "status", "phase") == "Lost" or unreachable
 
 
 def _topology(body: Mapping[str, Any], storage: Storage) -> VolumeTopology:
-    return storage.topologies.get(str(part(body, "spec", "volumeName") or ""), VolumeTopology())
+    return storage.topologies.get(
+        str(get_field(body, "spec", "volumeName") or ""), VolumeTopology()
+    )
 
 
 def read_volume(
@@ -114,18 +116,18 @@ def read_volume(
         uid=uid_of(body),
         member_id=int(member) if member.isdecimal() else 0,
         cluster_id=label(body, labels.ENSEMBLE),
-        requested_bytes=size(part(body, "spec", "resources", "requests", "storage")),
-        capacity_bytes=size(part(body, "status", "capacity", "storage")),
+        requested_bytes=size(get_field(body, "spec", "resources", "requests", "storage")),
+        capacity_bytes=size(get_field(body, "status", "capacity", "storage")),
         retired_ms=int(retired_at) * 1000 if retired_at.isdecimal() else 0,
         terminating=is_deleting(body),
         zone=_topology(body, storage).zone(topology_key),
         lost=is_lost(body, storage),
         lost_since_ms=lost_since_ms,
         expandable=(storage.classes or {}).get(class_of(body), False),
-        resize_error=_resize_trouble(body),
+        resize_error=_resize_error(body),
         storage_class=class_of(body),
         unbound=is_unbound(body),
-        class_error=_class_trouble(body, storage.classes),
+        class_error=_class_error(body, storage.classes),
         is_log=kind == LOG_CLAIM,
         owned=is_owned(body, uid),
         owner_uids=frozenset(str(owner.get("uid") or "") for owner in stateful_set_owners(body)),
@@ -134,11 +136,11 @@ def read_volume(
 
 def is_unbound(body: Mapping[str, Any]) -> bool:
     """Return whether the claim has never been bound."""
-    pending = part(body, "status", "phase") in {None, "Pending"}
-    return pending and not part(body, "spec", "volumeName")
+    pending = get_field(body, "status", "phase") in {None, "Pending"}
+    return pending and not get_field(body, "spec", "volumeName")
 
 
-def _class_trouble(body: Mapping[str, Any], classes: Mapping[str, bool] | None) -> str:
+def _class_error(body: Mapping[str, Any], classes: Mapping[str, bool] | None) -> str:
     if not is_unbound(body):
         return ""
     name, kind = class_of(body), name_of(body).partition("-")[0]
@@ -151,15 +153,15 @@ def _class_trouble(body: Mapping[str, Any], classes: Mapping[str, bool] | None) 
 
 def stateful_set_owners(body: Mapping[str, Any]) -> list[Object]:
     """Return the owner references that a StatefulSet's retention policy has added to a claim."""
-    owners = part(body, "metadata", "ownerReferences") or []
+    owners = get_field(body, "metadata", "ownerReferences") or []
     return [owner for owner in owners if owner.get("kind") in {"StatefulSet", "Pod"}]
 
 
-def _resize_trouble(body: Mapping[str, Any]) -> str:
+def _resize_error(body: Mapping[str, Any]) -> str:
     for kind in VOLUME_RESIZE_FAILED:
         found = condition(body, kind)
         if found.get("status") == "True":
             return str(found.get("message") or kind)
-    statuses = part(body, "status", "allocatedResourceStatuses") or {}
+    statuses = get_field(body, "status", "allocatedResourceStatuses") or {}
     failed = [state for state in statuses.values() if "Infeasible" in state or "Failed" in state]
     return failed[0] if failed else ""

@@ -10,12 +10,12 @@ from raftkeeper_operator.observe.fields import (
     annotation,
     class_of,
     condition,
+    get_field,
     is_deleting,
     label,
     milliseconds,
     name_of,
     ordinal_of,
-    part,
     size,
     uid_of,
     version_of,
@@ -39,12 +39,14 @@ MESSAGE_LENGTH_MAX = 300
 
 def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:
     """Parse a StatefulSet."""
-    template = part(body, "spec", "template") or {}
-    claims = {name_of(claim): claim for claim in part(body, "spec", "volumeClaimTemplates") or []}
+    template = get_field(body, "spec", "template") or {}
+    claims = {
+        name_of(claim): claim for claim in get_field(body, "spec", "volumeClaimTemplates") or []
+    }
     zone = zone_of_label(label(body, labels.ZONE))
-    replicas = part(body, "spec", "replicas")
-    policy = part(body, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
-    generation = int(part(body, "metadata", "generation") or 0)
+    replicas = get_field(body, "spec", "replicas")
+    policy = get_field(body, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+    generation = int(get_field(body, "metadata", "generation") or 0)
     return StatefulSet(
         name=name_of(body),
         zone=zone or "",
@@ -60,12 +62,12 @@ def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:
         current=current,
         deleting=is_deleting(body),
         deletes_volumes=policy == "Delete",
-        observed=int(part(body, "status", "observedGeneration") or 0) >= generation,
+        observed=int(get_field(body, "status", "observedGeneration") or 0) >= generation,
     )
 
 
 def _size_of(claim: Mapping[str, Any] | None) -> int:
-    return size(part(claim or {}, "spec", "resources", "requests", "storage"))
+    return size(get_field(claim or {}, "spec", "resources", "requests", "storage"))
 
 
 def read_pod(
@@ -75,11 +77,11 @@ def read_pod(
     hosts: Mapping[str, NodeReadiness] | None = None,
 ) -> Pod:
     """Parse a pod, given its node status and the zone and readiness of each Kubernetes node."""
-    name, created_ms = name_of(body), milliseconds(part(body, "metadata", "creationTimestamp"))
+    name, created_ms = name_of(body), milliseconds(get_field(body, "metadata", "creationTimestamp"))
     ready = condition(body, "Ready")
     is_ready = ready.get("status") == "True"
     changed_ms = milliseconds(ready.get("lastTransitionTime")) or created_ms
-    node_name = str(part(body, "spec", "nodeName") or "")
+    node_name = str(get_field(body, "spec", "nodeName") or "")
     return Pod(
         name=name,
         stateful_set=name.rpartition("-")[0],
@@ -107,27 +109,27 @@ def read_pod(
 def _is_running(body: Mapping[str, Any]) -> bool:
     return any(
         item.get("name") == NODE_CONTAINER and "running" in (item.get("state") or {})
-        for item in part(body, "status", "containerStatuses") or []
+        for item in get_field(body, "status", "containerStatuses") or []
     )
 
 
 def _pod_error(body: Mapping[str, Any]) -> str:
     """Describe the first failing container, checking init containers first, or return ''."""
-    if part(body, "status", "phase") == "Failed":
-        why = part(body, "status", "message") or part(body, "status", "reason")
+    if get_field(body, "status", "phase") == "Failed":
+        why = get_field(body, "status", "message") or get_field(body, "status", "reason")
         return str(why or "Failed")[:MESSAGE_LENGTH_MAX]
     for kind in ("initContainerStatuses", "containerStatuses"):
-        for item in part(body, "status", kind) or []:
+        for item in get_field(body, "status", kind) or []:
             if message := _container_error(item):
                 return message[:MESSAGE_LENGTH_MAX]
     return ""
 
 
 def _container_error(item: Mapping[str, Any]) -> str:
-    waiting = part(item, "state", "waiting") or {}
+    waiting = get_field(item, "state", "waiting") or {}
     reason = str(waiting.get("reason") or "")
     if reason in {"", "ContainerCreating", "PodInitializing"}:
-        ended = part(item, "state", "terminated") or {}
+        ended = get_field(item, "state", "terminated") or {}
         if not ended.get("exitCode"):
             return ""
         detail = _first_line(ended.get("message"))
@@ -135,7 +137,7 @@ def _container_error(item: Mapping[str, Any]) -> str:
     # In CrashLoopBackOff, the last state holds the cause of the crash. For other waiting reasons it
     # is irrelevant.
     crashed = reason == "CrashLoopBackOff"
-    detail = _first_line(part(item, "lastState", "terminated", "message")) if crashed else ""
+    detail = _first_line(get_field(item, "lastState", "terminated", "message")) if crashed else ""
     detail = detail or _first_line(waiting.get("message"))
     return f"{reason}: {detail}" if detail else reason
 

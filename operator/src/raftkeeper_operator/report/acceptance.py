@@ -12,7 +12,7 @@ from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.node_config import overridden_settings
 from raftkeeper_operator.manifests.supporting_objects import wanted_objects
-from raftkeeper_operator.observe.fields import part
+from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.verdict import Verdict
 
@@ -48,7 +48,7 @@ def _accepted(observation: Observation, report: Report | None) -> Verdict:
 def _ignored_storage_changes(observation: Observation) -> Iterator[str]:
     """Yield a message for each storage change that cannot be applied to existing volumes."""
     requested, used = (
-        part(observation.body, "spec", "storage", "log"),
+        get_field(observation.body, "spec", "storage", "log"),
         observation.cluster.spec.storage.log,
     )
     if (requested is None) != (used is None):

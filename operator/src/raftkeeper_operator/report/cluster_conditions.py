@@ -213,8 +213,8 @@ def _upgraded(facts: Facts) -> Verdict:
             R.ROLLED_BACK,
             f"revision {facts.desired.revision} failed{rejection_reason(facts)}; rolled back to {target}",
         )
-    if refusal := reject_incompatible_version(facts, target):
-        return no(C.UPGRADED, R.VERSION_SKEW, refusal.message)
+    if rejection := reject_incompatible_version(facts, target):
+        return no(C.UPGRADED, R.VERSION_SKEW, rejection.message)
     if (skewed := incompatible_new_pod(facts)) is not None:
         return no(C.UPGRADED, R.VERSION_SKEW, f"{skewed[0].name}: {skewed[1]}")
     if (stalled := stalled_pod(facts)) is not None:

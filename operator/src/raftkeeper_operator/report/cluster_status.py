@@ -15,7 +15,7 @@ from raftkeeper_operator.decide.plan import Plan, TransferLeadership
 from raftkeeper_operator.decide.recovery import gather_evidence, propose_survivor
 from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
-from raftkeeper_operator.observe.fields import Object, part
+from raftkeeper_operator.observe.fields import Object, get_field
 from raftkeeper_operator.observe.observed_state import ObservedState, Pod
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.spec import TRANSFER_REQUEST
@@ -41,7 +41,7 @@ class PlanResult:
 def build_status(observation: Observation, result: PlanResult) -> Object:
     """Build the cluster status, excluding conditions and phase."""
     state, cluster = observation.state, observation.cluster
-    ensemble, before = state.ensemble, part(observation.body, "status") or {}
+    ensemble, before = state.ensemble, get_field(observation.body, "status") or {}
     facts = Facts(state)
     voters = ensemble.voters if ensemble is not None else ()
     ready = sum(_is_ready(state, voter) for voter in voters)

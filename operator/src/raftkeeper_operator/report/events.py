@@ -16,7 +16,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.clients.errors import Conflict, KubeError
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.decide.plan import Plan
-from raftkeeper_operator.observe.fields import Object, name_of, part, uid_of
+from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
 
 log = structlog.get_logger(__name__)
 
@@ -125,7 +125,7 @@ class EventRecorder:
         now = datetime.now(UTC)
         seed = f"{uid_of(cluster)}{plan.reason}{note}{now.isoformat()}"
         suffix = hashlib.sha256(seed.encode()).hexdigest()[:16]
-        namespace = str(part(cluster, "metadata", "namespace"))
+        namespace = str(get_field(cluster, "metadata", "namespace"))
         return {
             "apiVersion": "events.k8s.io/v1",
             "kind": "Event",
@@ -147,7 +147,7 @@ def _reference(body: Object) -> Object:
     return {
         "apiVersion": body["apiVersion"],
         "kind": body["kind"],
-        "namespace": str(part(body, "metadata", "namespace")),
+        "namespace": str(get_field(body, "metadata", "namespace")),
         "name": name_of(body),
         "uid": uid_of(body),
     }

@@ -17,7 +17,7 @@ from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS, STATEFUL_SETS
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.target_template import ROLLOUT_RESTART_IGNORED
-from raftkeeper_operator.observe.fields import Object, condition, name_of, part, uid_of
+from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
 from raftkeeper_operator.report.backup_status import backup_condition, last_backup
@@ -77,8 +77,8 @@ class Reporter:
         plan = wait("SpecInvalid", message)
         await self._events.record(body, plan)
         self._update_metrics_for_invalid_spec(body)
-        before, now_ms = part(body, "status") or {}, time.time_ns() // 1_000_000
-        generation = int(part(body, "metadata", "generation") or 0)
+        before, now_ms = get_field(body, "status") or {}, time.time_ns() // 1_000_000
+        generation = int(get_field(body, "metadata", "generation") or 0)
         verdicts = invalid_spec_conditions(message)
         verdicts.append(backup_condition(None, condition(body, "BackupHealthy")))
         known = before.get("conditions") or []
@@ -95,7 +95,7 @@ class Reporter:
     async def _write(
         self, observation: Observation, result: PlanResult, report: Report | None
     ) -> None:
-        before = part(observation.body, "status") or {}
+        before = get_field(observation.body, "status") or {}
         state = observation.state
         phase, verdicts = evaluate_cluster(state, result.plan)
         verdicts = with_acceptance_conditions(verdicts, observation, report)
@@ -126,7 +126,7 @@ class Reporter:
             "apiVersion": CLUSTERS.api_version,
             "kind": CLUSTERS.kind,
             "metadata": {
-                "namespace": part(body, "metadata", "namespace"),
+                "namespace": get_field(body, "metadata", "namespace"),
                 "name": name_of(body),
                 # A new cluster with the same name has its own status.
                 "uid": uid_of(body),
@@ -144,7 +144,7 @@ class Reporter:
 
     def _update_metrics_for_invalid_spec(self, body: Object) -> None:
         """Remove the cluster's now stale gauges, and report its plan as blocked."""
-        cluster = (str(part(body, "metadata", "namespace")), name_of(body))
+        cluster = (str(get_field(body, "metadata", "namespace")), name_of(body))
         self._metrics.forget(*cluster)
         self._metrics.blocked_seconds.labels(*cluster, "SpecInvalid").set(
             self._blocked_for(uid_of(body), "SpecInvalid")

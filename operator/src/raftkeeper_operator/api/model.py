@@ -26,7 +26,7 @@ class Rule:
     """Relative path of the field that the error is reported on, such as `.name`. Empty for the model itself."""
 
 
-class Part(BaseModel):
+class ApiModel(BaseModel):
     """Base class of all resource models."""
 
     model_config = ConfigDict(
