@@ -52,9 +52,9 @@ class TcpProxy:
     def __init__(self, target: tuple[str, int], port: int = 0) -> None:
         self.target = target
         self.port = port
-        self.there = Direction()
+        self.forward = Direction()
         """The direction from the connecting side to the target."""
-        self.back = Direction()
+        self.reverse = Direction()
         self.connections = 0
         """The total number of accepted connections."""
         self._listener: socket.socket | None = None
@@ -100,13 +100,13 @@ class TcpProxy:
 
     def freeze(self) -> None:
         """Stop forwarding in both directions."""
-        self.there.freeze()
-        self.back.freeze()
+        self.forward.freeze()
+        self.reverse.freeze()
 
     def thaw(self) -> None:
         """Resume forwarding in both directions."""
-        self.there.thaw()
-        self.back.thaw()
+        self.forward.thaw()
+        self.reverse.thaw()
 
     async def close(self) -> None:
         """Close the listener and all connections."""
@@ -137,8 +137,8 @@ class TcpProxy:
             self._end(connection, reset=True)
             return
         for source, sink, way in (
-            (connection.near, connection.far, self.there),
-            (connection.far, connection.near, self.back),
+            (connection.near, connection.far, self.forward),
+            (connection.far, connection.near, self.reverse),
         ):
             chunks: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue(_CHUNKS_ON_THE_WAY)
             connection.start(self._read(connection, chunks, source, way))

@@ -63,7 +63,7 @@ class Writers:
     writes: int = 0
     longest_gap_s: float = 0.0
     may_write: threading.Event = field(default_factory=threading.Event)
-    ended: threading.Event = field(default_factory=threading.Event)
+    check_running: threading.Event = field(default_factory=threading.Event)
     paused: threading.Barrier = field(default_factory=lambda: threading.Barrier(CLIENTS + 1))
     threads: list[threading.Thread] = field(default_factory=list)
 
@@ -83,13 +83,13 @@ class Writers:
         self.may_write.set()
 
     def end(self) -> None:
-        self.ended.set()
+        self.check_running.set()
         for thread in self.threads:
             thread.join()
 
     def _run(self, number: int) -> None:
         client, last, step = self._connect(), time.monotonic(), 0
-        while not self.ended.is_set():
+        while not self.check_running.is_set():
             if not self.may_write.is_set():
                 client.stop()
                 client.close()
@@ -128,8 +128,8 @@ def wait_for_line(migration: MigrationProcess, line: str) -> float:
     """Wait until the migration prints `line`, and return the monotonic time."""
 
     def printed() -> bool:
-        assert migration.process.poll() is None or line in migration.said(), migration.said()
-        return line in migration.said()
+        assert migration.process.poll() is None or line in migration.stderr(), migration.stderr()
+        return line in migration.stderr()
 
     wait_until(printed, f"the migration prints {line!r}", timeout_s=DEADLINE_S, interval_s=0.01)
     return time.monotonic()
@@ -151,8 +151,8 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
             free = wait_for_line(migration, "writers may start on the target")
             writers.resume_at(new.address)
             printed, _ = migration.process.communicate(timeout=DEADLINE_S)
-            ended = time.monotonic()
-            assert migration.process.returncode == 0, printed + migration.said()
+            check_running = time.monotonic()
+            assert migration.process.returncode == 0, printed + migration.stderr()
             report, cpu_after = json.loads(printed), os.times()
     finally:
         writers.may_write.set()
@@ -162,8 +162,8 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
         "writes_at_the_source": written,
         "cut_over_s": round(free - stopped, 2),
         "longest_gap_of_a_client_s": round(writers.longest_gap_s, 2),
-        "source_read_again_s": round(ended - free, 1),
-        "total_without_following_s": round(copied - started + ended - stopped, 1),
+        "source_read_again_s": round(check_running - free, 1),
+        "total_without_following_s": round(copied - started + check_running - stopped, 1),
         "tool_cpu_s": round(sum(cpu_after[2:4]) - sum(cpu_before[2:4]), 1),
         "report": report,
     }

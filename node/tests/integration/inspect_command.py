@@ -7,7 +7,7 @@ from pathlib import Path
 INSPECT_DEADLINE_S = 30
 
 
-def inspect_folder(folder: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+def run_inspect(folder: Path, *options: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(
         [sys.executable, "-m", "raftkeeper", "data", "inspect", str(folder), *options],
         capture_output=True,

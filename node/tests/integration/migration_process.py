@@ -26,9 +26,9 @@ class MigrationProcess:
     ) -> None:
         self.command = [sys.executable, "-m", "raftkeeper", "migrate", source, target, "--json"]
         self.command += ["--auth", ":".join(auth), *options]
-        self._said = tempfile.TemporaryFile("w+")  # noqa: SIM115  closed with the process
+        self._stderr = tempfile.TemporaryFile("w+")  # noqa: SIM115  closed with the process
         self.process = subprocess.Popen(
-            self.command, stdout=subprocess.PIPE, stderr=self._said, text=True
+            self.command, stdout=subprocess.PIPE, stderr=self._stderr, text=True
         )
 
     def __enter__(self) -> Self:
@@ -40,20 +40,23 @@ class MigrationProcess:
             self.process.wait(DEADLINE_S)
         assert self.process.stdout is not None
         self.process.stdout.close()
-        self._said.close()
+        self._stderr.close()
 
-    def said(self) -> str:
+    def stderr(self) -> str:
         """Return the command's stderr so far."""
-        self._said.seek(0)
-        return self._said.read()
+        self._stderr.seek(0)
+        return self._stderr.read()
 
     def follow(self) -> Self:
         """Wait until the initial copy is complete."""
-        wait_until(lambda: "following changes" in self.said() or self.ended(), timeout_s=DEADLINE_S)
+        wait_until(
+            lambda: "following changes" in self.stderr() or self.check_running(),
+            timeout_s=DEADLINE_S,
+        )
         return self
 
-    def ended(self) -> bool:
-        assert self.process.poll() is None, self.said()
+    def check_running(self) -> bool:
+        assert self.process.poll() is None, self.stderr()
         return False
 
     def cut_over(self) -> dict[str, Any]:
@@ -65,7 +68,7 @@ class MigrationProcess:
         """Wait for the command to exit with `code`, and return its JSON report."""
         printed, _ = self.process.communicate(timeout=DEADLINE_S)
         assert self.process.returncode == code, (
-            f"{self.process.returncode}: {printed} {self.said()}"
+            f"{self.process.returncode}: {printed} {self.stderr()}"
         )
         report: dict[str, Any] = json.loads(printed)
         return report
@@ -77,7 +80,7 @@ def connect(address: str) -> KazooClient:
     return client
 
 
-def furnish(client: KazooClient) -> None:
+def populate(client: KazooClient) -> None:
     """Create a sample tree with a protected znode, an ephemeral znode and a queue with one item left."""
     client.create("/app/config", b"settings", makepath=True)
     client.create("/app/secret", b"s", acl=[make_digest_acl("owner", "secret", all=True)])

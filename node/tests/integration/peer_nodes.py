@@ -27,7 +27,7 @@ def disk(member_id: int) -> bytes:
     return bytes([member_id]) * 16
 
 
-class Node:
+class PeerNode:
     """A peer transport and its recording handler."""
 
     def __init__(
@@ -55,7 +55,7 @@ class Node:
         self.transport = PeerTransport(
             settings, clock=SystemClock(), scheduler=Scheduler(SystemClock())
         )
-        self.heard: list[Any] = []
+        self.received: list[Any] = []
         self.events: list[tuple[Any, ...]] = []
         self.snapshots: list[Any] = []
 
@@ -64,25 +64,25 @@ class Node:
         cluster_id: bytes = CLUSTER,
         incarnation: bytes | None = None,
         snapshots: Any = None,
-        why_none: Callable[[], str] = lambda: "",
-    ) -> "Node":
+        why_no_snapshot: Callable[[], str] = lambda: "",
+    ) -> "PeerNode":
         """Start listening, with no known members."""
         await self.transport.start(self.socket)
-        self.become(cluster_id, incarnation, snapshots, why_none)
+        self.join(cluster_id, incarnation, snapshots, why_no_snapshot)
         return self
 
-    def become(
+    def join(
         self,
         cluster_id: bytes,
         incarnation: bytes | None = None,
         snapshots: Any = None,
-        why_none: Callable[[], str] = lambda: "",
+        why_no_snapshot: Callable[[], str] = lambda: "",
     ) -> None:
         identity = Identity(cluster_id, self.member_id, incarnation or disk(self.member_id))
         self.snapshot_store = snapshots
-        self.transport.serve(identity, self, snapshots, why_no_snapshot=why_none)
+        self.transport.serve(identity, self, snapshots, why_no_snapshot=why_no_snapshot)
 
-    def knows(self, *others: "Node", level: int = 1, **addresses: str) -> None:
+    def set_peers(self, *others: "PeerNode", level: int = 1, **addresses: str) -> None:
         """Set the known members and the feature level. `m2="host:port"` routes member 2 through a proxy."""
         self.transport.set_members(
             {
@@ -96,40 +96,40 @@ class Node:
             level,
         )
 
-    def is_up(self, other: "Node") -> bool:
+    def is_up(self, other: "PeerNode") -> bool:
         return self.transport.is_up(other.member_id)
 
     # The transport's handler interface.
 
     def on_message(self, message: Any) -> None:
-        self.heard.append(message)
+        self.received.append(message)
 
     def on_batch(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_lease_grant(self, *arguments: Any) -> None:
         self.on_touches(*arguments)
 
     def on_touches(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_eligibility(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_capacity(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_contact(self, member: int) -> None:
         pass
 
     def on_digest(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_ask(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_answer(self, *arguments: Any) -> None:
-        self.heard.append(arguments)
+        self.received.append(arguments)
 
     def on_link_up(self, member: int) -> None:
         self.events.append(("up", member))
@@ -148,18 +148,18 @@ def bound(port: int = 0) -> socket.socket:
     return sock
 
 
-async def stop(*nodes: Node) -> None:
+async def stop(*nodes: PeerNode) -> None:
     await asyncio.gather(*(node.transport.stop() for node in nodes))
     for _ in range(50):
         await asyncio.sleep(0)  # Let rejected connections finish closing.
 
 
 @asynccontextmanager
-async def linked_pair() -> AsyncIterator[tuple[Node, Node]]:
-    one, two = await Node(1).serve(), await Node(2).serve()
+async def linked_pair() -> AsyncIterator[tuple[PeerNode, PeerNode]]:
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     try:
-        one.knows(two)
-        two.knows(one)
+        one.set_peers(two)
+        two.set_peers(one)
         await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
         yield one, two
     finally:

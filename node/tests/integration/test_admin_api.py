@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.inspect_command import inspect_folder
+from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import four_letter
 from harness.cluster.admin import AdminEnsemble
@@ -331,6 +331,6 @@ def test_member_status_command_lists_all_members(ensemble: AdminEnsemble) -> Non
 
 
 def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    result = inspect_folder(directory, *options)
+    result = run_inspect(directory, *options)
     result.check_returncode()
     return result

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.migration_process import AUTH, furnish, read_tree
+from tests.integration.migration_process import AUTH, populate, read_tree
 from tests.unit.backup.s3_server import BUCKET, run_s3_server
 
 from harness.cluster import Node
@@ -198,7 +198,7 @@ def test_subtree_backup_is_restored_into_a_running_ensemble(
     address = f"127.0.0.1:{node.port}"
     client = client_of(address)
     client.add_auth(*AUTH)
-    furnish(client)
+    populate(client)
     client.create("/app-two", b"not below /app")
     before = read_tree(client)
     here = ("--endpoints", endpoint)

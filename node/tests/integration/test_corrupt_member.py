@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.inspect_command import inspect_folder
+from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
@@ -128,7 +128,7 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
     node.kill()
     assert callable(corrupt)
     corrupt(node.directory / "data")
-    assert "the other members bring back" in inspect_folder(node.directory / "data").stdout
+    assert "the other members bring back" in run_inspect(node.directory / "data").stdout
     node.launch()
     wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
     (event,) = node.events("log.tail_lost")
@@ -163,7 +163,7 @@ def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruptio
     assert status["role"] == "corrupt"
     assert "had acknowledged entry" in status["corruption"]
     node.kill()
-    inspected = inspect_folder(data)
+    inspected = run_inspect(data)
     assert inspected.returncode == 1
     assert "had acknowledged entry" in inspected.stderr
 

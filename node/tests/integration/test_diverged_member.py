@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.inspect_command import inspect_folder
+from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Ensemble
 from harness.polling import wait_until
@@ -115,7 +115,7 @@ def test_divergence_marker_survives_a_restart_until_repaired(
     healthy = tuple(number for number in ensemble.nodes if number != diverged)
     data.mark_diverged(DataFault("the state of this member differs", healthy))
     data.close()
-    inspected = inspect_folder(directory)
+    inspected = run_inspect(directory)
     inspected.check_returncode()
     assert "the state of this member differs" in inspected.stdout
     assert "good" not in inspected.stdout

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.inspect_command import inspect_folder
+from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Node
 from harness.cluster.ports import free_port
@@ -57,7 +57,7 @@ def directory(origin: Path, tmp_path: Path) -> Path:
 
 
 def report(directory: Path) -> dict[str, Any]:
-    value: dict[str, Any] = json.loads(inspect_folder(directory, "--json").stdout)
+    value: dict[str, Any] = json.loads(run_inspect(directory, "--json").stdout)
     return value
 
 
@@ -102,14 +102,14 @@ def test_reports_identity_term_log_and_snapshots(directory: Path) -> None:
     assert snapshot["valid"]
     assert snapshot["index"] < found["last_index"] == found["log"]["last_index"]
     assert found["errors"] == []
-    result = inspect_folder(directory)
+    result = run_inspect(directory)
     assert result.returncode == 0
     assert found["identity"]["cluster_id"] in result.stdout
     assert "good" in result.stdout
 
 
 def test_log_option_lists_requests_without_their_data(directory: Path) -> None:
-    text = inspect_folder(directory, "--log").stdout
+    text = run_inspect(directory, "--log").stdout
     for line in (
         "voters 1",
         "bootstrap cluster",
@@ -120,14 +120,14 @@ def test_log_option_lists_requests_without_their_data(directory: Path) -> None:
         assert line in text, text
     assert "logged only" not in text
     last = report(directory)["last_index"]
-    rows = inspect_folder(directory, "--log", "--json", "--from", str(last)).stdout.splitlines()
+    rows = run_inspect(directory, "--log", "--json", "--from", str(last)).stdout.splitlines()
     (row,) = map(json.loads, rows)
     assert (row["index"], row["kind"]) == (last, "batch")
     assert "create /after" in row["requests"][0]
 
 
 def test_snapshot_option_lists_znodes(directory: Path) -> None:
-    result = inspect_folder(directory, "--snapshot", "newest", "--json", "--data")
+    result = run_inspect(directory, "--snapshot", "newest", "--json", "--data")
     rows = [json.loads(line) for line in result.stdout.splitlines()]
     by_path = {row["path"]: row for row in rows}
     assert bytes.fromhex(by_path["/before"]["data_hex"]) == b"saved"
@@ -136,9 +136,9 @@ def test_snapshot_option_lists_znodes(directory: Path) -> None:
     assert "/after" not in by_path
     assert [row["path"] for row in rows] == sorted(by_path)
     snapshot = report(directory)["snapshots"][0]
-    named = inspect_folder(directory, "--snapshot", f"{snapshot['index']}-{snapshot['term']}")
+    named = run_inspect(directory, "--snapshot", f"{snapshot['index']}-{snapshot['term']}")
     assert "/before/child  0 bytes, version 0" in named.stdout
-    missing = inspect_folder(directory, "--snapshot", "1-1")
+    missing = run_inspect(directory, "--snapshot", "1-1")
     assert missing.returncode == 2
     assert f"{snapshot['index']}-{snapshot['term']}" in missing.stderr
 
@@ -153,15 +153,15 @@ def test_does_not_modify_files_that_startup_would_repair(directory: Path) -> Non
     flip(directory / "hard_state", 10)
     before = fingerprint(directory)
     for options in ((), ("--log",), ("--snapshot", "newest"), ("--json",)):
-        assert inspect_folder(directory, *options).returncode == 0
+        assert run_inspect(directory, *options).returncode == 0
     assert fingerprint(directory) == before
 
 
 def test_bit_flip_in_a_durable_last_block_is_corruption(directory: Path) -> None:
     segment, block = last_block(directory)
-    assert inspect_folder(directory).returncode == 0
+    assert run_inspect(directory).returncode == 0
     flip(segment, block + 40)
-    result = inspect_folder(directory)
+    result = run_inspect(directory)
     assert result.returncode == 1
     assert "was durable up to byte" in result.stderr
     assert "the original log files" in result.stderr
@@ -187,13 +187,13 @@ def test_log_corruption_is_reported_unless_a_snapshot_covers_it(directory: Path)
     flip(segment, SECTOR_BYTES + 40)
     next((directory / "snapshots").glob("*.snap")).unlink()
     flip(segment, block - SECTOR_BYTES + 40)
-    result = inspect_folder(directory)
+    result = run_inspect(directory)
     assert result.returncode == 1
     assert f"{segment} at byte" in result.stderr
     assert "restart the member with an empty one" in result.stderr
     found = report(directory)
     assert found["log"]["last_index"] >= 1
-    assert "create /before" in inspect_folder(directory, "--log").stdout
+    assert "create /before" in run_inspect(directory, "--log").stdout
 
 
 def test_corrupt_snapshot_is_reported_and_the_log_is_still_listed(directory: Path) -> None:
@@ -202,8 +202,8 @@ def test_corrupt_snapshot_is_reported_and_the_log_is_still_listed(directory: Pat
     found = report(directory)
     assert [one["valid"] for one in found["snapshots"]] == [False]
     assert "checksum" in found["snapshots"][0]["error"]
-    assert "create /after" in inspect_folder(directory, "--log").stdout
-    missing = inspect_folder(directory, "--snapshot", "newest")
+    assert "create /after" in run_inspect(directory, "--log").stdout
+    missing = run_inspect(directory, "--snapshot", "newest")
     assert "there are: none" in missing.stderr
 
 
@@ -217,7 +217,7 @@ def test_corrupt_identity_and_hard_state_are_reported(directory: Path) -> None:
     assert "term and vote are corrupt" in found["errors"][0]
     assert found["log"]["last_index"] > 0
     flip(directory / "identity", 10)
-    result = inspect_folder(directory)
+    result = run_inspect(directory)
     assert (result.returncode, "identity" in result.stderr) == (1, True)
 
 
@@ -227,11 +227,11 @@ def test_intact_but_inconsistent_files_are_reported(directory: Path) -> None:
         segment.unlink()
     for snapshot in (intact / "snapshots").iterdir():
         snapshot.unlink()
-    result = inspect_folder(intact)
+    result = run_inspect(intact)
     assert (result.returncode, "the log is missing" in result.stderr) == (1, True)
     older = shutil.copytree(directory, directory.with_name("older-term"))
     HardStateFile.create(RealFiles(), older / "hard_state")
-    result = inspect_folder(older)
+    result = run_inspect(older)
     assert (result.returncode, "is older than the log's" in result.stderr) == (1, True)
 
 
@@ -245,16 +245,16 @@ def test_snapshot_in_an_unknown_format_is_reported(directory: Path) -> None:
     job = SnapshotStore(files, directory / "snapshots", StorageOptions()).begin(meta)
     job.add(b"of a format to come")
     job.finish()
-    result = inspect_folder(directory)
+    result = run_inspect(directory)
     assert result.returncode == 1
     assert "do not make a state" in result.stderr
-    assert inspect_folder(directory, "--log").returncode == 0
+    assert run_inspect(directory, "--log").returncode == 0
 
 
 def test_locked_or_unrelated_directory_is_rejected(directory: Path, tmp_path: Path) -> None:
     with (directory / "lock").open("rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        result = inspect_folder(directory)
+        result = run_inspect(directory)
     assert (result.returncode, "stop it first" in result.stderr) == (2, True)
-    assert inspect_folder(tmp_path).returncode == 2
-    assert inspect_folder(tmp_path / "nowhere").returncode == 2
+    assert run_inspect(tmp_path).returncode == 2
+    assert run_inspect(tmp_path / "nowhere").returncode == 2

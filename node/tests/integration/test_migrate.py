@@ -12,7 +12,7 @@ from tests.integration.migration_process import (
     DEADLINE_S,
     MigrationProcess,
     connect,
-    furnish,
+    populate,
     read_tree,
 )
 
@@ -57,7 +57,7 @@ def client_of(address: str) -> Iterator[KazooClient]:
 def test_changes_are_followed_until_the_cutover(both: tuple[str, str]) -> None:
     source, target = both
     with client_of(source) as old, client_of(target) as new:
-        furnish(old)
+        populate(old)
         old.create("/app/null", None)
         old.set_acls("/app/queue", [*OPEN_ACL_UNSAFE, make_digest_acl("a", "b", read=True)])
         with MigrationProcess(source, target) as migration:
@@ -95,7 +95,7 @@ def test_migration_survives_restarts_and_resumes_after_an_interrupt(
 ) -> None:
     source, target = standalone
     with client_of(address(source)) as old:
-        furnish(old)
+        populate(old)
         with MigrationProcess(address(source), address(target)) as migration:
             migration.follow()
             source.terminate()
@@ -110,7 +110,7 @@ def test_migration_survives_restarts_and_resumes_after_an_interrupt(
         old.create("/app/between", b"3")
         with MigrationProcess(address(source), address(target)) as rejected:
             assert rejected.process.wait(60) == 1
-            assert "the target already has znodes under /, such as app" in rejected.said()
+            assert "the target already has znodes under /, such as app" in rejected.stderr()
         with MigrationProcess(address(source), address(target), "--resume", "--cut-over") as last:
             assert last.report(0)["done"]
         with client_of(address(target)) as new:
@@ -123,7 +123,7 @@ def test_other_writers_of_the_target_are_reported(standalone: tuple[Node, Node])
     """Their changes stay until --resume discards them."""
     source, target = standalone
     with client_of(address(source)) as old, client_of(address(target)) as new:
-        furnish(old)
+        populate(old)
         with MigrationProcess(address(source), address(target)) as migration:
             migration.follow()
             new.set("/app/config", b"theirs")
@@ -131,15 +131,15 @@ def test_other_writers_of_the_target_are_reported(standalone: tuple[Node, Node])
             new.create("/early")
             migration.process.send_signal(migration.CUT_OVER)
             report = migration.report(1)
-            assert "another client changed /app/config" in migration.said()
-            assert "writers may start" not in migration.said()
+            assert "another client changed /app/config" in migration.stderr()
+            assert "writers may start" not in migration.stderr()
         assert list(report["foreign"]["first"]) == ["/app/config", "/app/secret/below", "/early"]
         assert new.get("/app/config")[0] == b"theirs"
         with MigrationProcess(address(source), address(target), "--resume") as migration:
             migration.follow()
             new.create("/second")
             wait_until(
-                lambda: "another client changed /second" in migration.said(), timeout_s=DEADLINE_S
+                lambda: "another client changed /second" in migration.stderr(), timeout_s=DEADLINE_S
             )
             source.terminate()
             source.start()
@@ -168,7 +168,7 @@ def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
         assert read_token(token.rename(token.with_name("other")), target.port) is None
         with MigrationProcess(*ends, "--dry-run") as rejected:
             assert rejected.process.wait(60) == 1
-            assert "requires a superuser" in rejected.said()
+            assert "requires a superuser" in rejected.stderr()
         with MigrationProcess(*ends, "--cut-over", "--target-auth", "digest:super:secret") as done:
             assert done.report(0)["done"]
         assert source.terminate() == 0
@@ -184,12 +184,12 @@ def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Pa
         Ensemble(tmp_path / "target") as ensemble,
         client_of(source) as old,
     ):
-        furnish(old)
+        populate(old)
         for depth in range(1, 200):  # Each level needs its own import request.
             old.create("/deep" * depth, b"x")
         with MigrationProcess(source, ensemble.hosts()) as migration:
             with client_of(ensemble.hosts()) as new:
-                wait_until(lambda: new.exists("/deep") or migration.ended())
+                wait_until(lambda: new.exists("/deep") or migration.check_running())
             leader = ensemble.nodes[ensemble.leader()]
             leader.kill()
             migration.process.kill()
@@ -211,7 +211,7 @@ def test_source_with_a_low_connection_limit_is_copied(tmp_path: Path) -> None:
     few = {"client_connections_per_address_max": 3}
     with Node(tmp_path / "a", **few) as source, Node(tmp_path / "b") as target:
         with client_of(address(source)) as old:
-            furnish(old)
+            populate(old)
             with MigrationProcess(address(source), address(target), "--cut-over") as migration:
                 assert migration.report(0)["done"]
             expected = read_tree(old)
@@ -230,7 +230,7 @@ def test_unreadable_znodes_are_reported_and_fail_the_migration(
         for options in (["--dry-run"], ["--cut-over"]):
             with MigrationProcess(address(source), address(target), *options) as migration:
                 report = migration.report(1)
-                assert "writers may start" not in migration.said()
+                assert "writers may start" not in migration.stderr()
             assert list(report["unreadable"]["first"]) == ["/closed"]
         with client_of(address(target)) as new:
             assert sorted(read_tree(new)) == ["/", "/open"]
@@ -259,12 +259,12 @@ def test_dry_run_checks_the_target_without_writing(standalone: tuple[Node, Node]
         before = new.get("/")[1]
         with MigrationProcess(address(source), address(target), "--dry-run") as rejected:
             assert rejected.process.wait(60) == 1
-            assert "znodes under /, such as own; nothing was written" in rejected.said()
+            assert "znodes under /, such as own; nothing was written" in rejected.stderr()
         assert new.get("/")[1] == before
     target.terminate()
     with MigrationProcess(address(source), address(target), "--dry-run") as rejected:
         assert rejected.process.wait(60) == 1
-        assert f"cannot reach {address(target)}" in rejected.said()
+        assert f"cannot reach {address(target)}" in rejected.stderr()
 
 
 @pytest.mark.slow
@@ -279,7 +279,7 @@ def test_subtree_is_migrated_with_its_missing_parents(
         options = ("--path", "/shop/one", "--cut-over")
         with MigrationProcess(address(source), address(target), *options) as migration:
             assert migration.report(0)["cut_over"]["znodes"] == 2
-            assert "press Enter" not in migration.said(), "--cut-over must not prompt"
+            assert "press Enter" not in migration.stderr(), "--cut-over must not prompt"
         assert sorted(read_tree(new)) == ["/", "/own", "/shop", "/shop/one", "/shop/one/a"]
 
 
@@ -297,7 +297,7 @@ async def test_cut_over_fails_while_the_source_is_written(
             old.set("/app", b"still here")
 
         async with TcpProxy(("127.0.0.1", source.port)) as proxy:
-            monkeypatch.setattr(proxy.there.open, "wait", write)
+            monkeypatch.setattr(proxy.forward.open, "wait", write)
             plan = Plan(Server(proxy.address), Server(address(target)), cut_over=True)
             with pytest.raises(MigrationError, match=r"still changing \(most recently /app\)"):
                 await Migration(plan, print).run()
@@ -333,5 +333,5 @@ def test_source_and_target_use_separate_cas(tmp_path: Path) -> None:
         for theirs, code in ((target, 0), (source, 1)):
             options = (*ours, "--target-ca", str(theirs.authority.file), "--cut-over", "--resume")
             with MigrationProcess(*ends, *options) as migration:
-                assert migration.process.wait(100) == code, migration.said()
-                assert ("certificate verify failed" in migration.said()) == (code == 1)
+                assert migration.process.wait(100) == code, migration.stderr()
+                assert ("certificate verify failed" in migration.stderr()) == (code == 1)

@@ -9,7 +9,7 @@ import sys
 import textwrap
 
 import pytest
-from tests.integration.peer_nodes import CLUSTER, Node, disk, linked_pair, on_uvloop, stop
+from tests.integration.peer_nodes import CLUSTER, PeerNode, disk, linked_pair, on_uvloop, stop
 
 from harness.polling import async_wait_until
 from harness.tcp_proxy import TcpProxy
@@ -31,9 +31,9 @@ async def test_one_connection_carries_messages_in_both_directions() -> None:
         two.transport.send_touches(1, 3, b"touches")
         two.transport.send_eligibility(1, 3, "no space")
         two.transport.send_digest(1, 5, 6, (1 << 64) - 1)
-        await async_wait_until(lambda: len(one.heard) == 5 and two.heard)
-        assert two.heard == [append]
-        assert one.heard == [
+        await async_wait_until(lambda: len(one.received) == 5 and two.received)
+        assert two.received == [append]
+        assert one.received == [
             beat,
             (2, ForwardedBatch(3, 1, b"batch")),
             (2, 3, b"touches"),
@@ -49,28 +49,28 @@ async def test_one_connection_carries_messages_in_both_directions() -> None:
 async def test_simultaneous_dials_result_in_one_link() -> None:
     rng = random.Random(4)
     for _ in range(25):
-        one, two = await Node(1).serve(), await Node(2).serve()
+        one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
 
-        async def meet(node: Node, other: Node) -> None:
+        async def meet(node: PeerNode, other: PeerNode) -> None:
             await asyncio.sleep(rng.uniform(0, 0.002))
-            node.knows(other)
+            node.set_peers(other)
 
         await asyncio.gather(meet(one, two), meet(two, one))
         await async_wait_until(lambda one=one, two=two: one.is_up(two) and two.is_up(one))
         one.transport.send_batch(2, ForwardedBatch(1, 1, b"there"))
         two.transport.send_batch(1, ForwardedBatch(1, 1, b"back"))
-        await async_wait_until(lambda one=one, two=two: one.heard and two.heard)
+        await async_wait_until(lambda one=one, two=two: one.received and two.received)
         assert (one.events, two.events) == ([("up", 2)], [("up", 1)])
         await stop(one, two)
 
 
 @on_uvloop
 async def test_member_with_a_stale_membership_can_reply_to_an_unknown_leader() -> None:
-    old, new = await Node(1).serve(), await Node(9).serve()
-    new.knows(old)
+    old, new = await PeerNode(1).serve(), await PeerNode(9).serve()
+    new.set_peers(old)
     await async_wait_until(lambda: old.is_up(new))
     old.transport.send(Heartbeat(1, 9, 1, 1, 1))
-    await async_wait_until(lambda: new.heard)
+    await async_wait_until(lambda: new.received)
     await stop(old, new)
 
 
@@ -88,20 +88,20 @@ async def test_restarted_member_is_reconnected() -> None:
     async with linked_pair() as (one, two):
         await two.transport.stop()
         await async_wait_until(lambda: one.events[1:])
-        again = await Node(2, port=two.port).serve()
+        again = await PeerNode(2, port=two.port).serve()
         await async_wait_until(lambda: one.is_up(again))
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await async_wait_until(lambda: again.heard)
+        await async_wait_until(lambda: again.received)
         assert one.events == [("up", 2), ("lost", 2, "reset"), ("up", 2)]
         await stop(again)
 
 
 @on_uvloop
 async def test_changed_address_is_dialed() -> None:
-    one, two = await Node(1).serve(), await Node(2).serve()
-    one.knows(two, m2="127.0.0.1:1")
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
+    one.set_peers(two, m2="127.0.0.1:1")
     await async_wait_until(lambda: one.transport.metrics.connects_failed)
-    one.knows(two)
+    one.set_peers(two)
     await async_wait_until(lambda: one.is_up(two))
     await stop(one, two)
 
@@ -109,7 +109,7 @@ async def test_changed_address_is_dialed() -> None:
 @on_uvloop
 async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
     """A restarted pod keeps its name but gets a new IP address."""
-    one, two = await Node(1).serve(), await Node(2).serve()
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     loop = asyncio.get_running_loop()
     addresses = [("127.0.0.1", 1), ("127.0.0.1", 1), ("127.0.0.1", two.port)]
     lookups = []
@@ -128,7 +128,7 @@ async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.Monkey
     monkeypatch.setattr(
         "raftkeeper.server.peers.peer_connection.asyncio.get_running_loop", Resolving
     )
-    one.knows(two, m2="node-2.test:2182")
+    one.set_peers(two, m2="node-2.test:2182")
     await async_wait_until(lambda: one.is_up(two))
     monkeypatch.undo()
     assert lookups[:3] == ["node-2.test"] * 3
@@ -138,18 +138,18 @@ async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.Monkey
 @on_uvloop
 async def test_removed_member_is_disconnected() -> None:
     async with linked_pair() as (one, two):
-        two.knows()
-        one.knows()
+        two.set_peers()
+        one.set_peers()
         await async_wait_until(lambda: not one.is_up(two) and not two.is_up(one))
         assert one.transport.views() == ()
 
 
 @on_uvloop
 async def test_unknown_peer_is_disconnected_when_the_membership_names_another_incarnation() -> None:
-    one, guest = await Node(1).serve(), await Node(4).serve(incarnation=b"x" * 16)
-    guest.knows(one)
+    one, guest = await PeerNode(1).serve(), await PeerNode(4).serve(incarnation=b"x" * 16)
+    guest.set_peers(one)
     await async_wait_until(lambda: one.is_up(guest))
-    one.knows(guest)
+    one.set_peers(guest)
     await async_wait_until(lambda: not one.is_up(guest))
     await async_wait_until(lambda: one.transport.metrics.rejections["incarnation"] >= 3)
     assert one.events == [("up", 4), ("lost", 4, "silent")]
@@ -173,9 +173,9 @@ async def test_dropped_link_is_reconnected() -> None:
 async def test_wrong_cluster_or_incarnation_is_rejected(
     cluster: bytes, incarnation: bytes, cause: str
 ) -> None:
-    one, two = await Node(1).serve(), await Node(2).serve(cluster, incarnation)
-    one.knows(two)
-    two.knows(one)
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve(cluster, incarnation)
+    one.set_peers(two)
+    two.set_peers(one)
     for node in (one, two):
         await async_wait_until(lambda node=node: node.transport.metrics.rejections[cause] >= 3)
     assert one.events == two.events == []
@@ -184,13 +184,13 @@ async def test_wrong_cluster_or_incarnation_is_rejected(
 
 @on_uvloop
 async def test_waiting_node_is_adopted_by_a_leader_that_knows_its_incarnation() -> None:
-    leader, fresh = await Node(1).serve(), Node(4)
+    leader, fresh = await PeerNode(1).serve(), PeerNode(4)
     await fresh.transport.start(fresh.socket)
     adopted = []
 
     def adopt(cluster_id: bytes, member_id: int) -> None:
         adopted.append((cluster_id, member_id))
-        asyncio.get_running_loop().call_later(0.05, fresh.become, cluster_id)
+        asyncio.get_running_loop().call_later(0.05, fresh.join, cluster_id)
 
     fresh.transport.wait(disk(4), adopt)
     discover = await leader.transport.discover(fresh.address, 5.0)
@@ -200,7 +200,7 @@ async def test_waiting_node_is_adopted_by_a_leader_that_knows_its_incarnation() 
         bytes(16),
         disk(4),
     )
-    leader.knows(fresh)
+    leader.set_peers(fresh)
     await async_wait_until(lambda: leader.is_up(fresh) and fresh.is_up(leader))
     assert adopted == [(CLUSTER, 4)]
     await stop(leader, fresh)
@@ -208,10 +208,10 @@ async def test_waiting_node_is_adopted_by_a_leader_that_knows_its_incarnation() 
 
 @on_uvloop
 async def test_waiting_node_rejects_a_handshake_for_another_incarnation() -> None:
-    leader, fresh = await Node(1).serve(), Node(4)
+    leader, fresh = await PeerNode(1).serve(), PeerNode(4)
     await fresh.transport.start(fresh.socket)
     fresh.transport.wait(b"z" * 16, lambda *_: pytest.fail("adopted"))
-    leader.knows(fresh)
+    leader.set_peers(fresh)
     await async_wait_until(lambda: leader.transport.metrics.rejections["waiting"] >= 2)
     await stop(leader, fresh)
 
@@ -251,7 +251,7 @@ async def test_invalid_handshake_closes_only_its_own_connection(data: bytes) -> 
         writer.close()
         await async_wait_until(lambda: one.transport.metrics.handshakes_failed > failed)
         two.transport.send(Heartbeat(2, 1, 1, 1, 1))
-        await async_wait_until(lambda: one.heard)
+        await async_wait_until(lambda: one.received)
         assert one.events == [("up", 2)]
 
 
@@ -261,7 +261,7 @@ async def test_pending_handshakes_are_limited_in_number_and_time(
 ) -> None:
     monkeypatch.setattr(link_limits, "HANDSHAKES_MAX", 3)
     monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 0.3)
-    one = await Node(1).serve()
+    one = await PeerNode(1).serve()
     idle = [await asyncio.open_connection("127.0.0.1", one.port) for _ in range(5)]
     for reader, _ in idle:
         with pytest.raises((asyncio.IncompleteReadError, ConnectionError)):
@@ -275,9 +275,9 @@ async def test_pending_handshakes_are_limited_in_number_and_time(
 
 @on_uvloop
 async def test_link_recovers_after_a_network_failure() -> None:
-    one, two = await Node(1).serve(), await Node(2).serve()
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
-        one.knows(two, m2=proxy.address)
+        one.set_peers(two, m2=proxy.address)
         await async_wait_until(lambda: one.is_up(two))
         proxy.refuse()
         proxy.cut()
@@ -286,25 +286,25 @@ async def test_link_recovers_after_a_network_failure() -> None:
         proxy.listen()
         await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await async_wait_until(lambda: two.heard)
+        await async_wait_until(lambda: two.received)
     await stop(one, two)
 
 
 @on_uvloop
 async def test_stalled_direction_delays_messages_without_loss() -> None:
-    one, two = await Node(1).serve(), await Node(2).serve()
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
-        one.knows(two, m2=proxy.address)
+        one.set_peers(two, m2=proxy.address)
         await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
-        proxy.there.freeze()
+        proxy.forward.freeze()
         for number in range(1, 6):
             one.transport.send_batch(2, ForwardedBatch(1, number, b"x"))
         two.transport.send(Heartbeat(2, 1, 1, 1, 1))
-        await async_wait_until(lambda: one.heard)
-        assert two.heard == []
-        proxy.there.thaw()
-        await async_wait_until(lambda: len(two.heard) == 5)
-        assert [batch.number for _, batch in two.heard] == [1, 2, 3, 4, 5]
+        await async_wait_until(lambda: one.received)
+        assert two.received == []
+        proxy.forward.thaw()
+        await async_wait_until(lambda: len(two.received) == 5)
+        assert [batch.number for _, batch in two.received] == [1, 2, 3, 4, 5]
         assert one.events == [("up", 2)]
     await stop(one, two)
 
@@ -312,9 +312,9 @@ async def test_stalled_direction_delays_messages_without_loss() -> None:
 @on_uvloop
 async def test_stalled_receiver_uses_bounded_memory() -> None:
     """A full queue drops Raft messages, but a forwarded batch that does not fit resets the link."""
-    one, two = await Node(1).serve(), await Node(2).serve()
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
-        one.knows(two, m2=proxy.address)
+        one.set_peers(two, m2=proxy.address)
         await async_wait_until(lambda: one.is_up(two))
         proxy.freeze()
         payload = bytes(1 << 20)
@@ -337,11 +337,11 @@ async def test_stalled_receiver_uses_bounded_memory() -> None:
 
 OTHER_PROCESS = """
     import asyncio, sys, uvloop
-    from tests.integration.peer_nodes import Node, disk
+    from tests.integration.peer_nodes import PeerNode, disk
     from raftkeeper.raft import Member
 
     async def main():
-        node = await Node(2).serve()
+        node = await PeerNode(2).serve()
         node.transport.set_members({1: Member(1, disk(1), sys.argv[1])}, 1)
         await asyncio.Event().wait()
 
@@ -360,7 +360,7 @@ def start_other(address: str) -> "subprocess.Popen[bytes]":
 
 @on_uvloop
 async def test_sigkill_resets_the_link_but_sigstop_does_not() -> None:
-    one = await Node(1).serve()
+    one = await PeerNode(1).serve()
     process = start_other(one.address)
     try:
         await async_wait_until(lambda: one.transport.is_up(2))

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
-from tests.integration.peer_nodes import CLUSTER, Node, disk, on_uvloop, stop
+from tests.integration.peer_nodes import CLUSTER, PeerNode, disk, on_uvloop, stop
 from tests.integration.test_peers_tls import Authority
 
 from harness.polling import async_wait_until
@@ -58,7 +58,7 @@ async def write(port: int, *bodies: bytes) -> list[bytes]:
 async def test_unauthenticated_peer_gets_only_a_challenge_and_a_rejection(
     tmp_path: Path, purpose: Purpose
 ) -> None:
-    one = await Node(1, secret_file=secret(tmp_path, OURS)).serve()
+    one = await PeerNode(1, secret_file=secret(tmp_path, OURS)).serve()
     for proof in ({"nonce": b"", "proofs": []}, {"nonce": b"n" * 16, "proofs": [b"p" * 32]}):
         challenge, rejection = await write(one.port, hello(purpose), pack(proof))
         assert is_challenge(challenge)
@@ -71,12 +71,12 @@ async def test_unauthenticated_peer_gets_only_a_challenge_and_a_rejection(
 
 @on_uvloop
 async def test_members_with_different_secrets_cannot_connect(tmp_path: Path) -> None:
-    one = await Node(1, secret_file=secret(tmp_path, OURS)).serve()
-    two = await Node(2, secret_file=secret(tmp_path, THEIRS)).serve()
-    three = await Node(3).serve()
-    one.knows(two, three)
-    two.knows(one)
-    three.knows(one)
+    one = await PeerNode(1, secret_file=secret(tmp_path, OURS)).serve()
+    two = await PeerNode(2, secret_file=secret(tmp_path, THEIRS)).serve()
+    three = await PeerNode(3).serve()
+    one.set_peers(two, three)
+    two.set_peers(one)
+    three.set_peers(one)
     for node in (one, two, three):
         await async_wait_until(lambda node=node: node.transport.metrics.rejections["secret"] >= 3)
     assert one.events == two.events == []
@@ -93,9 +93,9 @@ async def test_members_with_different_secrets_cannot_connect(tmp_path: Path) -> 
 async def test_secret_is_rotated_without_a_restart(tmp_path: Path) -> None:
     files = [secret(tmp_path, OURS), secret(tmp_path, OURS)]
     one, two = [
-        await Node(number, secret_file=file).serve() for number, file in enumerate(files, 1)
+        await PeerNode(number, secret_file=file).serve() for number, file in enumerate(files, 1)
     ]
-    one.knows(two)
+    one.set_peers(two)
     await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
     for file, lines in (
         (files[0], f"{OURS}\n{NEW}"),
@@ -121,15 +121,15 @@ async def test_idle_connections_do_not_block_members(
     authority = Authority(tmp_path / "ca")
     tls_settings = [authority.sign(name) if tls else None for name in ("node-1", "node-2")]
     file = secret(tmp_path, OURS)
-    one = await Node(1, secret_file=file, tls=tls_settings[0]).serve()
+    one = await PeerNode(1, secret_file=file, tls=tls_settings[0]).serve()
     silent = [
         socket.create_connection(("127.0.0.1", one.port)) for _ in range(link_limits.HANDSHAKES_MAX)
     ]
     listener = one.transport._listener
     assert listener is not None
     await async_wait_until(lambda: len(listener._greetings) == link_limits.HANDSHAKES_MAX)
-    two = await Node(2, secret_file=file, tls=tls_settings[1]).serve()
-    two.knows(one)
+    two = await PeerNode(2, secret_file=file, tls=tls_settings[1]).serve()
+    two.set_peers(one)
     await async_wait_until(lambda: one.is_up(two))
     assert one.transport.metrics.handshakes_overflowed > 0
     for sock in silent:

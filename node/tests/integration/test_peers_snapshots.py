@@ -6,7 +6,7 @@ import threading
 from typing import Any
 
 import pytest
-from tests.integration.peer_nodes import Node, on_uvloop, stop
+from tests.integration.peer_nodes import PeerNode, on_uvloop, stop
 
 from harness.polling import async_wait_until
 from harness.tcp_proxy import TcpProxy
@@ -90,13 +90,13 @@ class Receipt:
 
 async def members(
     content: bytes, *, bytes_per_s: int = 0, **addresses: str
-) -> tuple[Node, Node, Disk]:
+) -> tuple[PeerNode, PeerNode, Disk]:
     """Return a leader with a snapshot, a follower without one, and the follower's store."""
-    leader = await Node(1, bytes_per_s=bytes_per_s).serve(snapshots=Disk(content))
+    leader = await PeerNode(1, bytes_per_s=bytes_per_s).serve(snapshots=Disk(content))
     disk = Disk()
-    follower = await Node(2).serve(snapshots=disk)
-    follower.knows(leader, **addresses)
-    leader.knows(follower)
+    follower = await PeerNode(2).serve(snapshots=disk)
+    follower.set_peers(leader, **addresses)
+    leader.set_peers(follower)
     return leader, follower, disk
 
 
@@ -118,8 +118,8 @@ async def test_interrupted_transfer_resumes_at_its_offset(monkeypatch: pytest.Mo
     content = os.urandom(4_000_000)
     leader, follower, disk = await members(content)
     async with TcpProxy(("127.0.0.1", leader.port)) as proxy:
-        proxy.back.bytes_per_s = 20_000_000
-        follower.knows(leader, m1=proxy.address)
+        proxy.reverse.bytes_per_s = 20_000_000
+        follower.set_peers(leader, m1=proxy.address)
         follower.transport.fetch_snapshot(1, 7)
         metrics = follower.transport.metrics
         await async_wait_until(lambda: metrics.snapshot_bytes_fetched > 500_000)
@@ -193,7 +193,7 @@ async def test_fetch_from_an_unreachable_sender_fails_after_retries(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.01)
-    follower = await Node(2).serve(snapshots=Disk())
+    follower = await PeerNode(2).serve(snapshots=Disk())
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
@@ -233,12 +233,12 @@ async def test_diverged_member_sends_no_snapshot(
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.01)
     problem = ["its state differs"]
     leader, disk = (
-        await Node(1).serve(snapshots=Disk(b"x" * 1000), why_none=lambda: problem[0]),
+        await PeerNode(1).serve(snapshots=Disk(b"x" * 1000), why_no_snapshot=lambda: problem[0]),
         Disk(),
     )
-    follower = await Node(2).serve(snapshots=disk)
-    follower.knows(leader)
-    leader.knows(follower)
+    follower = await PeerNode(2).serve(snapshots=disk)
+    follower.set_peers(leader)
+    leader.set_peers(follower)
     follower.transport.fetch_snapshot(1, 7)
     await async_wait_until(lambda: follower.snapshots)
     assert (follower.snapshots, disk.finished) == ([None], [])

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.integration.peer_nodes import Node, on_uvloop, stop
+from tests.integration.peer_nodes import PeerNode, on_uvloop, stop
 
 from harness.cluster.certificates import CertificateAuthority
 from harness.polling import async_wait_until
@@ -28,12 +28,12 @@ class Authority(CertificateAuthority):
 async def test_link_works_over_tls_and_uses_a_renewed_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "ca")
     first, second = authority.sign("node-1"), authority.sign("node-2")
-    one, two = await Node(1, tls=first).serve(), await Node(2, tls=second).serve()
-    one.knows(two)
+    one, two = await PeerNode(1, tls=first).serve(), await PeerNode(2, tls=second).serve()
+    one.set_peers(two)
     await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
     one.transport.send(Heartbeat(1, 2, 1, 1, 1))
     two.transport.send_batch(1, ForwardedBatch(1, 1, os.urandom(1_000_000)))
-    await async_wait_until(lambda: two.heard and one.heard)
+    await async_wait_until(lambda: two.received and one.received)
     authority.sign("node-2")
     tls = two.transport._credentials.tls
     assert tls is not None
@@ -45,11 +45,11 @@ async def test_link_works_over_tls_and_uses_a_renewed_certificate(tmp_path: Path
 @on_uvloop
 async def test_peer_with_another_ca_or_without_tls_is_rejected(tmp_path: Path) -> None:
     ours, theirs = Authority(tmp_path / "a"), Authority(tmp_path / "b")
-    one = await Node(1, tls=ours.sign("node-1")).serve()
-    two = await Node(2, tls=theirs.sign("node-2")).serve()
-    three = await Node(3).serve()
+    one = await PeerNode(1, tls=ours.sign("node-1")).serve()
+    two = await PeerNode(2, tls=theirs.sign("node-2")).serve()
+    three = await PeerNode(3).serve()
     for node, others in ((one, (two, three)), (two, (one,)), (three, (one,))):
-        node.knows(*others)
+        node.set_peers(*others)
     for node in (one, two, three):
         await async_wait_until(lambda node=node: node.transport.metrics.connects_failed >= 3)
     assert [event for node in (one, two, three) for event in node.events if event[0] == "up"] == []
@@ -61,11 +61,11 @@ async def test_certificate_name_must_match_the_allowed_patterns(tmp_path: Path) 
     authority = Authority(tmp_path)
     mine = authority.sign("node-1.rk")
     strict = PeerTlsSettings(mine.certificate_file, mine.key_file, mine.ca_file, ("*.RK",))
-    one = await Node(1, tls=strict).serve()
-    two = await Node(2, tls=authority.sign("node-2.rk")).serve()
-    three = await Node(3, tls=authority.sign("printer")).serve()
+    one = await PeerNode(1, tls=strict).serve()
+    two = await PeerNode(2, tls=authority.sign("node-2.rk")).serve()
+    three = await PeerNode(3, tls=authority.sign("printer")).serve()
     for node in (two, three):
-        node.knows(one)
+        node.set_peers(one)
     await async_wait_until(lambda: two.is_up(one))
     await async_wait_until(lambda: three.transport.metrics.rejections["name"] >= 2)
     assert not three.is_up(one)

@@ -10,7 +10,7 @@ from kazoo.client import KazooClient
 from tests.compat.sasl.kdc import REALM, Kdc, missing_requirement
 from tests.compat.sasl.logins import python_path
 from tests.compat.sasl.packages import packages
-from tests.integration.peer_nodes import Node, on_uvloop, stop
+from tests.integration.peer_nodes import PeerNode, on_uvloop, stop
 from tests.integration.test_peers_secret import OURS, THEIRS, hello, secret, write
 
 from harness.cluster import Ensemble
@@ -80,7 +80,7 @@ def test_kerberos_ensemble_needs_no_secret_and_survives_kdc_outage(
 @pytest.mark.parametrize("purpose", list(Purpose))
 @on_uvloop
 async def test_peer_without_ticket_is_rejected(kdc: Kdc, purpose: Purpose) -> None:
-    one = await Node(1, tickets=tickets(kdc, "keeper/a")).serve()
+    one = await PeerNode(1, tickets=tickets(kdc, "keeper/a")).serve()
     for ticket in (b"", b"no ticket"):
         _, refused = await write(one.port, hello(purpose), pack({"token": ticket}))
         answer = decode_hello(refused)
@@ -99,18 +99,18 @@ async def test_ticket_and_secret_are_required_in_both_directions(
     kdc: Kdc, tmp_path: Path, name: str, word: str, cause: str
 ) -> None:
     """Cover another principal of the realm, a node without Kerberos and a member with the wrong secret."""
-    one = await Node(
+    one = await PeerNode(
         1, tickets=tickets(kdc, "keeper/a"), secret_file=secret(tmp_path, OURS)
     ).serve()
-    two = await Node(
+    two = await PeerNode(
         2, tickets=tickets(kdc, name) if name else None, secret_file=secret(tmp_path, word)
     ).serve()
     for dialer, acceptor in ((one, two), (two, one)):
         rejections = dialer.transport.metrics.rejections
         rejections.clear()
-        dialer.knows(acceptor)
+        dialer.set_peers(acceptor)
         await async_wait_until(lambda rejections=rejections: rejections[cause] > 0)
-        dialer.knows()
+        dialer.set_peers()
     assert one.events == two.events == []
     await stop(one, two)
 
@@ -119,7 +119,7 @@ async def test_ticket_and_secret_are_required_in_both_directions(
 async def test_intercepted_ticket_is_rejected(kdc: Kdc) -> None:
     """Only the ticket's owner can sign the handshake, so this holds even if the ticket was never used."""
     own = tickets(kdc, "keeper/a")
-    one = await Node(1, tickets=own).serve()
+    one = await PeerNode(1, tickets=own).serve()
     ticket, _ = await tickets(kdc, "keeper/b").get_ticket(own.principal)
     *_, refused = await write(
         one.port, hello(Purpose.MESSAGES), pack({"token": ticket}), pack({"token": b"x"})
