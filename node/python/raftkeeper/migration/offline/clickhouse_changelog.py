@@ -1,11 +1,14 @@
-"""The changelogs of ClickHouse Keeper: the requests behind a snapshot, in the order in which they were carried out.
+"""Parses ClickHouse Keeper's changelogs into the requests that follow a snapshot, in execution order.
 
-    record  = SipHash-2-4 of the rest u64, version u8, index u64, term u64, kind i32, length u64, content
-    request = session i64, length i32 and, on the wire's terms: xid i32, op i32, body;
-              then, in newer releases: time i64, zxid i64, digest version u8, digest u64, more
+    record  = SipHash-2-4 of the rest u64, version u8, index u64, term u64, kind i32, length u64,
+    content
+    request = session i64, length i32, then in wire format: xid i32, op i32, body;
+              newer releases append: time i64, zxid i64, digest version u8, digest u64, more
 
-Numbers are little-endian except for those of the wire. A record with an index that was there before replaces it and
-everything behind it: a leader had other entries. So the files are read twice, first to learn which records count.
+Numbers are little-endian, except in the wire format. A record that repeats an index supersedes that
+entry and all later
+ones (a new leader overwrote them). The files are therefore read twice, first to find the records
+that are still valid.
 """
 
 import re
@@ -30,10 +33,10 @@ from raftkeeper.migration.offline.records import LogRequest, parse_logged_reques
 
 VERSION_MAX = 2
 REQUEST = 1
-"""The kind of a record that holds a request. The others are for members among themselves."""
+"""The record kind that holds a client request. The other kinds are internal to Raft."""
 
 BATCH_MARK = struct.pack("<q", -(1 << 63))
-"""Begins a content of several requests, a format that was proposed for ClickHouse."""
+"""Marks a record with several requests, a format that was proposed for ClickHouse but not released."""
 
 _CHECKSUM = struct.Struct("<Q")
 _HEADER = struct.Struct("<BQQiQ")
@@ -43,13 +46,11 @@ _NO_KEY = bytes(16)
 _RECORD_START = re.compile(
     rb"(?=.{8}[\0-%c](?!\0{8}).{5}\0{3}.{5}\0{3}..\0\0.{4}\0{4})" % VERSION_MAX, re.DOTALL
 )
-"""Of any record: its numbers are small, and its index is not 0. Finds those that overlap, too."""
+"""Matches a plausible record header (small numbers, non-zero index), including overlapping ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class LogRecord:
-    """As it stands in the file."""
-
     index: int
     term: int
     kind: int
@@ -64,34 +65,37 @@ def read_changelogs(
     needed: int = 0,
     progress: Progress = ignore_progress,
 ) -> Iterator[LogRequest]:
-    """The requests behind the entry `after`. The files are in the order of their first entry.
+    """Yield the requests after index `after`.
 
-    The log must reach the entry `needed`.
+    Uncommitted entries cannot be distinguished from committed ones. A server that was shut down
+    cleanly has none.
 
-    An entry that was written, but not accepted by a majority, cannot be told from others. A server that was shut down
-    in order has none. `remarks` gets what a person should know.
+    Args:
+        files: The changelogs, ordered by first index.
+        after: The last index in the snapshot.
+        warnings: Receives warnings for the report.
+        needed: The index that the log must reach.
+        progress: Receives the number of bytes read.
     """
-    counting = _find_records_that_count(files, remarks)
-    first = counting.first
-    place = after + 1 - first
-    if counting.places and first > after + 1:
-        said = f"the log begins with entry {first}, and the snapshot ends with {after}"
-        raise DamagedFile(files[0], 0, said)
-    if max(after, first + len(counting.places) - 1) < needed:
-        said = f"entry {needed} is in a newer snapshot, and not in the log"
-        raise DamagedFile(files[-1] if files else "the log", 0, said)
+    live = _find_live_records(files, remarks)
+    first = live.first
+    slot = after + 1 - first
+    if live.ordinals and first > after + 1:
+        message = f"the log starts at entry {first}, but the snapshot ends at entry {after}"
+        raise DamagedFile(files[0], 0, message)
+    if max(after, first + len(live.ordinals) - 1) < needed:
+        message = f"the log does not reach entry {needed}, which a newer snapshot contains"
+        raise DamagedFile(files[-1] if files else "the log", 0, message)
     for number, (content, record) in enumerate(_read_records(files, [], progress)):
-        if place >= len(counting.places):
+        if slot >= len(live.ordinals):
             return
-        if number == counting.places[place]:
-            place += 1
+        if number == live.ordinals[slot]:
+            slot += 1
             if record.kind == REQUEST:
                 try:
                     yield _parse_request(record)
                 except (ValueError, struct.error) as error:
-                    raise content.damaged(
-                        f"entry {record.index} does not decode: {error}"
-                    ) from error
+                    raise content.damaged(f"cannot decode entry {record.index}: {error}") from error
 
 
 def read_positions(log: Path) -> Iterator[tuple[int, int]]:
@@ -102,33 +106,35 @@ def read_positions(log: Path) -> Iterator[tuple[int, int]]:
 
 
 @dataclass(slots=True)
-class _Counting:
+class _LiveRecords:
     first: int
     """Index of the first entry."""
-    places: "array[int]"
-    """Of each entry from there on: how many records stand before the one that counts."""
+    ordinals: "array[int]"
+    """For each index from `first` on, the position in the files of the record that is valid for it."""
 
 
-def _find_records_that_count(files: Sequence[Path], remarks: list[str]) -> _Counting:
-    found = _Counting(0, array("Q"))
+def _find_live_records(files: Sequence[Path], remarks: list[str]) -> _LiveRecords:
+    found = _LiveRecords(0, array("Q"))
     for number, (content, record) in enumerate(_read_records(files, remarks, ignore_progress)):
-        if not found.places:
+        if not found.ordinals:
             found.first = record.index
-        place = record.index - found.first
-        if place > len(found.places):
-            wanted = found.first + len(found.places)
-            raise content.damaged(f"entry {record.index} follows, and {wanted} is missing")
-        if place < 0:
-            found.first, place = record.index, 0
-        del found.places[place:]
-        found.places.append(number)
+        slot = record.index - found.first
+        if slot > len(found.ordinals):
+            expected = found.first + len(found.ordinals)
+            raise content.damaged(
+                f"gap in the log: expected entry {expected}, found {record.index}"
+            )
+        if slot < 0:
+            found.first, slot = record.index, 0
+        del found.ordinals[slot:]
+        found.ordinals.append(number)
     return found
 
 
 def _read_records(
     files: Sequence[Path], remarks: list[str], progress: Progress
 ) -> Iterator[tuple[Content, LogRecord]]:
-    """Ends before a record that was not finished, if nothing whole comes behind it."""
+    """Yield all records. A torn record at the end is skipped if no valid record follows it."""
     for path in files:
         is_last = path == files[-1]
         content = Content(path, uncompress_log(path, progress, may_be_cut=is_last))
@@ -140,17 +146,17 @@ def _read_records(
                 if not _is_end(rest, is_last=is_last):
                     raise
                 if rest.strip(b"\0"):
-                    remarks.append(f"{path}: its last entry was not finished, and is left out")
+                    remarks.append(f"{path}: skipped the incomplete last entry")
                 break
             yield content, record
 
 
 def _is_end(rest: bytes, *, is_last: bool) -> bool:
-    """Whether the log ends here: with room that was reserved, or with what a killed server left."""
+    """Return whether `rest` is only preallocated space, or a torn write left by a killed server."""
     end = len(rest.rstrip(b"\0"))
     if not end:
         return True
-    # Most of a file that a killed server leaves is reserved room, where no record begins.
+    # Skip the trailing zeros: most of a killed server's file is preallocated space.
     starts = _RECORD_START.finditer(rest, 0, end + _CHECKSUM.size)
     return is_last and not any(_is_record(rest, start.start()) for start in starts)
 
@@ -167,19 +173,19 @@ def _parse_record(data: bytes, at: int) -> tuple[LogRecord, int]:
     start = at + _CHECKSUM.size
     version, index, term, kind, length = _HEADER.unpack_from(data, start)
     if version > VERSION_MAX or index == 0 or length > RECORD_BYTES_MAX:
-        raise ValueError("this is no record of a changelog")
+        raise ValueError("invalid changelog record header")
     begin, end = start + _HEADER.size, start + _HEADER.size + length
     if end > len(data):
         raise IndexError
     if siphashc.siphash(_NO_KEY, data[start:end]) != checksum:
-        raise ValueError("the checksum of a record is another")
+        raise ValueError("record checksum mismatch")
     return LogRecord(index, term, kind, data[begin:end]), end
 
 
 def _parse_request(record: LogRecord) -> LogRequest:
     data = record.content
     if data.startswith(BATCH_MARK):
-        raise ValueError("it has several requests, which no release of ClickHouse writes")
+        raise ValueError("it contains several requests, which no ClickHouse release writes")
     request, end = parse_logged_request(data)
     stamps = data[end : end + _STAMPS.size]
     time_ms, zxid = _STAMPS.unpack(stamps.ljust(_STAMPS.size, b"\0"))

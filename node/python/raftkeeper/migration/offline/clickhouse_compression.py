@@ -1,8 +1,9 @@
-"""How ClickHouse Keeper compresses its files: as a standard zstd stream, or in blocks of ClickHouse's own.
+"""Decompresses ClickHouse Keeper's files, which use either a standard zstd stream or ClickHouse's block format.
 
-    block = CityHash128 of the rest (16 bytes), method u8, length of the rest u32, length of the content u32, data
+    block = CityHash128 of the rest (16 bytes), method u8, length of the rest u32, length of the
+    content u32, data
 
-Lengths are little-endian. The first bytes tell which of the two it is, not the file's name.
+Lengths are little-endian. A snapshot's format is detected from its first bytes, not from its name.
 """
 
 import struct
@@ -26,10 +27,10 @@ from raftkeeper.storage.snapshot_file import decompress_frame
 ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 
 CHUNKED_MAGIC = b"CKFS"
-"""Of a format that was proposed for ClickHouse, and that no release writes."""
+"""Magic bytes of a snapshot format that was proposed for ClickHouse but not released."""
 
 ZSTD_PIECE_BYTES = 8 * 1024
-"""Small, because zstd can make ten thousand times as much of it."""
+"""Input chunk size for zstd. It is small because the output can be ten thousand times larger."""
 
 LZ4, ZSTD, PLAIN = 0x82, 0x90, 0x02
 _HASH = struct.Struct("<QQ")
@@ -37,12 +38,12 @@ _HEADER = struct.Struct("<BII")
 
 
 def uncompress(path: Path, progress: Progress = ignore_progress) -> Iterator[bytes]:
-    """The content of a snapshot."""
+    """Yield the decompressed content of a snapshot."""
     with path.open("rb") as file:
         start = file.read(len(ZSTD_MAGIC))
     if start == CHUNKED_MAGIC:
         raise DamagedFile(
-            path, 0, "this is a chunked snapshot, which no release of ClickHouse writes"
+            path, 0, "chunked snapshots are not supported; no ClickHouse release writes them"
         )
     if start == ZSTD_MAGIC:
         return _uncompress_zstd(path, progress)
@@ -50,18 +51,18 @@ def uncompress(path: Path, progress: Progress = ignore_progress) -> Iterator[byt
 
 
 def uncompress_log(
-    path: Path, progress: Progress = ignore_progress, *, may_be_cut: bool
+    path: Path, progress: Progress = ignore_progress, *, may_be_truncated: bool
 ) -> Iterator[bytes]:
-    """The content of a changelog, which is zstd or not compressed at all. A killed server cuts its last one."""
+    """Yield the content of a zstd or uncompressed changelog. A killed server leaves its last one truncated."""
     if path.suffix == ".zstd":
-        return _uncompress_zstd(path, progress, may_be_cut=may_be_cut)
+        return _uncompress_zstd(path, progress, may_be_truncated=may_be_truncated)
     return read_pieces(path, progress)
 
 
 def _uncompress_zstd(
-    path: Path, progress: Progress, *, may_be_cut: bool = False
+    path: Path, progress: Progress, *, may_be_truncated: bool = False
 ) -> Iterator[bytes]:
-    """One frame or several."""
+    """Decompress one or more concatenated frames."""
     frame, offset = zstandard.ZstdDecompressor().decompressobj(), 0
     for piece in read_pieces(path, progress, ZSTD_PIECE_BYTES):
         rest = piece
@@ -71,11 +72,11 @@ def _uncompress_zstd(
             try:
                 yield frame.decompress(rest)
             except zstandard.ZstdError as error:
-                raise DamagedFile(path, offset, f"it does not decompress: {error}") from error
+                raise DamagedFile(path, offset, f"cannot decompress: {error}") from error
             rest = frame.unused_data
         offset += len(piece)
-    if not frame.eof and not may_be_cut:
-        raise DamagedFile(path, offset, "its compressed content is cut off")
+    if not frame.eof and not may_be_truncated:
+        raise DamagedFile(path, offset, "the compressed stream is truncated")
 
 
 def _uncompress_blocks(path: Path, progress: Progress) -> Iterator[bytes]:
@@ -89,21 +90,25 @@ def _parse_block(data: bytes, at: int) -> tuple[bytes, int]:
     start = at + _HASH.size
     method, length, content_length = _HEADER.unpack_from(data, start)
     if method not in {LZ4, ZSTD, PLAIN} or not _HEADER.size <= length <= RECORD_BYTES_MAX:
-        raise ValueError("this is no block of ClickHouse's")
+        raise ValueError("invalid ClickHouse block header")
     if content_length > RECORD_BYTES_MAX:
-        raise ValueError("a block says that it is longer than any that ClickHouse writes")
+        raise ValueError(
+            f"block size {content_length} exceeds the limit of {RECORD_BYTES_MAX} bytes"
+        )
     end = start + length
     if end > len(data):
         raise IndexError
     if CityHash128(data[start:end]) != high << 64 | low:
-        raise ValueError("the checksum of a block is another")
+        raise ValueError("block checksum mismatch")
     packed = data[start + _HEADER.size : end]
     try:
         plain = _uncompress_block(method, packed, content_length)
     except (lz4.block.LZ4BlockError, zstandard.ZstdError) as error:
-        raise ValueError(f"a block does not decompress: {error}") from error
+        raise ValueError(f"cannot decompress a block: {error}") from error
     if len(plain) != content_length:
-        raise ValueError("a block has another length than it says")
+        raise ValueError(
+            f"block length mismatch: expected {content_length} bytes, got {len(plain)}"
+        )
     return plain, end
 
 

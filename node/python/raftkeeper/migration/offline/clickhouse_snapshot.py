@@ -1,10 +1,13 @@
-"""A snapshot of ClickHouse Keeper, versions 0 to 9. Numbers are little-endian; `string` has a varuint in front.
+"""Parses ClickHouse Keeper snapshots, versions 0 to 9. Numbers are little-endian; strings have a varuint length prefix.
 
-    version u8, bytes of NuRaft (with the last index and term), [5: zxid i64, digest version u8, [digest u64]],
-    next session i64, [1: count u64 of ACL lists], count u64 of znodes, count u64 of sessions, [cluster configuration]
+    version u8, NuRaft metadata (with the last index and term), [5: zxid i64, digest version u8,
+    [digest u64]],
+    next session i64, [1: count u64 of ACL lists], count u64 of znodes, count u64 of sessions,
+    [cluster configuration]
 
-What stands behind [n: is there from version n on. Before version 5 the zxid is the last index. The digest is not
-compared: older releases computed it in other ways.
+Fields marked [n: ...] exist from version n on. Before version 5, the zxid is the last index. The
+digest is not
+verified, because older releases computed it differently.
 """
 
 import struct
@@ -43,11 +46,13 @@ _take_i64 = unpacker("<q")
 
 
 def read_snapshot(path: Path, progress: Progress = ignore_progress) -> Iterator[Record]:
-    """Raises DamagedFile where the file is not whole."""
+    """Yield the snapshot's records. Raises CorruptFile if the file is truncated or corrupt."""
     content = Content(path, uncompress(path, progress))
     (version,) = content.take(_take_byte)
     if version > VERSION_MAX:
-        raise content.damaged(f"its version is {version}, and {VERSION_MAX} is the last known one")
+        raise content.damaged(
+            f"unsupported snapshot version {version}; the newest supported is {VERSION_MAX}"
+        )
     index, term = content.take(_parse_raft_snapshot)
     zxid = index
     if version >= 5:
@@ -67,7 +72,7 @@ def read_snapshot(path: Path, progress: Progress = ignore_progress) -> Iterator[
     if not content.is_at_end():
         content.take(_parse_string)
     if not content.is_at_end():
-        raise content.damaged("there are bytes behind the end of the snapshot")
+        raise content.damaged("unexpected data after the end of the snapshot")
 
 
 def _read_znodes(content: Content, version: int) -> Iterator[Record]:
@@ -87,12 +92,12 @@ def _read_znodes(content: Content, version: int) -> Iterator[Record]:
 
 
 def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
-    """For each version the numbers of a znode stand in a row. The second value is the ACL of version 0."""
+    """Build a znode parser for one format version. Its second result is the inline ACL that only version 0 has."""
     layout = "<" + ("" if version == 0 else "Q" if version < 7 else "I")
     layout += ("B" if version < 6 else "") + "qqqqiiiq" + ("i" if version < 6 else "")
     layout += "iq" + ("i" if version < 7 else "q") + ("Q" if version in {4, 5} else "")
     numbers = struct.Struct(layout + ("B" if version >= 8 else ""))
-    czxid = (version > 0) + (version < 6)  # the place of the first number of the stat
+    czxid = (version > 0) + (version < 6)  # index of the first stat field
     pzxid = czxid + 9 + (version < 6)
 
     def parse(data: bytes, at: int) -> tuple[tuple[Znode, tuple[AclEntry, ...]], int]:
@@ -121,7 +126,7 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
             found[czxid + 5],
             found[czxid + 6],
             owner,
-            found[pzxid + 1] if owner <= 0 else 0,  # means nothing for an ephemeral znode
+            found[pzxid + 1] if owner <= 0 else 0,  # unused for ephemeral znodes
         )
         return (znode, entries), at
 
@@ -131,7 +136,7 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
 def _parse_raft_snapshot(data: bytes, at: int) -> tuple[tuple[int, int], int]:
     inner, end = _parse_string(data, at)
     if len(inner) < _RAFT_SNAPSHOT.size:
-        raise ValueError("it does not say which log entry is its last")
+        raise ValueError("the snapshot metadata has no last log index")
     _, index, term = _RAFT_SNAPSHOT.unpack_from(inner)
     return (index, term), end
 
@@ -151,8 +156,8 @@ def _parse_entries(data: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
     entries = []
     for _ in range(count):
         (permissions,) = _PERMISSIONS.unpack_from(data, at)
-        who, at = _parse_identity(data, at + _PERMISSIONS.size)
-        entries.append(AclEntry(permissions, who))
+        identity, at = _parse_identity(data, at + _PERMISSIONS.size)
+        entries.append(AclEntry(permissions, identity))
     return tuple(entries), at
 
 
@@ -162,8 +167,8 @@ def _parse_session(data: bytes, at: int) -> tuple[Session, int]:
     at += _U64.size
     identities = []
     for _ in range(count):
-        who, at = _parse_identity(data, at)
-        identities.append(who)
+        identity, at = _parse_identity(data, at)
+        identities.append(identity)
     return session._replace(identities=tuple(identities)), at
 
 
@@ -190,7 +195,7 @@ def _parse_string(data: bytes, at: int) -> tuple[bytes, int]:
             if byte < 0x80:
                 break
     if length > RECORD_BYTES_MAX:
-        raise ValueError("a length is damaged")
+        raise ValueError(f"invalid string length {length}")
     if at + length > len(data):
         raise IndexError
     return data[at : at + length], at + length

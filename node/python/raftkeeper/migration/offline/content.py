@@ -1,7 +1,8 @@
-"""The content of a file as a buffer from which records are parsed. It grows with the longest record only.
+"""Incremental parsing of a file, with a buffer that grows only to the size of the longest record.
 
-A parser takes a buffer and a place in it, and returns a value and the place behind it. It fails with IndexError or
-struct.error where the buffer ends too early; then more is read and it is called again. ValueError means damage.
+A parser takes a buffer and a position, and returns a value and the next position. If it raises
+IndexError or
+struct.error, more data is read and it is called again. ValueError means that the data is corrupt.
 """
 
 import struct
@@ -10,28 +11,28 @@ from pathlib import Path
 from typing import TypeVar
 
 PIECE_BYTES = 1 << 20
-"""Of a file, read at once."""
+"""Size of each read from a file."""
 
 RECORD_BYTES_MAX = 256 << 20
-"""No server writes longer records. A damaged length does not make us read the whole file into memory."""
+"""Upper bound on a record's size, so that a corrupt length cannot pull the whole file into memory."""
 
 Progress = Callable[[int], None]
-"""Is told how many bytes of a file were read since it was called last."""
+"""Progress callback, which receives the number of bytes read since its last call."""
 
 
 class ConversionError(Exception):
-    """Nothing was converted. The sentence says what to do."""
+    """A conversion failed. The message is written for the user."""
 
 
 class Damaged(ConversionError):
-    """A file is not what its server wrote."""
+    """The source data is corrupt."""
 
 
 class DamagedFile(Damaged):
-    """From this byte on."""
+    """A source file is corrupt at a known offset."""
 
-    def __init__(self, path: object, offset: int, what: str) -> None:
-        super().__init__(f"{path} at byte {offset}: {what}")
+    def __init__(self, path: object, offset: int, reason: str) -> None:
+        super().__init__(f"{path} at byte {offset}: {reason}")
 
 
 T = TypeVar("T")
@@ -39,34 +40,36 @@ Parser = Callable[[bytes, int], tuple[T, int]]
 
 
 class Content:
-    """Counts offsets in what the pieces hold, which is the file without its compression."""
+    """Parses records from a stream of chunks. Offsets refer to the decompressed data."""
 
     def __init__(self, path: Path, pieces: Iterator[bytes]) -> None:
         self.path = path
         self._pieces = pieces
         self._buffer = b""
         self._at = 0
-        self._before = 0
-        """Bytes that were dropped from the buffer."""
+        self._discarded = 0
+        """Number of bytes dropped from the front of the buffer."""
 
     @property
     def offset(self) -> int:
-        return self._before + self._at
+        return self._discarded + self._at
 
     def take(self, parse: Parser[T]) -> T:
-        """The next value. DamagedFile where there is none."""
+        """Parse the next value. Raises CorruptFile if the data is truncated or invalid."""
         while True:
             try:
                 value, self._at = parse(self._buffer, self._at)
                 return value
             except (IndexError, struct.error):
                 if not self._read_more():
-                    raise self.damaged("it is cut off here, or a length is damaged") from None
+                    raise self.damaged(
+                        "unexpected end of file: it is truncated, or a length field is corrupt"
+                    ) from None
             except ValueError as error:
                 raise self.damaged(str(error)) from error
 
     def peek(self, length: int) -> bytes:
-        """The next bytes, which stay. Fewer where the content ends."""
+        """Return up to `length` bytes without consuming them."""
         while len(self._buffer) - self._at < length and self._read_more():
             pass
         return self._buffer[self._at : self._at + length]
@@ -75,50 +78,50 @@ class Content:
         return self._at == len(self._buffer) and not self._read_more()
 
     def take_rest(self) -> bytes:
-        """Everything that is left, up to the longest record."""
+        """Consume and return the remaining data, reading at most about RECORD_BYTES_MAX."""
         while len(self._buffer) - self._at < RECORD_BYTES_MAX and self._read_more():
             pass
         rest, self._at = self._buffer[self._at :], len(self._buffer)
         return rest
 
-    def damaged(self, what: str) -> DamagedFile:
-        return DamagedFile(self.path, self.offset, what)
+    def damaged(self, reason: str) -> DamagedFile:
+        return DamagedFile(self.path, self.offset, reason)
 
     def _read_more(self) -> bool:
-        """Doubles what is there, so that a long record is not copied for each of its pieces."""
+        """Double the buffered data, so that a long record is not copied once per chunk."""
         rest = self._buffer[self._at :]
         if len(rest) > RECORD_BYTES_MAX:
-            raise self.damaged("no record begins here, or it is longer than any server writes")
+            raise self.damaged("invalid record: longer than {RECORD_BYTES_MAX} bytes")
         wanted, gathered = max(PIECE_BYTES, len(rest)), [rest]
         while wanted > 0 and (piece := next(self._pieces, None)) is not None:
             gathered.append(piece)
             wanted -= len(piece)
         if len(gathered) == 1:
             return False
-        self._before += self._at
+        self._discarded += self._at
         self._buffer, self._at = b"".join(gathered), 0
         return True
 
 
 def ignore_progress(_: int) -> None:
-    """For whoever does not wait."""
+    """Discard a progress report."""
 
 
 def read_pieces(
     path: Path, progress: Progress = ignore_progress, piece_bytes: int = PIECE_BYTES
 ) -> Iterator[bytes]:
-    """The bytes of a file as they are."""
+    """Yield a file's raw content in chunks."""
     try:
         with path.open("rb") as file:
             while piece := file.read(piece_bytes):
                 progress(len(piece))
                 yield piece
     except OSError as error:
-        raise ConversionError(f"{path} cannot be read: {error.strerror}") from error
+        raise ConversionError(f"cannot read {path}: {error.strerror}") from error
 
 
 def unpacker(layout: str) -> Parser[tuple[int, ...]]:
-    """A parser of numbers that stand one behind the other."""
+    """Return a parser for the given `struct` layout."""
     numbers = struct.Struct(layout)
 
     def parse(data: bytes, at: int) -> tuple[tuple[int, ...], int]:

@@ -1,7 +1,8 @@
-"""The data of ClickHouse Keeper and of RaftKeeper 2.x (C++): the newest whole snapshot, and the log behind it.
+"""Finds and loads the data of ClickHouse Keeper or RaftKeeper 2.x (C++): the newest valid snapshot and the log after it.
 
-Both keep snapshots and logs in folders whose names are configured, mostly side by side. So they are looked for in the
-given folders and in those that are directly in them.
+The names of their snapshot and log directories are configurable, so the given directories and their
+immediate
+subdirectories are searched.
 """
 
 import filecmp
@@ -47,7 +48,7 @@ _EMPTY_ROOT = Znode("/", b"", 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFiles:
-    """One snapshot. ClickHouse Keeper's is one file, and says its term inside."""
+    """The files of one snapshot. A ClickHouse Keeper snapshot is a single file, and its `term` here is 0."""
 
     index: int
     term: int
@@ -56,25 +57,25 @@ class SnapshotFiles:
 
 @dataclass(frozen=True, slots=True)
 class ServerFiles:
-    """What belongs together."""
+    """The snapshots and logs of one server."""
 
     snapshots: tuple[SnapshotFiles, ...]
-    """The newest first."""
+    """The snapshots, newest first."""
     logs: tuple[Path, ...]
-    """By their first entry."""
+    """The logs, ordered by first index."""
     first_entry: int
-    """Of all logs, by their names."""
+    """The lowest log index, according to the file names."""
     committed: Path | None = None
-    """RaftKeeper's note of the last entry that was committed."""
+    """The file in which RaftKeeper 2.x records its commit index."""
 
     @property
     def needed(self) -> int:
-        """The entry of the newest snapshot. If that one is damaged, the log must reach it."""
+        """The index of the newest snapshot. If that snapshot is corrupt, the log must reach this index."""
         return self.snapshots[0].index if self.snapshots else 0
 
 
 class _Reader(Protocol):
-    """What differs between the two servers."""
+    """The format-specific part of a KeeperSource."""
 
     server: str
     first_zxid: int
@@ -120,8 +121,8 @@ class _RaftkeeperReader:
         )
         if not raftkeeper_cpp_snapshot.counts_its_objects(files.files[0]):
             remarks.append(
-                f"{files.files[0]} does not say how many files its snapshot has, as before release 2.2: compare the"
-                " number of znodes with that of the old server"
+                f"{files.files[0]} predates release 2.2 and has no object count, so missing "
+                "files cannot be detected; compare the number of znodes with the old server"
             )
 
     def positions(self, log: Path) -> Iterator[tuple[int, int]]:
@@ -134,18 +135,18 @@ class _RaftkeeperReader:
         yield from read_log(files.logs, after, last, needed=files.needed, progress=progress)
         if last is None:
             return
-        taken = max(last, files.needed)
+        replayed_index = max(last, files.needed)
         _, written = _find_last_position(self, files.logs)
-        if written > taken:
+        if written > replayed_index:
             remarks.append(
-                f"entries {taken + 1} to {written} are left out: {files.committed} does not call them committed."
-                " Clients may have been told that they are; to keep them, start the old servers, stop them cleanly,"
-                " and convert again"
+                f"skipped entries {replayed_index + 1} to {written}, which {files.committed} "
+                "does not mark as committed. They may have been acknowledged to clients; to "
+                "keep them, start the old servers, stop them cleanly, and convert again"
             )
 
 
 class KeeperSource:
-    """One of the two, found in a folder."""
+    """The data of a ClickHouse Keeper or RaftKeeper 2.x server."""
 
     def __init__(self, files: ServerFiles, reader: _Reader) -> None:
         self._files = files
@@ -157,7 +158,7 @@ class KeeperSource:
 
     @classmethod
     def find(cls, folder: Path, log_folder: Path | None = None) -> "KeeperSource | None":
-        """None where there are no such files."""
+        """Return the source in these directories, or None if they contain no matching files."""
         folders = (folder, log_folder or folder)
         if clickhouse := find_clickhouse_files(*folders):
             return cls(clickhouse, _ClickhouseReader())
@@ -175,19 +176,22 @@ class KeeperSource:
 
     @property
     def has_log(self) -> bool:
-        """Whether it reaches the newest snapshot. Old logs may be left where the log was before."""
+        """Whether the log reaches the newest snapshot. Stale logs may remain in a previous log directory."""
         logs, needed = self._files.logs, self._files.needed
         return bool(logs) and (not needed or _find_last_position(self._reader, logs)[1] >= needed)
 
     def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
-        """Raises Damaged where the files do not make a whole state. Their digests are not compared."""
+        """Load the state. `verify_digest` is ignored for these formats.
+
+        Raises CorruptData if the files are incomplete.
+        """
         remarks: list[str] = []
         state, replay, snapshot = self._load_snapshot(remarks, progress)
         after = snapshot.index if snapshot else 0
         requests = self._reader.log(self._files, after, remarks, progress)
-        with _translated():
+        with _translate_engine_errors():
             replay.take_log(requests)
-        state.zxid = max(state.zxid, 0)  # of a RaftKeeper that never had a client
+        state.zxid = max(state.zxid, 0)  # -1 in a RaftKeeper 2.x that never had a client
         files = [*(snapshot.files if snapshot else ()), *self._files.logs]
         reject_reserved(state, (CONFIG, *VIRTUAL))
         try:
@@ -216,7 +220,7 @@ class KeeperSource:
             if committed < written[1]:
                 replayed = _find_last_position(self._reader, files.logs, committed)
         term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
-        # On a tie the longer log wins, so that its report lists the entries that were left out.
+        # On a tie the longer log wins, so that its report lists the skipped entries.
         return Position((term, index, *written), f"term {term}, log index {index}")
 
     def _new_replay(self, state: StateImport) -> Replay:
@@ -225,23 +229,24 @@ class KeeperSource:
     def _load_snapshot(
         self, remarks: list[str], progress: Progress
     ) -> tuple[StateImport, Replay, SnapshotFiles | None]:
-        """The newest that is whole. The log may reach back to the one before."""
+        """Load the newest valid snapshot, falling back to older ones."""
         for snapshot in self._files.snapshots:
             state = new_state("keeper", verify_digest=False)
             replay = self._new_replay(state)
             try:
-                with _translated():
+                with _translate_engine_errors():
                     replay.take_snapshot(self._reader.snapshot(snapshot, remarks, progress))
             except Damaged as error:
-                remarks.append(f"{error}; the snapshot before it and the log are used")
+                remarks.append(f"{error}; falling back to the previous snapshot and the log")
                 continue
             return state, replay, snapshot
         if remarks:
-            raise Damaged("no snapshot is whole: " + "; ".join(remarks))
+            raise Damaged("no valid snapshot:" + "; ".join(remarks))
         if self._files.first_entry > 1:
             raise ConversionError(
-                f"{self._files.logs[0]} does not begin with the first entry, and there is no snapshot; if snapshots are"
-                " in another folder, name that one, and this one with --log-dir"
+                f"there is no snapshot, and {self._files.logs[0]} does not start at the first "
+                "entry. If the snapshots are in another directory, pass that as the source and "
+                "this one as --log-dir"
             )
         state = new_state("keeper", verify_digest=False)
         replay = self._new_replay(state)
@@ -260,8 +265,7 @@ def _find_last_position(
 
 
 @contextmanager
-def _translated() -> Iterator[None]:
-    """What the engine complains of, for whoever converts."""
+def _translate_engine_errors() -> Iterator[None]:
     try:
         yield
     except EngineError as error:
@@ -271,7 +275,7 @@ def _translated() -> Iterator[None]:
 
 
 def find_clickhouse_files(*folders: Path) -> ServerFiles | None:
-    """None where there are none. An empty file `tmp_NAME` says that the snapshot NAME is not finished."""
+    """Return ClickHouse Keeper's files, or None. An empty file `tmp_NAME` marks the snapshot NAME as unfinished."""
     found = _list_files(folders)
     snapshots = [
         SnapshotFiles(int(match[1]), 0, (path,))
@@ -283,11 +287,11 @@ def find_clickhouse_files(*folders: Path) -> ServerFiles | None:
         for path in found
         if (match := CLICKHOUSE_LOG.fullmatch(path.name)) and path.stat().st_size
     ]
-    return _together(snapshots, logs, None)
+    return _group_files(snapshots, logs, None)
 
 
 def find_raftkeeper_files(*folders: Path) -> ServerFiles | None:
-    """None where there are none. A snapshot without its first object, or with a gap, is left out."""
+    """Return RaftKeeper 2.x's files, or None. A snapshot with a gap in its object numbers is ignored."""
     found = _list_files(folders)
     objects: dict[tuple[int, int], dict[int, tuple[str, Path]]] = {}
     for path in found:
@@ -301,9 +305,9 @@ def find_raftkeeper_files(*folders: Path) -> ServerFiles | None:
         if sorted(parts) == list(range(1, len(parts) + 1))
     ]
     logs = [(int(match[1]), path) for path in found if (match := CPP_SEGMENT.fullmatch(path.name))]
-    notes = [path for path in found if path.name == _CPP_COMMITTED]
-    committed = max(notes, key=lambda note: note.read_bytes()[::-1], default=None)
-    return _together(snapshots, logs, committed)
+    markers = [path for path in found if path.name == _CPP_COMMITTED]
+    committed = max(markers, key=lambda marker: marker.read_bytes()[::-1], default=None)
+    return _group_files(snapshots, logs, committed)
 
 
 def _list_files(folders: Iterable[Path]) -> list[Path]:
@@ -322,7 +326,7 @@ def _is_unfinished(snapshot: Path) -> bool:
     return marker.is_file() and marker.stat().st_size == 0
 
 
-def _together(
+def _group_files(
     snapshots: list[SnapshotFiles], logs: list[tuple[int, Path]], committed: Path | None
 ) -> ServerFiles | None:
     if not snapshots and not logs:
@@ -332,7 +336,7 @@ def _together(
         other = by_first.setdefault(first, path)
         if not filecmp.cmp(other, path, shallow=False):
             raise ConversionError(
-                f"{other} and {path} begin with the same entry and differ: one of them is a copy. Move the older away"
+                f"{other} and {path} start at the same entry but differ; move the stale copy elsewhere"
             )
     newest_first = sorted(snapshots, key=lambda snapshot: snapshot.index, reverse=True)
     return ServerFiles(

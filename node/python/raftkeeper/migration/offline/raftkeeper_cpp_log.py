@@ -1,10 +1,11 @@
-"""The log of RaftKeeper in C++: the requests behind a snapshot, up to the last one that was committed.
+"""Parses the log of RaftKeeper 2.x (C++) into the committed requests that follow a snapshot.
 
-    segment = 00 "RaftLog", version u8, entry*                               version 0 has only the entries
+    segment = 00 "RaftLog", version u8, entry*                               version 0 has only the
+    entries
     entry   = term u64, index u64, length u32, CRC u32, kind u8, content
-    request = session i64, then, on the wire's terms: length i32, xid i32, op i32, body, time i64
+    request = session i64, then in wire format: length i32, xid i32, op i32, body, time i64
 
-Numbers are little-endian except for those of the wire and the time.
+Numbers are little-endian, except in the wire format and the time.
 """
 
 import struct
@@ -40,9 +41,10 @@ def read_log(
     needed: int = 0,
     progress: Progress = ignore_progress,
 ) -> Iterator[LogRequest]:
-    """The requests behind the entry `after` up to `last`. The segments are in the order of their first entry.
+    """Yield the requests after index `after`, up to `last`. The segments must be ordered by first index.
 
-    Releases before 2.1 do not say which entry is the last; then all count. The log must reach the entry `needed`.
+    Releases before 2.1 record no commit index, so `last` is None and all entries are used. The log
+    must reach `needed`.
     """
     if last is not None:
         last = needed = max(last, needed)
@@ -54,18 +56,18 @@ def read_log(
             offset = content.offset
             term, index, body = content.take(_parse_entry)
             if index != (expected or index) or (not expected and index > after + 1):
-                said = f"entry {index} follows, and {expected or after + 1} is missing"
-                raise DamagedFile(path, offset, said)
+                message = f"gap in the log: expected entry {expected or after + 1}, found {index}"
+                raise DamagedFile(path, offset, message)
             expected = index + 1
             if after < index and (last is None or index <= last) and body[0] == REQUEST:
                 try:
                     yield _parse_request(term, index, body[1:])
                 except (ValueError, struct.error) as error:
-                    said = f"entry {index} does not decode: {error}"
-                    raise DamagedFile(path, offset, said) from error
+                    message = f"cannot decode entry {index}: {error}"
+                    raise DamagedFile(path, offset, message) from error
     if max(expected, after + 1) <= needed:
-        said = f"entry {needed} was committed, and is not there"
-        raise DamagedFile(segments[-1] if segments else "the log", 0, said)
+        message = f"committed entry {needed} is missing"
+        raise DamagedFile(segments[-1] if segments else "the log", 0, message)
 
 
 def read_positions(segment: Path) -> Iterator[tuple[int, int]]:
@@ -78,23 +80,23 @@ def read_positions(segment: Path) -> Iterator[tuple[int, int]]:
 
 
 def read_last_committed(file: Path) -> int:
-    """What `last_committed_index.bin` says. It may be a tenth of a second old."""
+    """Read the commit index from `last_committed_index.bin`. It may be up to 100 ms out of date."""
     data = file.read_bytes()
     if len(data) != 8:
-        raise DamagedFile(file, 0, "it does not say which entry was committed last")
+        raise DamagedFile(file, 0, f"invalid commit index: expected 8 bytes, got {len(data)}")
     return int.from_bytes(data, "little")
 
 
 def _parse_entry(data: bytes, at: int) -> tuple[tuple[int, int, bytes], int]:
     term, index, length, crc = _ENTRY.unpack_from(data, at)
     if not 0 < length <= RECORD_BYTES_MAX:
-        raise ValueError("the length of an entry is damaged")
+        raise ValueError(f"invalid entry length {length}")
     begin, end = at + _ENTRY.size, at + _ENTRY.size + length
     if end > len(data):
         raise IndexError
     body = data[begin:end]
     if compute_crc(body) != crc:
-        raise ValueError("the checksum of an entry is another")
+        raise ValueError("entry checksum mismatch")
     return (term, index, body), end
 
 

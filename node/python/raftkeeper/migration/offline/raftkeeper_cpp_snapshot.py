@@ -1,12 +1,17 @@
-"""A snapshot of RaftKeeper in C++, versions 0 to 3: several files, called objects, each with znodes or tables.
+"""Parses RaftKeeper 2.x (C++) snapshots, versions 0 to 3. A snapshot consists of several files, called objects.
 
-    object = "SnapHead", version u8, batch*, "SnapTail", checksum u32        version 0 has only the batches
+    object = "SnapHead", version u8, batch*, "SnapTail", checksum u32        version 0 has only the
+    batches
     batch  = length u32, CRC u32, body
-    body   = kind i32, count i32, count times (length i32, element)          versions 0 and 1: the same in protobuf,
-                                                                             version 3: compressed by zstd
+    body   = kind i32, count i32, count times (length i32, element)          versions 0 and 1: the
+    same in protobuf,
+                                                                             version 3: compressed
+                                                                             by zstd
 
-These numbers are little-endian, those in elements big-endian as on the wire. The checksum of an object is the CRC over
-that of all batches before and that of the batch. Version 3 is that of a branch which was not released until 2.3.
+These numbers are little-endian; those inside elements are big-endian. An object's checksum is
+chained: each step is the
+CRC of the previous value and the next batch's CRC. Version 3 comes from a branch that was
+unreleased as of 2.3.
 """
 
 import struct
@@ -40,10 +45,10 @@ HEAD, TAIL = b"SnapHead", b"SnapTail"
 VERSION_MAX = 3
 
 BATCH_BYTES_MAX = 1 << 30
-"""Ten thousand znodes are in one, so this is 100 KiB for each."""
+"""Upper bound on a batch, which holds 10,000 znodes: 100 KiB per znode."""
 
 ZNODES, SESSIONS, NUMBERS, ACLS = 0, 4, 6, 7
-"""The kinds of batches that matter."""
+"""The batch kinds that are converted."""
 
 _BATCH = struct.Struct("<II")
 _BODY = struct.Struct("<ii")
@@ -57,18 +62,18 @@ _OPEN_IDS = {0, -1}
 def read_snapshot(
     objects: Sequence[Path], index: int, term: int, progress: Progress = ignore_progress
 ) -> Iterator[Record]:
-    """The objects are in order, from the first on. `index` and `term` are those in their names."""
+    """Yield the snapshot's records. `objects` must be in order; `index` and `term` come from their file names."""
     numbers: dict[str, int] = {}
-    has_head = False
+    has_header = False
     for path in objects:
-        for kind, version, elements, damaged in _read_batches(path, progress):
+        for kind, version, elements, offset in _read_batches(path, progress):
             try:
                 if kind == NUMBERS:
                     numbers |= dict(map(_parse_number, elements))
                     continue
-                if not has_head:
-                    has_head = True
-                    yield _head(numbers, index, term, objects)
+                if not has_header:
+                    has_header = True
+                    yield _build_header(numbers, index, term, objects)
                 if kind == ZNODES:
                     yield from (_parse_znode(element, version) for element in elements)
                 elif kind == SESSIONS:
@@ -76,60 +81,62 @@ def read_snapshot(
                 elif kind == ACLS and version > 0:
                     yield from map(_parse_acl_list, elements)
             except (ValueError, IndexError, struct.error) as error:
-                raise DamagedFile(path, damaged, f"an element does not decode: {error}") from error
+                raise DamagedFile(path, offset, f"cannot decode an element: {error}") from error
 
 
 def counts_its_objects(first: Path) -> bool:
-    """Whether the snapshot that begins with this object would show that its last ones are missing."""
+    """Return whether the snapshot that starts with this object records its number of objects."""
     for kind, _, elements, offset in _read_batches(first, ignore_progress):
         try:
             if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):
                 return True
         except (ValueError, struct.error) as error:
-            raise DamagedFile(first, offset, f"an element does not decode: {error}") from error
+            raise DamagedFile(first, offset, f"cannot decode an element: {error}") from error
     return False
 
 
 def compute_crc(data: bytes) -> int:
-    """The CRC of zlib, but begun with zero."""
+    """Compute zlib's CRC-32 with an initial register value of zero."""
     return zlib.crc32(data, 0xFFFFFFFF)
 
 
-def _head(
+def _build_header(
     numbers: dict[str, int], index: int, term: int, objects: Sequence[Path]
 ) -> SnapshotHeader:
-    """ZXID is the next one. The count of objects is written from release 2.2 on."""
+    """Build the header. ZXID holds the next zxid, and OBJECTCOUNT exists from release 2.2 on."""
     if "ZXID" not in numbers or "SESSIONID" not in numbers:
-        raise DamagedFile(objects[0], 0, "it does not say the last transaction and session")
+        raise DamagedFile(objects[0], 0, "the snapshot has no ZXID or SESSIONID")
     count = numbers.get("OBJECTCOUNT", len(objects))
     if count != len(objects):
-        said = f"the snapshot has {count} objects, and {len(objects)} are here"
-        raise DamagedFile(objects[0], 0, said)
+        message = f"expected {count} snapshot objects, found {len(objects)}"
+        raise DamagedFile(objects[0], 0, message)
     return SnapshotHeader(index, term, numbers["ZXID"] - 1, numbers["SESSIONID"])
 
 
 def take_version(content: Content, magic: bytes, version_max: int) -> int:
-    """What the head of a file says. The oldest files have no head: 0."""
+    """Consume a file's header and return its version. Files of version 0 have no header."""
     if content.peek(len(magic)) != magic:
         return 0
     content.take(unpacker("8x"))
     (version,) = content.take(unpacker("<B"))
     if version > version_max:
-        raise content.damaged(f"its version is {version}, and {version_max} is the last known one")
+        raise content.damaged(
+            f"unsupported format version {version}; the newest supported is {version_max}"
+        )
     return version
 
 
 def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, list[bytes], int]]:
-    """(kind, version, elements, offset) of each."""
+    """Yield (kind, version, elements, offset) for each batch."""
     content = Content(path, read_pieces(path, progress))
     if content.is_at_end():
-        raise content.damaged("it is empty")
+        raise content.damaged("the file is empty")
     version, checksum = take_version(content, HEAD, VERSION_MAX), 0
     while not content.is_at_end():
         if version > 0 and content.peek(len(TAIL)) == TAIL:
             content.take(unpacker("8x"))
             if content.take(unpacker("<I")) != (checksum,) or not content.is_at_end():
-                raise content.damaged("the checksum of the object is another")
+                raise content.damaged("object checksum mismatch")
             return
         offset = content.offset
         crc, body = content.take(_parse_batch)
@@ -137,22 +144,22 @@ def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, li
         try:
             kind, elements = _parse_body(body, version)
         except (ValueError, IndexError, struct.error, zstandard.ZstdError) as error:
-            raise DamagedFile(path, offset, f"a batch does not decode: {error}") from error
+            raise DamagedFile(path, offset, f"cannot decode a batch: {error}") from error
         yield kind, version, elements, offset
     if version > 0:
-        raise content.damaged("its end is missing")
+        raise content.damaged("the file is truncated: its trailer is missing")
 
 
 def _parse_batch(data: bytes, at: int) -> tuple[tuple[int, bytes], int]:
     length, crc = _BATCH.unpack_from(data, at)
     if length > BATCH_BYTES_MAX:
-        raise ValueError("the length of a batch is damaged")
+        raise ValueError(f"invalid batch length {length}")
     begin, end = at + _BATCH.size, at + _BATCH.size + length
     if end > len(data):
         raise IndexError
     body = data[begin:end]
     if compute_crc(body) != crc:
-        raise ValueError("the checksum of a batch is another")
+        raise ValueError("batch checksum mismatch")
     return (crc, body), end
 
 
@@ -169,12 +176,12 @@ def _parse_body(body: bytes, version: int) -> tuple[int, list[bytes]]:
         elements.append(_slice(body, at, length))
         at += length
     if at != len(body):
-        raise ValueError("it is longer than its elements")
+        raise ValueError("unexpected data after the last element")
     return kind, elements
 
 
 def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
-    """Message {1: kind, 2: repeated {1: element}}."""
+    """Parse the protobuf message {1: kind, 2: repeated {1: element}}."""
     kind, at, elements = 0, 0, []
     while at < len(body):
         tag, at = _parse_varint(body, at)
@@ -186,7 +193,7 @@ def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
             at += value
             elements.append(_parse_item(item))
         else:
-            raise ValueError(f"field {tag >> 3} is not known")
+            raise ValueError(f"unknown protobuf field {tag >> 3}")
     return kind, elements
 
 
@@ -196,7 +203,7 @@ def _parse_item(item: bytes) -> bytes:
     tag, at = _parse_varint(item, 0)
     length, at = _parse_varint(item, at)
     if tag != 1 << 3 | 2 or at + length != len(item):
-        raise ValueError("an element has another form")
+        raise ValueError("malformed protobuf element")
     return item[at:]
 
 
@@ -208,15 +215,15 @@ def _parse_varint(data: bytes, at: int) -> tuple[int, int]:
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
             return value, at
-    raise ValueError("a number is too long")
+    raise ValueError("varint is too long")
 
 
-# ---- elements, which are encoded as on the wire
+# Elements use the wire format.
 
 
 def _slice(data: bytes, at: int, length: int) -> bytes:
     if length < 0 or at + length > len(data):
-        raise ValueError("a length is damaged")
+        raise ValueError(f"invalid length {length}")
     return data[at : at + length]
 
 
@@ -246,8 +253,8 @@ def _parse_session(element: bytes, version: int) -> Session:
         (count,) = _SHORT.unpack_from(element, at)
         at += _SHORT.size
         for _ in range(count):
-            who, at = _parse_identity(element, at)
-            identities.append(who)
+            identity, at = _parse_identity(element, at)
+            identities.append(identity)
     return Session(number, timeout_ms, tuple(identities))
 
 
@@ -262,13 +269,13 @@ def _parse_entries(element: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
     entries = []
     for _ in range(count):
         (permissions,) = _SHORT.unpack_from(element, at)
-        who, at = _parse_identity(element, at + _SHORT.size)
-        entries.append(AclEntry(permissions, who))
+        identity, at = _parse_identity(element, at + _SHORT.size)
+        entries.append(AclEntry(permissions, identity))
     return tuple(entries), at
 
 
 def _parse_znode(element: bytes, version: int) -> Znode:
-    """Version 0 has a list in place of the ACL's number. RaftKeeper never used it, so its znodes are open to all."""
+    """Parse a znode. Version 0 has an inline ACL, which RaftKeeper 2.x never enforced, so it is ignored."""
     path, at = _parse_string(element, 0)
     data, at = _parse_string(element, at)
     acl = OPEN
@@ -279,7 +286,9 @@ def _parse_znode(element: bytes, version: int) -> Znode:
         at += _LONG.size
     at += _FLAGS_BYTES
     if at + _STAT.size != len(element):
-        raise ValueError("a znode has another length than it should")
+        raise ValueError(
+            f"invalid znode length: expected {at + _STAT.size} bytes, got {len(element)}"
+        )
     stat = _STAT.unpack_from(element, at)
     czxid, mzxid, ctime, mtime, znode_version, creates, aversion, owner, _, _, pzxid = stat
     return Znode(

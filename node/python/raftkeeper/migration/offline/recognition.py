@@ -1,4 +1,4 @@
-"""Finds out which server a folder belongs to, and refuses folders that hold only a part of its data."""
+"""Detects which server a data directory belongs to, and rejects incomplete data."""
 
 import os
 from collections.abc import Sequence
@@ -9,26 +9,31 @@ from raftkeeper.migration.offline.keeper_source import KeeperSource
 from raftkeeper.migration.offline.source import Loaded, Source
 from raftkeeper.migration.offline.zookeeper_source import ZookeeperSource
 
-FLAGS = 3
-"""Where Linux tells how a file was opened: `pos: 0 flags: 0100001`, in octal."""
+FDINFO_FLAGS = 3
+"""Position of the octal open flags among the words of /proc/PID/fdinfo/FD: `pos: 0 flags: 0100001`."""
 
 
 def recognise(folder: Path, log_folder: Path | None = None) -> Source:
-    """The source in a folder. `log_folder`: where the logs are, if not in there."""
+    """Detect the server whose data is in `directory`. `log_directory` is its log directory, if separate.
+
+    Raises:
+        ConversionError: The format is not recognized, or the log is missing.
+    """
     for path in (folder, log_folder):
         if path is not None and not path.is_dir():
-            raise ConversionError(f"{path} is no folder, or cannot be read")
+            raise ConversionError(f"{path} is not a readable directory")
     source = ZookeeperSource.find(folder, log_folder) or KeeperSource.find(folder, log_folder)
     if source is None:
         raise ConversionError(
-            f"{folder} holds no data that this program knows: name ZooKeeper's dataDir, or the folder with the"
-            " snapshots of a ClickHouse Keeper or RaftKeeper 2.x, and with --log-dir that of its log if it has one"
+            f"no supported data found in {directory}. Pass ZooKeeper's dataDir, or the snapshot "
+            "directory of ClickHouse Keeper or RaftKeeper 2.x. Use --log-dir for a separate "
+            "log directory"
         )
     if log_folder != folder and not source.has_log:
         raise ConversionError(
-            f"there are snapshots of {source.server} in {folder}, and no log that reaches the newest."
-            " Whatever was written after the last snapshot is in the log: name its folder with --log-dir."
-            " If the log is lost, name the folder of the snapshots there too"
+            f"{directory} has {source.server} snapshots, but no log that reaches the newest "
+            "one, so later writes would be lost. Pass the log directory with --log-dir. If the "
+            "log is lost, pass the snapshot directory as --log-dir"
         )
     return source
 
@@ -68,18 +73,21 @@ def load_most_recent(
 
 
 def check_stopped(source: Source) -> None:
-    """Refuses a source to which a process writes. Only root sees the files of other users' processes."""
+    """Raise ConversionError if a process has a source file open for writing.
+
+    Only root can see other users' processes.
+    """
     folders = [folder.resolve() for folder in source.folders]
     for link in Path("/proc").glob("[0-9]*/fd/*"):
         try:
             file = link.readlink()
             if file.parent not in folders:
                 continue
-            described = (link.parents[1] / "fdinfo" / link.name).read_text()
-        except OSError:  # the process has ended, or has closed the file
+            fdinfo = (link.parents[1] / "fdinfo" / link.name).read_text()
+        except OSError:  # the process exited or closed the file
             continue
-        if int(described.split()[FLAGS], 8) & os.O_ACCMODE != os.O_RDONLY:
+        if int(fdinfo.split()[FDINFO_FLAGS], 8) & os.O_ACCMODE != os.O_RDONLY:
             raise ConversionError(
-                f"process {link.parts[2]} writes to {file}: stop the server first, or what it writes from now on is"
-                " lost. With --dry-run a running server is read too"
+                f"process {link.parts[2]} is writing to {file}; stop the server first, or its "
+                "later writes will be lost. --dry-run works on a running server"
             )

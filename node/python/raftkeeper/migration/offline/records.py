@@ -1,8 +1,8 @@
-"""What the files of ClickHouse Keeper and RaftKeeper 2.x (C++) say, as plain records in the order of the files.
+"""The records that the ClickHouse Keeper and RaftKeeper 2.x (C++) parsers yield, in file order.
 
-The readers of both yield these, so whoever takes them in knows one form. A snapshot yields a `SnapshotHeader`, then
-each `AclList` before the znodes that use it, and `Znode` and `Session` in any order: children may come before their
-parents.
+A snapshot yields a `SnapshotHeader` first, and each `AclList` before the znodes that use it.
+`Znode` and `Session`
+records come in any order, so children may precede their parents.
 """
 
 import struct
@@ -10,14 +10,14 @@ from typing import NamedTuple
 
 CONTAINER_OWNER = -(1 << 63)
 TTL_OWNER = -(1 << 56)
-"""ZooKeeper's mark of a TTL znode in `owner`: the highest byte is 0xFF, and the time to live is added."""
+"""ZooKeeper's `owner` marker for TTL znodes: the high byte is 0xFF, and the TTL is added to it."""
 
 OPEN = 0
-"""The `acl` of znodes that anybody may use."""
+"""The `acl` value of znodes that are open to everyone."""
 
 
 class AuthIdentity(NamedTuple):
-    """Who a client is, or whom an ACL names: `digest`, `user:hash`."""
+    """An identity of a client or in an ACL, such as (`digest`, `user:hash`)."""
 
     scheme: str
     name: str
@@ -29,10 +29,10 @@ class AclEntry(NamedTuple):
 
 
 class SnapshotHeader(NamedTuple):
-    """The state that the snapshot holds."""
+    """The position and counters of a snapshot."""
 
     log_index: int
-    """The last entry of the log that is in it."""
+    """Index of the last log entry in the snapshot."""
     term: int
     zxid: int
     next_session: int
@@ -55,12 +55,12 @@ class Znode(NamedTuple):
     mtime: int
     version: int
     cversion: int
-    """As the file has it; see `creates`."""
+    """The raw value from the file. See `creates`."""
     aversion: int
     owner: int
-    """The session of an ephemeral znode, or a mark as in ZooKeeper: CONTAINER_OWNER, TTL_OWNER plus milliseconds."""
+    """The session of an ephemeral znode, CONTAINER_OWNER, or TTL_OWNER plus the TTL in milliseconds."""
     creates: int
-    """Children that were ever created. Names of sequential znodes go on from here."""
+    """Number of children ever created, which is the next sequence number."""
 
 
 class Session(NamedTuple):
@@ -70,12 +70,12 @@ class Session(NamedTuple):
 
 
 class LogRequest(NamedTuple):
-    """A request that the log ordered, as a client sent it. Whether it succeeded is not in the log."""
+    """A client request from the log. The log does not record whether it succeeded."""
 
     log_index: int
     term: int
     zxid: int | None
-    """None where the log does not say it. Then each request that changes something takes the next one."""
+    """The request's zxid, or None if the log has none and zxids are assigned during replay."""
     time_ms: int
     session: int
     xid: int
@@ -89,20 +89,20 @@ Record = SnapshotHeader | AclList | Znode | Session
 _SESSION = struct.Struct("<q")
 _WIRE = struct.Struct(">iii")
 _WIRE_HEADER_BYTES = 8
-"""What the length counts beside the body."""
+"""Bytes that the length field counts in addition to the body."""
 
 
 def parse_logged_request(data: bytes) -> tuple[tuple[int, int, int, bytes], int]:
-    """A request in a log of either server: (session, xid, op, body), and where it ends.
+    """Parse a logged request of either server, and return (session, xid, op, body) and its end position.
 
-    session i64 little-endian; length i32, xid i32, op i32 and body as on the wire
-
-    struct.error or ValueError where there is none.
+    The session is a little-endian i64. The length, xid, op and body follow in wire format. Raises
+    struct.error or ValueError
+    if the data is malformed.
     """
     (session,) = _SESSION.unpack_from(data)
     length, xid, op = _WIRE.unpack_from(data, _SESSION.size)
     begin = _SESSION.size + _WIRE.size
     end = begin + length - _WIRE_HEADER_BYTES
     if not begin <= end <= len(data):
-        raise ValueError("the length of its request is damaged")
+        raise ValueError(f"invalid request length {length}")
     return (session, xid, op, data[begin:end]), end

@@ -1,4 +1,4 @@
-"""What a conversion has found and done, for people and as JSON."""
+"""The report of a conversion, as text and as JSON."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -10,42 +10,42 @@ from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
 
 EXPIRED = "ephemeral, and the session had already ended"
 
-SESSIONS_NAMED_MAX = 1000
-"""Of those with ephemeral znodes. An ensemble has tens of thousands of sessions at times."""
+LISTED_SESSIONS_MAX = 1000
+"""Maximum number of sessions with ephemeral znodes to list. An ensemble can have tens of thousands."""
 
 TITLES = {
     "znodes": "znodes",
     "system_znodes_added": "of them added by RaftKeeper in /zookeeper",
-    "znodes_with_acl": "with an ACL of their own",
+    "znodes_with_acl": "with a custom ACL",
     "containers": "containers",
-    "ttl_znodes": "with a time to live",
+    "ttl_znodes": "with a TTL",
     "quotas": "quotas",
     "transactions": "transactions replayed from the logs",
-    "digests_compared": "times the tree was found equal to what the server noted",
+    "digests_compared": "digests verified against the source",
     "sessions": "sessions",
     "ephemerals": "ephemeral znodes",
 }
 
-STAYING = (
-    "clients that come within their timeout go on with their sessions, unless they have seen later transactions"
-    " than came along; what others owned is deleted then"
+SESSIONS_KEPT = (
+    "clients that reconnect within their timeout keep their sessions, unless they have seen a "
+    "later zxid than was converted; the ephemeral znodes of other sessions are then deleted"
 )
 
-LEAVING = (
-    "the clients of these sessions are told that they have expired, because the old server gave them no password;"
-    " their ephemeral znodes stay until the sessions time out"
+SESSIONS_EXPIRED = (
+    "these sessions cannot be resumed, because the old server issued no session passwords; "
+    "their ephemeral znodes remain until the sessions time out"
 )
 
 
 SCHEMES = frozenset({"world", "digest", "ip", "x509", "sasl", "super"})
-"""Those by which a client can be somebody here."""
+"""The ACL schemes with which clients can authenticate to RaftKeeper."""
 
 
 def warn_of_schemes(schemes: Iterable[str]) -> list[str]:
-    """Their ACLs are kept, and lock their owners out."""
+    """Return a warning for each unsupported ACL scheme. Such ACLs are preserved and lock out their owners."""
     return [
-        f"there are ACLs of scheme {scheme}, and no client can have such an identity here: what they protect is open to"
-        " a superuser only (auth.super_digest), who can give it other ACLs"
+        f"some ACLs use the unsupported scheme {scheme}; only a superuser (auth.super_digest) "
+        "can access those znodes or change their ACLs"
         for scheme in schemes
         if scheme not in SCHEMES
     ]
@@ -53,7 +53,7 @@ def warn_of_schemes(schemes: Iterable[str]) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """Plain values."""
+    """The summary of a conversion."""
 
     server: str
     zxid: int
@@ -61,7 +61,7 @@ class Report:
     files: list[str]
     remarks: list[str]
     sessions: list[tuple[int, int, int]]
-    """(id, timeout in ms, ephemeral znodes) of the first ones that have any."""
+    """The (ID, timeout in ms, ephemeral count) of the first sessions that own ephemeral znodes."""
     keeps_sessions: bool
     position: str
     reconciliation: Reconciliation
@@ -85,7 +85,7 @@ class Report:
             counts=counts,
             files=[str(path) for path in loaded.files],
             remarks=[*loaded.remarks, *warn_of_schemes(state.schemes())],
-            sessions=state.ephemeral_owners(SESSIONS_NAMED_MAX),
+            sessions=state.ephemeral_owners(LISTED_SESSIONS_MAX),
             keeps_sessions=loaded.keeps_sessions,
         )
 
@@ -121,7 +121,7 @@ class Report:
             ]
         lines += self.reconciliation.lines()
         if self.counts["sessions"]:
-            lines.append(STAYING if self.keeps_sessions else LEAVING)
+            lines.append(SESSIONS_KEPT if self.keeps_sessions else SESSIONS_EXPIRED)
         lines += [
             f"  session 0x{session & (1 << 64) - 1:x}: {count} ephemeral znodes, timeout {timeout} ms"
             for session, timeout, count in self.sessions

@@ -1,4 +1,4 @@
-"""What every source of data has in common. A source finds the files of one server, and never writes to them."""
+"""The interface and helpers shared by all sources. A source reads one server's files and never modifies them."""
 
 import os
 import secrets
@@ -20,39 +20,39 @@ class Position(NamedTuple):
 
 @dataclass(slots=True)
 class Loaded:
-    """A whole state, and what a person should know about it."""
+    """A fully loaded state, with the details for the report."""
 
     state: StateImport
     files: list[Path] = field(default_factory=list)
     remarks: list[str] = field(default_factory=list)
     keeps_sessions: bool = True
-    """Whether clients can prove here that their sessions are theirs."""
+    """Whether clients can resume their sessions on RaftKeeper."""
     position: Position = field(default_factory=Position)
     skipped: list[str] = field(default_factory=list)
     """Paths of the old server's own znodes, which were not put into the state."""
 
 
 class Source(Protocol):
-    """The data of one server, found in a folder."""
+    """The data files of one server."""
 
     @property
     def server(self) -> str:
-        """Its name, for people."""
+        """The product name to display."""
 
     @property
     def folders(self) -> tuple[Path, ...]:
-        """In which its files are."""
+        """The directories that contain the files."""
 
     @property
     def size(self) -> int:
-        """Bytes that will be read, about."""
+        """The approximate number of bytes that `load` reads."""
 
     @property
     def has_log(self) -> bool:
         """Whether there is a log that reaches the newest snapshot."""
 
     def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
-        """Reads everything. Raises ConversionError where that does not make a whole state."""
+        """Load the snapshot and replay the log. Raises ConversionError if the data is incomplete or corrupt."""
 
 
 def new_state(server: str, *, verify_digest: bool) -> StateImport:
@@ -69,7 +69,7 @@ def reject_reserved(state: StateImport, paths: Iterable[str]) -> None:
 
 
 def take_file(state: StateImport, format_name: str, path: Path, pieces: Iterable[bytes]) -> str:
-    """Hands the content of a file to the state. Returns a remark about it, or ''."""
+    """Feed a file's content to the state. Return a warning about the file, or ''."""
     state.open(format_name)
     try:
         for piece in pieces:
@@ -80,18 +80,19 @@ def take_file(state: StateImport, format_name: str, path: Path, pieces: Iterable
 
 
 class Unchanged:
-    """Notices that a server still writes to its folders."""
+    """Detects whether a server is still writing to its directories."""
 
     def __init__(self, folders: tuple[Path, ...]) -> None:
         self._folders = folders
-        self._before = self._look()
+        self._before = self._scan()
 
     def check(self) -> None:
-        if self._look() != self._before:
+        if self._scan() != self._before:
             raise ConversionError(
-                f"{self._folders[0]} was written to meanwhile: stop the server that uses it, and try again"
+                f"{self._directories[0]} changed during the conversion; stop the server that "
+                "uses it and try again"
             )
 
-    def _look(self) -> dict[str, tuple[int, int]]:
+    def _scan(self) -> dict[str, tuple[int, int]]:
         entries = [entry for folder in self._folders for entry in os.scandir(folder)]
         return {entry.path: (entry.stat().st_size, entry.stat().st_mtime_ns) for entry in entries}

@@ -1,4 +1,4 @@
-"""What a conversion writes: the data of a first member, or those of a ZooKeeper."""
+"""Writes the result of a conversion: a RaftKeeper data directory, or a ZooKeeper snapshot."""
 
 import os
 from contextlib import suppress
@@ -31,23 +31,24 @@ FIRST_TERM = 1
 
 JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
-"""For the headers of a request or response that carries the znode."""
+"""Allowance for the headers of a request or response that carries the znode."""
 
 REMAINS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
-"""What a conversion or a restore leaves that was cut short. The next one begins anew."""
+"""Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
 
 LOST_FOUND = "lost+found"
-"""Every new volume has it."""
+"""Present on every new ext4 volume."""
 
 
-def check_empty(folder: Path, *besides: str) -> None:
-    """Before the source is read, because that may take minutes."""
+def check_empty(folder: Path, *allowed: str) -> None:
+    """Raise ConversionError unless the directory is missing or contains only `allowed` names."""
     try:
-        names = {path.name for path in folder.iterdir()} - {LOST_FOUND, *besides}
-        if is_swapping(folder):  # it was cut short while the new data were moved in
+        names = {path.name for path in folder.iterdir()} - {LOST_FOUND, *allowed}
+        if is_swapping(folder):  # interrupted while moving the new data in
             names.discard(HARD_STATE)
-        for inner in {LOG, SNAPSHOTS}.intersection(besides):
-            # ClickHouse Keeper calls its folders the same, and its data must not be mixed with ours.
+        for inner in {LOG, SNAPSHOTS}.intersection(allowed):
+            # ClickHouse Keeper uses the same directory names, and its files must not be mixed with
+            # ours.
             names |= {
                 f"{inner}/{path.name}"
                 for path in folder.glob(f"{inner}/*")
@@ -56,9 +57,11 @@ def check_empty(folder: Path, *besides: str) -> None:
     except FileNotFoundError:
         return
     except OSError as error:
-        raise ConversionError(f"{folder} cannot be used: {error.strerror}") from error
+        raise ConversionError(f"cannot use {directory}: {error.strerror}") from error
     if names:
-        raise ConversionError(f"{folder} is not empty, there is {min(names)}: name an empty folder")
+        raise ConversionError(
+            f"{directory} is not empty (it contains {min(names)}); choose an empty directory"
+        )
 
 
 def _is_ours(name: str) -> bool:
@@ -67,11 +70,11 @@ def _is_ours(name: str) -> bool:
 
 
 def write_first_member(state: StateImport, folder: Path, address: str) -> tuple[Identity, Path]:
-    """Who the member is, and its snapshot. Durable on return.
+    """Durably write the state as the first member of a new ensemble, and return its identity and snapshot path.
 
-    The identity comes last, so no node starts on half of it, and a next try begins anew.
-
-    `address`: host:port at which members will reach it; '' for a node that will be alone.
+    The identity is written last, so a node never starts from a partial result. `address` is the
+    member's peer address, or ''
+    for a standalone node.
     """
     identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
     me = Member(identity.member_id, identity.incarnation, address)
@@ -83,10 +86,11 @@ def write_first_member(state: StateImport, folder: Path, address: str) -> tuple[
 
 
 def write_zookeeper(engine: Engine, folder: Path) -> tuple[Path, int]:
-    """Write a ZooKeeper snapshot, which gets its name when it is durable.
+    """Write a ZooKeeper snapshot atomically.
 
     Returns:
-        Its path, and the jute.maxbuffer in bytes that its largest znode needs; 0 if the default is enough.
+        Its path, and the jute.maxbuffer in bytes that its largest znode needs (0 if the default is
+        enough).
     """
     snapshot = ZookeeperSnapshot(engine)
     files = RealFiles()
@@ -104,7 +108,7 @@ def write_zookeeper(engine: Engine, folder: Path) -> tuple[Path, int]:
         for changed in (path.parent, folder):
             files.sync_directory(changed)
     except OSError as error:
-        raise ConversionError(f"{folder} cannot be written: {error.strerror}") from error
+        raise ConversionError(f"cannot write to {directory}: {error.strerror}") from error
     finally:
         with suppress(OSError):
             unfinished.unlink()

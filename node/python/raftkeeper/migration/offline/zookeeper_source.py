@@ -1,10 +1,11 @@
-"""Which files of a ZooKeeper count: the newest snapshot that is whole, and the logs behind it.
+"""Finds and loads ZooKeeper's data: the newest valid snapshot and the logs after it.
 
     dataDir/version-2/snapshot.<hex zxid>[.gz|.snappy]
     dataLogDir/version-2/log.<hex zxid of its first transaction>
 
-As ZooKeeper does at its start. A server that is killed while it writes a snapshot leaves one that is not whole. Then
-the one before counts, if the logs reach from there to where the unfinished one began.
+A server that is killed while writing a snapshot leaves it incomplete. Like ZooKeeper, the loader
+then falls back to the
+previous snapshot, but only if the logs reach the zxid of the incomplete one.
 """
 
 import os
@@ -37,25 +38,25 @@ VERSION_FOLDER = "version-2"
 SNAPSHOT, LOG = "snapshot.", "log."
 
 FIRST_ZXIDS = (0x1, 0x1_0000_0001)
-"""The first transaction of a server that was always alone, and of an ensemble."""
+"""The first zxid of a standalone server, and of an ensemble."""
 
 ZXIDS_PER_EPOCH = 1 << 32
 
 FIRST_SYNC_S_MAX = 600
-"""From a new member's empty snapshot to the one that it receives from the leader. Far above a usual initLimit."""
+"""Maximum time between a new member's empty snapshot and the one from the leader. Far above a typical initLimit."""
 
 SESSIONS_MAX = 1 << 30
-"""All of them."""
+"""A limit high enough to include all sessions."""
 
 LOG_HEADER_BYTES, ENTRY_HEADER_BYTES = 16, 12
 _ENTRY = struct.Struct(">8xi12xq")
-"""Of an entry of the log: the length of its transaction, and the zxid in there."""
+"""The transaction length and zxid in a log entry's header."""
 
 GZIP = 16 + zlib.MAX_WBITS
 _SNAPPY_MAGIC = b"\x82SNAPPY\0"
 _SNAPPY_HEADER_BYTES = 16
 SNAPPY_BLOCK_BYTES_MAX = 1 << 26
-"""ZooKeeper's writer makes blocks of 32 KiB. A longer one is damage."""
+"""Upper bound on a Snappy block. ZooKeeper writes blocks of 32 KiB, so a larger one indicates corruption."""
 
 
 class ZookeeperSource:
@@ -72,10 +73,10 @@ class ZookeeperSource:
 
     @classmethod
     def find(cls, folder: Path, log_folder: Path | None = None) -> "ZookeeperSource | None":
-        """None where there are no such files."""
-        own, logs = _version_folder(folder), _version_folder(log_folder or folder)
-        if _numbered(own, SNAPSHOT) or _numbered(logs, LOG):
-            return cls(own, logs)
+        """Return the source in these directories, or None if they contain no ZooKeeper files."""
+        snapshots, logs = _version_folder(folder), _version_folder(log_folder or folder)
+        if _numbered(snapshots, SNAPSHOT) or _numbered(logs, LOG):
+            return cls(snapshots, logs)
         return None
 
     @property
@@ -116,10 +117,10 @@ class ZookeeperSource:
 
     def _has_log_nearby(self) -> bool:
         """Return whether a directory in or next to dataDir has logs but no snapshots, as a dataLogDir does."""
-        own, logs = (folder.resolve() for folder in self.folders)
+        snapshots, logs = (folder.resolve() for folder in self.folders)
         nearby = {
             path.parent
-            for base in own.parents[:2]
+            for base in snapshots.parents[:2]
             for path in base.glob(f"*/{VERSION_FOLDER}/{LOG}*")
         }
         return any(not _numbered(other, SNAPSHOT) for other in nearby - {logs})
@@ -137,14 +138,14 @@ class ZookeeperSource:
 
     @cached_property
     def _log_reaches_snapshot(self) -> bool:
-        """Whether it reaches the newest snapshot. Old logs may be left where the log was before."""
+        """Whether the log reaches the newest snapshot. Stale logs may remain in a previous log directory."""
         if not self._logs or not self._snapshots:
             return bool(self._logs)
         (first, path), newest = self._logs[-1], self._snapshots[-1][0]
         return first >= newest or _find_last_zxid(path) >= newest
 
     def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
-        """Raises Damaged with file and offset where they do not make a whole state."""
+        """Load the state. Raises CorruptData, with the file and offset, if the files are incomplete."""
         loaded = self._load_snapshot(progress, verify_digest=verify_digest)
         state = loaded.state
         for _, path in self._logs_from(state.zxid):
@@ -166,10 +167,11 @@ class ZookeeperSource:
                 " nothing was written after the member last synchronized with a leader. If zoo.cfg sets a different"
                 " dataLogDir, later writes are MISSING: convert again with --log-dir"
             )
-        ending = sum(session < 0 for session, _, _ in state.ephemeral_owners(SESSIONS_MAX))
-        if ending:
+        dropped = sum(session < 0 for session, _, _ in state.ephemeral_owners(SESSIONS_MAX))
+        if dropped:
             loaded.remarks.append(
-                f"{ending} sessions with ephemeral znodes end, because a server with a myid above 127 opened them"
+                f"{dropped} sessions with ephemeral znodes will expire, because they were "
+                "opened on a server with a myid above 127"
             )
         return loaded
 
@@ -182,29 +184,30 @@ class ZookeeperSource:
             try:
                 take_file(state, "zookeeper snapshot", path, _content(path, progress))
             except Damaged as error:
-                remarks.append(f"{error}; the snapshot before it and the logs are used")
+                remarks.append(f"{error}; falling back to the previous snapshot and the logs")
                 continue
             return Loaded(state, [path], remarks)
         if remarks:
-            raise Damaged("no snapshot is whole: " + "; ".join(remarks))
+            raise Damaged("no valid snapshot:" + "; ".join(remarks))
         if self._logs[0][0] not in FIRST_ZXIDS:
             raise ConversionError(
-                f"{self._logs[0][1].parent}: there is no snapshot, and the logs do not reach back to the first"
-                " transaction; if snapshots are in another folder, name that one, and this one with --log-dir"
+                f"{self._logs[0][1].parent} has no snapshot, and the logs do not start at the "
+                "first transaction. If the snapshots are in another directory, pass that as "
+                "the source and this one as --log-dir"
             )
         state = new_state("zookeeper", verify_digest=verify_digest)
         state.begin_empty()
         return Loaded(state)
 
     def _logs_from(self, zxid: int) -> list[tuple[int, Path]]:
-        """The log that this transaction is in, and all behind it."""
+        """Return the log that contains `zxid`, and all later logs."""
         before = [first for first, _ in self._logs if first <= zxid]
         start = before[-1] if before else 0
         return [(first, path) for first, path in self._logs if first >= start]
 
 
 def _find_last_zxid(log: Path) -> int:
-    """From the heads of its entries. Whether they are whole is found out when the log is read."""
+    """Return the highest zxid in a log, reading only the entry headers. Checksums are verified later."""
     last = 0
     with log.open("rb") as file:
         file.seek(LOG_HEADER_BYTES)
@@ -223,7 +226,7 @@ def _version_folder(folder: Path) -> Path:
 
 
 def _numbered(folder: Path, prefix: str) -> list[tuple[int, Path]]:
-    """Files with a zxid in their name, in its order."""
+    """Return the files whose names contain a zxid, sorted by it."""
     name = re.compile(rf"{re.escape(prefix)}([0-7]?[0-9a-f]{{1,15}})(\.gz|\.snappy)?")
     return sorted(
         (int(match[1], 16), path)
@@ -238,14 +241,14 @@ def _content(path: Path, progress: Progress) -> Iterable[bytes]:
     unpack = {".gz": _gunzip, ".snappy": _unsnappy}.get(path.suffix)
     if unpack is None:
         return pieces
-    return _located(path, unpack(pieces))
+    return _add_path_to_errors(path, unpack(pieces))
 
 
-def _located(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
+def _add_path_to_errors(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
     try:
         yield from pieces
     except ValueError as error:
-        raise Damaged(f"{path} does not decompress: {error}") from error
+        raise Damaged(f"cannot decompress {path}: {error}") from error
 
 
 def _gunzip(pieces: Iterable[bytes]) -> Iterator[bytes]:
@@ -256,18 +259,18 @@ def _gunzip(pieces: Iterable[bytes]) -> Iterator[bytes]:
             try:
                 plain = decompressor.decompress(rest, PIECE_BYTES)
             except zlib.error as error:
-                raise ValueError(f"at byte {offset} or behind it: {error}") from error
+                raise ValueError(f"at or after byte {offset}: {error}") from error
             yield plain
             rest, is_full = decompressor.unconsumed_tail, len(plain) == PIECE_BYTES
         offset += len(piece)
         if decompressor.unused_data:
-            raise ValueError(f"before byte {offset}: there are bytes behind its end")
+            raise ValueError(f"before byte {offset}: unexpected data after the end of the stream")
     if not decompressor.eof:
-        raise ValueError(f"at byte {offset}: it is cut off")
+        raise ValueError(f"at byte {offset}: the file is truncated")
 
 
 def _unsnappy(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """A header, which may come again, and blocks with their length in front."""
+    """Decompress snappy-java's stream format: a header, which may repeat, and length-prefixed blocks."""
     pending, offset = b"", 0
     for piece in pieces:
         pending += piece
@@ -283,7 +286,7 @@ def _unsnappy(pieces: Iterable[bytes]) -> Iterator[bytes]:
                 break
             (length,) = struct.unpack_from(">I", start)
             if length > SNAPPY_BLOCK_BYTES_MAX or (offset + at == 0):
-                raise ValueError(f"at byte {offset + at}: this is no block")
+                raise ValueError(f"at byte {offset + at}: invalid Snappy block")
             if len(pending) < at + 4 + length:
                 break
             try:
@@ -293,4 +296,4 @@ def _unsnappy(pieces: Iterable[bytes]) -> Iterator[bytes]:
             at += 4 + length
         pending, offset = pending[at:], offset + at
     if pending:
-        raise ValueError(f"at byte {offset}: it is cut off")
+        raise ValueError(f"at byte {offset}: the file is truncated")
