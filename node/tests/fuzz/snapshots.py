@@ -115,7 +115,7 @@ def import_records(records: Iterator[Record]) -> None:
     """Build a state from the records, as `raftkeeper data convert` does."""
     state = StateImport("keeper", seed=1, verify_digest=False)
     with _translated():
-        Replay(state).take_snapshot(records)
+        Replay(state).apply_snapshot(records)
         state.finish()
 
 
@@ -141,7 +141,7 @@ def run_cpp(data: bytes) -> None:
 
     def read(content: bytes) -> None:
         with memory_file(content) as path:
-            reader.counts_its_objects(path)
+            reader.has_object_count(path)
             import_records(reader.read_snapshot([path], 1, 1))
 
     with suppress(ConversionError):

@@ -1,9 +1,8 @@
 """Read-only inspection of a stopped node's data directory.
 
 The inspector runs the node's own recovery code, so it reaches the same conclusion as a node would
-at startup.
-Corruption does not abort an inspection: the result contains the errors and everything that could
-still be read.
+at startup. Corruption does not abort an inspection: the result contains the errors and everything
+that could still be read.
 """
 
 import fcntl

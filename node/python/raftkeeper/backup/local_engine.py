@@ -1,8 +1,7 @@
 """An in-process engine for reading snapshots.
 
 The engine restores the snapshot and serves ordinary client requests, so the results match what a
-node would serve.
-Nothing is written to disk.
+node would serve. Nothing is written to disk.
 """
 
 import asyncio

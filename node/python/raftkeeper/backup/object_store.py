@@ -1,7 +1,8 @@
 """Access to S3, Google Cloud Storage and Azure Blob Storage, through obstore.
 
-obstore finds credentials with each provider's standard chain: environment variables, web identity, and container or
-instance metadata. This module adds timeouts, bounded retries and transfers that use a bounded amount of memory.
+obstore finds credentials with each provider's standard chain: environment variables, web identity,
+and container or instance metadata. This module adds timeouts, bounded retries and transfers that
+use a bounded amount of memory.
 """
 
 import os

@@ -1,14 +1,12 @@
 """Creating and restoring backups.
 
 A backup is a snapshot from one member, fully verified before it is stored. Any member can provide
-it, because a
-snapshot is the state at a single zxid. Followers are preferred, to keep the load off the leader's
-disk.
+it, because a snapshot is the state at a single zxid. Followers are preferred, to keep the load off
+the leader's disk.
 
 A restore turns an empty directory into the first member of a new ensemble. The backup is verified
-first, and the
-identity file is written last, so a node never starts from a partial restore and an interrupted
-restore can be rerun.
+first, and the identity file is written last, so a node never starts from a partial restore and an
+interrupted restore can be rerun.
 """
 
 import hashlib
@@ -39,7 +37,7 @@ from raftkeeper.backup.subtree import copy_into, extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.targets import REMAINS, check_empty
+from raftkeeper.migration.offline.targets import LEFTOVERS, check_empty
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in
@@ -198,7 +196,7 @@ def _fetch_from_any(
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
     reasons += [f"{e} is not ready" for e in statuses if e not in {*problems, *ready}]
-    raise AdminError("no member provided a snapshot:" + "; ".join(reasons))
+    raise AdminError("no member provided a snapshot: " + "; ".join(reasons))
 
 
 def _is_leader(status: dict[str, Any]) -> bool:
@@ -349,7 +347,7 @@ def _read_identity(data_dir: Path) -> Identity | None:
 def _check_empty(data_dir: Path) -> None:
     """Check that the directory is empty, apart from leftovers of an interrupted restore."""
     try:
-        check_empty(data_dir, *REMAINS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
+        check_empty(data_dir, *LEFTOVERS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
     except ConversionError as error:
         raise BackupError(str(error)) from error
 

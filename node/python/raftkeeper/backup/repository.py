@@ -5,8 +5,8 @@ A backup consists of two files:
     20261123T190000Z-42-3.snap        the snapshot, as the node wrote it
     20261123T190000Z-42-3.snap.json   the record, which holds its metadata
 
-The record is written last and deleted first, so a partial backup is never listed. Backups are ordered by the time in
-their records, not by name.
+The record is written last and deleted first, so a partial backup is never listed. Backups are
+ordered by the time in their records, not by name.
 """
 
 import io

@@ -26,8 +26,8 @@ def extract_subtree(engine: Engine, meta: SnapshotMeta, root: str, directory: Pa
     """Write a snapshot that contains only the subtree at `root` and its ancestors, and return its path.
 
     The other znodes are removed with ordinary delete requests. This advances the index past any
-    real log entry, so the
-    result is valid as a backup but not as the snapshot of an existing member.
+    real log entry, so the result is valid as a backup but not as the snapshot of an existing
+    member.
     """
     try:
         check_path(root)

@@ -71,8 +71,9 @@ def create(
 ) -> None:
     """Take a snapshot of the ensemble, verify it and store it.
 
-    Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*, AZURE_*), web identity or
-    instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL and, for a private CA, AWS_CA_BUNDLE.
+    Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*,
+    AZURE_*), web identity or instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL
+    and, for a private CA, AWS_CA_BUNDLE.
     """
     repository, name_in_url = open_repository(location)
     name = name or name_in_url
@@ -160,11 +161,11 @@ def restore(
 ) -> None:
     """Restore a backup as a new ensemble, or into a running one.
 
-    By default, an empty data directory becomes the first member of an ensemble with a new cluster ID. Start it, then
-    add the other members. Restored sessions remain until they expire.
+    By default, an empty data directory becomes the first member of an ensemble with a new cluster
+    ID. Start it, then add the other members. Restored sessions remain until they expire.
 
-    With --into, the znodes are copied into a running ensemble instead. This requires superuser credentials (--auth),
-    unless the command runs on a member's host.
+    With --into, the znodes are copied into a running ensemble instead. This requires superuser
+    credentials (--auth), unless the command runs on a member's host.
     """
     with progress_bar() as progress:
         if ensemble is not None:

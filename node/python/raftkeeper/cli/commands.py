@@ -25,7 +25,8 @@ ResultFileOption = Annotated[
 class OptionGroup:
     """Marks a parameter that is built from several options: `Annotated[T, OptionGroup(factory)]`.
 
-    The factory's keyword-only parameters become options of the command, and its result is passed as the parameter.
+    The factory's keyword-only parameters become options of the command, and its result is passed as
+    the parameter.
     """
 
     factory: Callable[..., object]

@@ -1,7 +1,7 @@
 """Connection options for the client port and the admin port.
 
-Their environment variables have a single underscore after RAFTKEEPER. The server reads only `RAFTKEEPER__*`, so both
-kinds can be set in the same environment.
+Their environment variables have a single underscore after RAFTKEEPER. The server reads only
+`RAFTKEEPER__*`, so both kinds can be set in the same environment.
 """
 
 from pathlib import Path

@@ -13,11 +13,11 @@ from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.recognition import check_stopped, load_most_recent, recognise
+from raftkeeper.migration.offline.detection import check_stopped, load_most_recent, detect_source
 from raftkeeper.migration.offline.report import Report
 from raftkeeper.migration.offline.source import Loaded, Source
 from raftkeeper.migration.offline.targets import (
-    REMAINS,
+    LEFTOVERS,
     check_empty,
     write_first_member,
     write_zookeeper,
@@ -66,11 +66,11 @@ def convert(
 ) -> None:
     """Convert another server's data to bootstrap a new ensemble.
 
-    Supports ZooKeeper 3.4 to 3.9, ClickHouse Keeper and RaftKeeper 2.x (C++). The format is detected automatically,
-    and the source is not modified.
+    Supports ZooKeeper 3.4 to 3.9, ClickHouse Keeper and RaftKeeper 2.x (C++). The format is
+    detected automatically, and the source is not modified.
 
-    Stop all members and pass all their directories. The most recent one is selected by term and log index (epoch and
-    zxid for ZooKeeper).
+    Stop all members and pass all their directories. The most recent one is selected by term and log
+    index (epoch and zxid for ZooKeeper).
     """
     if to is None and not dry_run:
         raise ConfigError(["pass the new data directory with --to, or use --dry-run"])
@@ -79,8 +79,8 @@ def convert(
     if to is not None:
         if to.resolve() in {path.resolve() for path in (*sources, *(log_dir or []))}:
             raise ConversionError(f"--to {to} is a source directory; choose an empty directory")
-        check_empty(to, *REMAINS)
-    members = [(data, recognise(data, logs)) for data, logs in directories]
+        check_empty(to, *LEFTOVERS)
+    members = [(data, detect_source(data, logs)) for data, logs in directories]
     if not dry_run:
         for _, source in members:
             check_stopped(source)
@@ -108,7 +108,8 @@ def export(
 ) -> None:
     """Export a node's data as a ZooKeeper 3.9 snapshot.
 
-    To start a ZooKeeper ensemble, give every member a copy. Sessions are exported too, and expire normally.
+    To start a ZooKeeper ensemble, give every member a copy. Sessions are exported too, and expire
+    normally.
     """
     check_empty(to)
     with progress_bar() as progress:

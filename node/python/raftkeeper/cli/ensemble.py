@@ -108,8 +108,9 @@ def add(
 ) -> None:
     """Add a node as a learner, which replicates but does not vote.
 
-    The node must be running with an empty data directory. The incarnation, zone and priority default to the values
-    that it reports. Once it has caught up, run `member promote` to make it a voter.
+    The node must be running with an empty data directory. The incarnation, zone and priority
+    default to the values that it reports. Once it has caught up, run `member promote` to make it a
+    voter.
     """
     body = _omit_none(
         address=address, incarnation=incarnation or None, zone=zone, priority=priority

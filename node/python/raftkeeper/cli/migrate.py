@@ -92,13 +92,15 @@ def migrate(
 ) -> None:
     """Copy the znodes of a live ensemble into RaftKeeper.
 
-    The source can be ZooKeeper, ClickHouse Keeper or RaftKeeper. --ca, --certificate and --key apply to the source.
+    The source can be ZooKeeper, ClickHouse Keeper or RaftKeeper. --ca, --certificate and --key
+    apply to the source.
 
-    After the initial copy, changes are replicated continuously. Once the writers have stopped, press Enter or send
-    SIGUSR1 to cut over; both sides are then compared. Before that, Ctrl-C interrupts the migration and --resume
-    continues it.
+    After the initial copy, changes are replicated continuously. Once the writers have stopped,
+    press Enter or send SIGUSR1 to cut over; both sides are then compared. Before that, Ctrl-C
+    interrupts the migration and --resume continues it.
 
-    Exits with 0 if the target matches the source, 1 if it does not, and 3 if interrupted before the cutover.
+    Exits with 0 if the target matches the source, 1 if it does not, and 3 if interrupted before the
+    cutover.
     """
     old = Server(source, parse_credentials(auth), build_tls(ca, certificate, key))
     credentials = parse_credentials(auth if target_auth is None else target_auth)

@@ -59,10 +59,12 @@ def recover(
 ) -> None:
     """Recover from permanent quorum loss, using one stopped member.
 
-    The member becomes the only member of an ensemble with a new cluster ID. Its entire log is applied, and a copy of
-    the old data is kept. Choose the member with the highest term and index in `raftkeeper data inspect`.
+    The member becomes the only member of an ensemble with a new cluster ID. Its entire log is
+    applied, and a copy of the old data is kept. Choose the member with the highest term and index
+    in `raftkeeper data inspect`.
 
-    Set ensemble.recovery = "EPOCH@ADDRESS" on all other nodes, so that those with old data cannot vote.
+    Set ensemble.recovery = "EPOCH@ADDRESS" on all other nodes, so that those with old data cannot
+    vote.
     """
     flags = {flag_name("storage", "data_dir"): str(data_dir)} if data_dir else {}
     settings = load_config(config, os.environ, flags)

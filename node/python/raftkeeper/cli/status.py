@@ -49,8 +49,9 @@ def status(
 ) -> None:
     """Show the health and the members of an ensemble.
 
-    One address is enough; the other members are discovered from it. This command uses the plaintext client port and
-    needs no admin token. It exits with 0 if the ensemble is healthy or degraded, and with 1 if it is unavailable.
+    One address is enough; the other members are discovered from it. This command uses the plaintext
+    client port and needs no admin token. It exits with 0 if the ensemble is healthy or degraded,
+    and with 1 if it is unavailable.
     """
     reports = probe_ensemble(parse_addresses(servers, "--server"), timeout_s)
     if not any(report.metrics for report in reports):

@@ -132,7 +132,8 @@ def list_children(
 def get(path: PathArgument, *, as_json: JsonOption = False, connection: Connection) -> None:
     """Print the data of a znode.
 
-    The data is written unmodified. With --json it is in `data_base64`, and also in `data` if it is valid UTF-8.
+    The data is written unmodified. With --json it is in `data_base64`, and also in `data` if it is
+    valid UTF-8.
     """
     with connection.session(path) as client:
         data, metadata = client.get(path)

@@ -191,10 +191,9 @@ class AdminClient:
         Retries are safe because the request carries a config index and a unique operation ID.
 
         If `config_index` is None, the change applies to the latest membership. That can change
-        automatically, for example when
-        the feature level is raised, in which case the request is retried with the new index. The
-        index is not refreshed once an
-        earlier attempt may have been applied.
+        automatically, for example when the feature level is raised, in which case the request is
+        retried with the new index. The index is not refreshed once an earlier attempt may have been
+        applied.
         """
         use_latest = config_index is None
         operation_id = str(uuid.uuid4())

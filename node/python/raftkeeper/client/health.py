@@ -1,6 +1,7 @@
 """Ensemble health checks over the client port.
 
-Only the four-letter commands `mntr` and `conf` are used, so this needs no admin token and also works against ZooKeeper.
+Only the four-letter commands `mntr` and `conf` are used, so this needs no admin token and also
+works against ZooKeeper.
 """
 
 import re

@@ -40,9 +40,8 @@ def encode_znode(path: str, head: ZnodeMetadata, content: bytes) -> Record:
     """Encode a znode from the responses to getACL (`head`) and to a later getData (`content`).
 
     The ACL version comes from the same response as the ACL, so a change between the two reads
-    alters the stamp later.
-    The counter comes from getData, because RaftKeeper 2.x omits deletions from the cversion in
-    getACL.
+    alters the stamp later. The counter comes from getData, because RaftKeeper 2.x omits deletions
+    from the cversion in getACL.
     """
     czxid, mzxid, ctime, mtime, version, cversion, _, _, _, children, pzxid = wire.STAT.unpack_from(
         content, len(content) - STAT_BYTES

@@ -312,9 +312,8 @@ class Migration:
         """Set a recursive watch on the source, or detect that it does not support them.
 
         ZooKeeper before 3.6 closes the connection. That counts only the second time, because one
-        loss may be unrelated.
-        RaftKeeper 2.x (C++) sends no response, which is detected when the next request's response
-        arrives first.
+        loss may be unrelated. RaftKeeper 2.x (C++) sends no response, which is detected when the
+        next request's response arrives first.
         """
         root = self._plan.root
         try:

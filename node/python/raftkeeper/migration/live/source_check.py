@@ -1,8 +1,9 @@
 """Protects the clients of a RaftKeeper 2.x source from the side effect of reading it.
 
-RaftKeeper 2.x consumes a zxid for each getACL, only on the member that serves it. The other members then reject that
-member's clients, which have seen a higher zxid than theirs. No other request returns an ACL, so the member must not
-have clients. Nothing here sends a request that consumes a zxid on one member only.
+RaftKeeper 2.x consumes a zxid for each getACL, only on the member that serves it. The other members
+then reject that member's clients, which have seen a higher zxid than theirs. No other request
+returns an ACL, so the member must not have clients. Nothing here sends a request that consumes a
+zxid on one member only.
 """
 
 import asyncio

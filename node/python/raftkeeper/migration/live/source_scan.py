@@ -44,7 +44,8 @@ async def find_late(
 ) -> tuple[list[str], int, list[str]]:
     """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone.
 
-    The third result is the znodes whose children changed after the zxid `since`. Stamps do not cover their counters.
+    The third result is the znodes whose children changed after the zxid `since`. Stamps do not
+    cover their counters.
     """
     sums = array("Q", bytes(8 * BUCKETS))
     parents: list[str] = []
@@ -80,8 +81,8 @@ async def _read_heads(
 ) -> dict[str, ZnodeMetadata | int]:
     """Return the head of each znode. With a ledger, only the Stat is reliable for a znode that was copied.
 
-    Its ACL need not be read again, because the stamp covers the ACL version. That allows multiRead, which is several
-    times faster, but has no getACL and returns the data.
+    Its ACL need not be read again, because the stamp covers the ACL version. That allows multiRead,
+    which is several times faster, but has no getACL and returns the data.
     """
     found: dict[str, ZnodeMetadata | int] = {}
     if ledger is not None and source.dialect.has_multi_read:

@@ -1,7 +1,8 @@
 """Makes znodes of the target equal to those of the source: the step that copying, following and restoring share.
 
-It reads the source, imports what it has read, and records in the ledger the digests of what was sent and of what the
-target has stored. The step is idempotent, so it can be repeated after a lost connection.
+It reads the source, imports what it has read, and records in the ledger the digests of what was
+sent and of what the target has stored. The step is idempotent, so it can be repeated after a lost
+connection.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -69,10 +70,8 @@ class TreeCopy:
         """Copy znodes that changed after the cutover, and return those that the target's clients also changed.
 
         Such conflicting znodes are not overwritten. Nothing is deleted, because the target may have
-        new children there.
-        A znode also counts as changed if its sequence counter is lower on the target, because
-        ZooKeeper sends no
-        events for children that the watcher may not read.
+        new children there. A znode also counts as changed if its sequence counter is lower on the
+        target, because ZooKeeper sends no events for children that the watcher may not read.
         """
         stamps = {
             path: d >> import_format.STAMP_SHIFT for path, d in self._ledger.find(paths).items()

@@ -1,10 +1,9 @@
-"""Offline migration: converts another server's data directory (`data convert`), and exports to ZooKeeper (`data export`).
+"""Offline migration: `data convert` from other servers, and `data export` to ZooKeeper.
 
 ZooKeeper's files are parsed in Rust, because they may hold ten million znodes. Python locates and
-decompresses them,
-selects the snapshot and logs, and builds the report. ClickHouse Keeper and RaftKeeper 2.x (C++)
-each have several format
-versions, which are parsed in Python at a few microseconds per znode.
+decompresses them, selects the snapshot and logs, and builds the report. ClickHouse Keeper and
+RaftKeeper 2.x (C++) each have several format versions, which are parsed in Python at a few
+microseconds per znode.
 
     files ─► chunks of bytes (Python) ─► StateImport (Rust) ─► tree ─► data directory
 

@@ -6,9 +6,8 @@
               newer releases append: time i64, zxid i64, digest version u8, digest u64, more
 
 Numbers are little-endian, except in the wire format. A record that repeats an index supersedes that
-entry and all later
-ones (a new leader overwrote them). The files are therefore read twice, first to find the records
-that are still valid.
+entry and all later ones (a new leader overwrote them). The files are therefore read twice, first to
+find the records that are still valid.
 """
 
 import re
@@ -25,7 +24,7 @@ from raftkeeper.migration.offline.clickhouse_compression import uncompress_log
 from raftkeeper.migration.offline.content import (
     RECORD_BYTES_MAX,
     Content,
-    DamagedFile,
+    CorruptFile,
     Progress,
     ignore_progress,
 )
@@ -60,7 +59,7 @@ class LogRecord:
 def read_changelogs(
     files: Sequence[Path],
     after: int,
-    remarks: list[str],
+    warnings: list[str],
     *,
     needed: int = 0,
     progress: Progress = ignore_progress,
@@ -77,15 +76,15 @@ def read_changelogs(
         needed: The index that the log must reach.
         progress: Receives the number of bytes read.
     """
-    live = _find_live_records(files, remarks)
+    live = _find_live_records(files, warnings)
     first = live.first
     slot = after + 1 - first
     if live.ordinals and first > after + 1:
         message = f"the log starts at entry {first}, but the snapshot ends at entry {after}"
-        raise DamagedFile(files[0], 0, message)
+        raise CorruptFile(files[0], 0, message)
     if max(after, first + len(live.ordinals) - 1) < needed:
         message = f"the log does not reach entry {needed}, which a newer snapshot contains"
-        raise DamagedFile(files[-1] if files else "the log", 0, message)
+        raise CorruptFile(files[-1] if files else "the log", 0, message)
     for number, (content, record) in enumerate(_read_records(files, [], progress)):
         if slot >= len(live.ordinals):
             return
@@ -95,12 +94,12 @@ def read_changelogs(
                 try:
                     yield _parse_request(record)
                 except (ValueError, struct.error) as error:
-                    raise content.damaged(f"cannot decode entry {record.index}: {error}") from error
+                    raise content.corrupt(f"cannot decode entry {record.index}: {error}") from error
 
 
 def read_positions(log: Path) -> Iterator[tuple[int, int]]:
     """Yield (term, index) of each record. Stops at corruption, which `read_changelogs` reports."""
-    with suppress(DamagedFile):
+    with suppress(CorruptFile):
         for _, record in _read_records([log], [], ignore_progress):
             yield record.term, record.index
 
@@ -113,15 +112,15 @@ class _LiveRecords:
     """For each index from `first` on, the position in the files of the record that is valid for it."""
 
 
-def _find_live_records(files: Sequence[Path], remarks: list[str]) -> _LiveRecords:
+def _find_live_records(files: Sequence[Path], warnings: list[str]) -> _LiveRecords:
     found = _LiveRecords(0, array("Q"))
-    for number, (content, record) in enumerate(_read_records(files, remarks, ignore_progress)):
+    for number, (content, record) in enumerate(_read_records(files, warnings, ignore_progress)):
         if not found.ordinals:
             found.first = record.index
         slot = record.index - found.first
         if slot > len(found.ordinals):
             expected = found.first + len(found.ordinals)
-            raise content.damaged(
+            raise content.corrupt(
                 f"gap in the log: expected entry {expected}, found {record.index}"
             )
         if slot < 0:
@@ -132,21 +131,21 @@ def _find_live_records(files: Sequence[Path], remarks: list[str]) -> _LiveRecord
 
 
 def _read_records(
-    files: Sequence[Path], remarks: list[str], progress: Progress
+    files: Sequence[Path], warnings: list[str], progress: Progress
 ) -> Iterator[tuple[Content, LogRecord]]:
     """Yield all records. A torn record at the end is skipped if no valid record follows it."""
     for path in files:
         is_last = path == files[-1]
-        content = Content(path, uncompress_log(path, progress, may_be_cut=is_last))
+        content = Content(path, uncompress_log(path, progress, may_be_truncated=is_last))
         while not content.is_at_end():
             try:
                 record = content.take(_parse_record)
-            except DamagedFile:
+            except CorruptFile:
                 rest = content.take_rest()
                 if not _is_end(rest, is_last=is_last):
                     raise
                 if rest.strip(b"\0"):
-                    remarks.append(f"{path}: skipped the incomplete last entry")
+                    warnings.append(f"{path}: skipped the incomplete last entry")
                 break
             yield content, record
 
@@ -161,16 +160,16 @@ def _is_end(rest: bytes, *, is_last: bool) -> bool:
     return is_last and not any(_is_record(rest, start.start()) for start in starts)
 
 
-def _is_record(data: bytes, at: int) -> bool:
+def _is_record(data: bytes, pos: int) -> bool:
     try:
-        return bool(_parse_record(data, at))
+        return bool(_parse_record(data, pos))
     except (ValueError, IndexError, struct.error):
         return False
 
 
-def _parse_record(data: bytes, at: int) -> tuple[LogRecord, int]:
-    (checksum,) = _CHECKSUM.unpack_from(data, at)
-    start = at + _CHECKSUM.size
+def _parse_record(data: bytes, pos: int) -> tuple[LogRecord, int]:
+    (checksum,) = _CHECKSUM.unpack_from(data, pos)
+    start = pos + _CHECKSUM.size
     version, index, term, kind, length = _HEADER.unpack_from(data, start)
     if version > VERSION_MAX or index == 0 or length > RECORD_BYTES_MAX:
         raise ValueError("invalid changelog record header")

@@ -17,10 +17,10 @@ from clickhouse_cityhash.cityhash import CityHash128
 from raftkeeper.migration.offline.content import (
     RECORD_BYTES_MAX,
     Content,
-    DamagedFile,
+    CorruptFile,
     Progress,
     ignore_progress,
-    read_pieces,
+    read_chunks,
 )
 from raftkeeper.storage.snapshot_file import decompress_frame
 
@@ -29,7 +29,7 @@ ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 CHUNKED_MAGIC = b"CKFS"
 """Magic bytes of a snapshot format that was proposed for ClickHouse but not released."""
 
-ZSTD_PIECE_BYTES = 8 * 1024
+ZSTD_CHUNK_BYTES = 8 * 1024
 """Input chunk size for zstd. It is small because the output can be ten thousand times larger."""
 
 LZ4, ZSTD, PLAIN = 0x82, 0x90, 0x02
@@ -42,7 +42,7 @@ def uncompress(path: Path, progress: Progress = ignore_progress) -> Iterator[byt
     with path.open("rb") as file:
         start = file.read(len(ZSTD_MAGIC))
     if start == CHUNKED_MAGIC:
-        raise DamagedFile(
+        raise CorruptFile(
             path, 0, "chunked snapshots are not supported; no ClickHouse release writes them"
         )
     if start == ZSTD_MAGIC:
@@ -56,7 +56,7 @@ def uncompress_log(
     """Yield the content of a zstd or uncompressed changelog. A killed server leaves its last one truncated."""
     if path.suffix == ".zstd":
         return _uncompress_zstd(path, progress, may_be_truncated=may_be_truncated)
-    return read_pieces(path, progress)
+    return read_chunks(path, progress)
 
 
 def _uncompress_zstd(
@@ -64,30 +64,30 @@ def _uncompress_zstd(
 ) -> Iterator[bytes]:
     """Decompress one or more concatenated frames."""
     frame, offset = zstandard.ZstdDecompressor().decompressobj(), 0
-    for piece in read_pieces(path, progress, ZSTD_PIECE_BYTES):
-        rest = piece
+    for chunk in read_chunks(path, progress, ZSTD_CHUNK_BYTES):
+        rest = chunk
         while rest:
             if frame.eof:
                 frame = zstandard.ZstdDecompressor().decompressobj()
             try:
                 yield frame.decompress(rest)
             except zstandard.ZstdError as error:
-                raise DamagedFile(path, offset, f"cannot decompress: {error}") from error
+                raise CorruptFile(path, offset, f"cannot decompress: {error}") from error
             rest = frame.unused_data
-        offset += len(piece)
+        offset += len(chunk)
     if not frame.eof and not may_be_truncated:
-        raise DamagedFile(path, offset, "the compressed stream is truncated")
+        raise CorruptFile(path, offset, "the compressed stream is truncated")
 
 
 def _uncompress_blocks(path: Path, progress: Progress) -> Iterator[bytes]:
-    content = Content(path, read_pieces(path, progress))
+    content = Content(path, read_chunks(path, progress))
     while not content.is_at_end():
         yield content.take(_parse_block)
 
 
-def _parse_block(data: bytes, at: int) -> tuple[bytes, int]:
-    high, low = _HASH.unpack_from(data, at)
-    start = at + _HASH.size
+def _parse_block(data: bytes, pos: int) -> tuple[bytes, int]:
+    high, low = _HASH.unpack_from(data, pos)
+    start = pos + _HASH.size
     method, length, content_length = _HEADER.unpack_from(data, start)
     if method not in {LZ4, ZSTD, PLAIN} or not _HEADER.size <= length <= RECORD_BYTES_MAX:
         raise ValueError("invalid ClickHouse block header")

@@ -6,8 +6,7 @@
     [cluster configuration]
 
 Fields marked [n: ...] exist from version n on. Before version 5, the zxid is the last index. The
-digest is not
-verified, because older releases computed it differently.
+digest is not verified, because older releases computed it differently.
 """
 
 import struct
@@ -50,7 +49,7 @@ def read_snapshot(path: Path, progress: Progress = ignore_progress) -> Iterator[
     content = Content(path, uncompress(path, progress))
     (version,) = content.take(_take_byte)
     if version > VERSION_MAX:
-        raise content.damaged(
+        raise content.corrupt(
             f"unsupported snapshot version {version}; the newest supported is {VERSION_MAX}"
         )
     index, term = content.take(_parse_raft_snapshot)
@@ -72,7 +71,7 @@ def read_snapshot(path: Path, progress: Progress = ignore_progress) -> Iterator[
     if not content.is_at_end():
         content.take(_parse_string)
     if not content.is_at_end():
-        raise content.damaged("unexpected data after the end of the snapshot")
+        raise content.corrupt("unexpected data after the end of the snapshot")
 
 
 def _read_znodes(content: Content, version: int) -> Iterator[Record]:
@@ -100,18 +99,18 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
     czxid = (version > 0) + (version < 6)  # index of the first stat field
     pzxid = czxid + 9 + (version < 6)
 
-    def parse(data: bytes, at: int) -> tuple[tuple[Znode, tuple[AclEntry, ...]], int]:
-        path, at = _parse_string(data, at)
-        value, at = _parse_string(data, at)
+    def parse(data: bytes, pos: int) -> tuple[tuple[Znode, tuple[AclEntry, ...]], int]:
+        path, pos = _parse_string(data, pos)
+        value, pos = _parse_string(data, pos)
         entries: tuple[AclEntry, ...] = ()
         if version == 0:
-            entries, at = _parse_entries(data, at)
-        found = numbers.unpack_from(data, at)
-        at += numbers.size
+            entries, pos = _parse_entries(data, pos)
+        found = numbers.unpack_from(data, pos)
+        pos += numbers.size
         owner = found[czxid + 7]
         if version >= 8 and found[-1]:
-            (ttl_ms,) = _I64.unpack_from(data, at)
-            owner, at = TTL_OWNER + ttl_ms, at + _I64.size
+            (ttl_ms,) = _I64.unpack_from(data, pos)
+            owner, pos = TTL_OWNER + ttl_ms, pos + _I64.size
         acl = found[0] if version > 0 and found[0] != _OPEN_BEFORE_7 else OPEN
         znode = Znode(
             path.decode(),
@@ -128,13 +127,13 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
             owner,
             found[pzxid + 1] if owner <= 0 else 0,  # unused for ephemeral znodes
         )
-        return (znode, entries), at
+        return (znode, entries), pos
 
     return parse
 
 
-def _parse_raft_snapshot(data: bytes, at: int) -> tuple[tuple[int, int], int]:
-    inner, end = _parse_string(data, at)
+def _parse_raft_snapshot(data: bytes, pos: int) -> tuple[tuple[int, int], int]:
+    inner, end = _parse_string(data, pos)
     if len(inner) < _RAFT_SNAPSHOT.size:
         raise ValueError("the snapshot metadata has no last log index")
     _, index, term = _RAFT_SNAPSHOT.unpack_from(inner)
@@ -142,60 +141,60 @@ def _parse_raft_snapshot(data: bytes, at: int) -> tuple[tuple[int, int], int]:
 
 
 def _acl_list_parser(number: struct.Struct) -> Parser[AclList]:
-    def parse(data: bytes, at: int) -> tuple[AclList, int]:
-        (found,) = number.unpack_from(data, at)
-        entries, at = _parse_entries(data, at + number.size)
-        return AclList(found, entries), at
+    def parse(data: bytes, pos: int) -> tuple[AclList, int]:
+        (found,) = number.unpack_from(data, pos)
+        entries, pos = _parse_entries(data, pos + number.size)
+        return AclList(found, entries), pos
 
     return parse
 
 
-def _parse_entries(data: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
-    (count,) = _U64.unpack_from(data, at)
-    at += _U64.size
+def _parse_entries(data: bytes, pos: int) -> tuple[tuple[AclEntry, ...], int]:
+    (count,) = _U64.unpack_from(data, pos)
+    pos += _U64.size
     entries = []
     for _ in range(count):
-        (permissions,) = _PERMISSIONS.unpack_from(data, at)
-        identity, at = _parse_identity(data, at + _PERMISSIONS.size)
+        (permissions,) = _PERMISSIONS.unpack_from(data, pos)
+        identity, pos = _parse_identity(data, pos + _PERMISSIONS.size)
         entries.append(AclEntry(permissions, identity))
-    return tuple(entries), at
+    return tuple(entries), pos
 
 
-def _parse_session(data: bytes, at: int) -> tuple[Session, int]:
-    session, at = _parse_session_0(data, at)
-    (count,) = _U64.unpack_from(data, at)
-    at += _U64.size
+def _parse_session(data: bytes, pos: int) -> tuple[Session, int]:
+    session, pos = _parse_session_0(data, pos)
+    (count,) = _U64.unpack_from(data, pos)
+    pos += _U64.size
     identities = []
     for _ in range(count):
-        identity, at = _parse_identity(data, at)
+        identity, pos = _parse_identity(data, pos)
         identities.append(identity)
-    return session._replace(identities=tuple(identities)), at
+    return session._replace(identities=tuple(identities)), pos
 
 
-def _parse_session_0(data: bytes, at: int) -> tuple[Session, int]:
-    (number,), (timeout_ms,) = _I64.unpack_from(data, at), _I64.unpack_from(data, at + 8)
-    return Session(number, timeout_ms, ()), at + 16
+def _parse_session_0(data: bytes, pos: int) -> tuple[Session, int]:
+    (number,), (timeout_ms,) = _I64.unpack_from(data, pos), _I64.unpack_from(data, pos + 8)
+    return Session(number, timeout_ms, ()), pos + 16
 
 
-def _parse_identity(data: bytes, at: int) -> tuple[AuthIdentity, int]:
-    scheme, at = _parse_string(data, at)
-    name, at = _parse_string(data, at)
-    return AuthIdentity(scheme.decode(), name.decode()), at
+def _parse_identity(data: bytes, pos: int) -> tuple[AuthIdentity, int]:
+    scheme, pos = _parse_string(data, pos)
+    name, pos = _parse_string(data, pos)
+    return AuthIdentity(scheme.decode(), name.decode()), pos
 
 
-def _parse_string(data: bytes, at: int) -> tuple[bytes, int]:
-    length = data[at]
-    at += 1
+def _parse_string(data: bytes, pos: int) -> tuple[bytes, int]:
+    length = data[pos]
+    pos += 1
     if length > 0x7F:
         length &= 0x7F
         for shift in range(7, 64, 7):
-            byte = data[at]
-            at += 1
+            byte = data[pos]
+            pos += 1
             length |= (byte & 0x7F) << shift
             if byte < 0x80:
                 break
     if length > RECORD_BYTES_MAX:
         raise ValueError(f"invalid string length {length}")
-    if at + length > len(data):
+    if pos + length > len(data):
         raise IndexError
-    return data[at : at + length], at + length
+    return data[pos : pos + length], pos + length

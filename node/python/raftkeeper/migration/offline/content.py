@@ -1,8 +1,8 @@
 """Incremental parsing of a file, with a buffer that grows only to the size of the longest record.
 
 A parser takes a buffer and a position, and returns a value and the next position. If it raises
-IndexError or
-struct.error, more data is read and it is called again. ValueError means that the data is corrupt.
+IndexError or struct.error, more data is read and it is called again. ValueError means that the data
+is corrupt.
 """
 
 import struct
@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
 
-PIECE_BYTES = 1 << 20
+CHUNK_BYTES = 1 << 20
 """Size of each read from a file."""
 
 RECORD_BYTES_MAX = 256 << 20
@@ -24,11 +24,11 @@ class ConversionError(Exception):
     """A conversion failed. The message is written for the user."""
 
 
-class Damaged(ConversionError):
+class CorruptData(ConversionError):
     """The source data is corrupt."""
 
 
-class DamagedFile(Damaged):
+class CorruptFile(CorruptData):
     """A source file is corrupt at a known offset."""
 
     def __init__(self, path: object, offset: int, reason: str) -> None:
@@ -42,64 +42,64 @@ Parser = Callable[[bytes, int], tuple[T, int]]
 class Content:
     """Parses records from a stream of chunks. Offsets refer to the decompressed data."""
 
-    def __init__(self, path: Path, pieces: Iterator[bytes]) -> None:
+    def __init__(self, path: Path, chunks: Iterator[bytes]) -> None:
         self.path = path
-        self._pieces = pieces
+        self._chunks = chunks
         self._buffer = b""
-        self._at = 0
+        self._pos = 0
         self._discarded = 0
         """Number of bytes dropped from the front of the buffer."""
 
     @property
     def offset(self) -> int:
-        return self._discarded + self._at
+        return self._discarded + self._pos
 
     def take(self, parse: Parser[T]) -> T:
         """Parse the next value. Raises CorruptFile if the data is truncated or invalid."""
         while True:
             try:
-                value, self._at = parse(self._buffer, self._at)
+                value, self._pos = parse(self._buffer, self._pos)
                 return value
             except (IndexError, struct.error):
                 if not self._read_more():
-                    raise self.damaged(
+                    raise self.corrupt(
                         "unexpected end of file: it is truncated, or a length field is corrupt"
                     ) from None
             except ValueError as error:
-                raise self.damaged(str(error)) from error
+                raise self.corrupt(str(error)) from error
 
     def peek(self, length: int) -> bytes:
         """Return up to `length` bytes without consuming them."""
-        while len(self._buffer) - self._at < length and self._read_more():
+        while len(self._buffer) - self._pos < length and self._read_more():
             pass
-        return self._buffer[self._at : self._at + length]
+        return self._buffer[self._pos : self._pos + length]
 
     def is_at_end(self) -> bool:
-        return self._at == len(self._buffer) and not self._read_more()
+        return self._pos == len(self._buffer) and not self._read_more()
 
     def take_rest(self) -> bytes:
         """Consume and return the remaining data, reading at most about RECORD_BYTES_MAX."""
-        while len(self._buffer) - self._at < RECORD_BYTES_MAX and self._read_more():
+        while len(self._buffer) - self._pos < RECORD_BYTES_MAX and self._read_more():
             pass
-        rest, self._at = self._buffer[self._at :], len(self._buffer)
+        rest, self._pos = self._buffer[self._pos :], len(self._buffer)
         return rest
 
-    def damaged(self, reason: str) -> DamagedFile:
-        return DamagedFile(self.path, self.offset, reason)
+    def corrupt(self, reason: str) -> CorruptFile:
+        return CorruptFile(self.path, self.offset, reason)
 
     def _read_more(self) -> bool:
         """Double the buffered data, so that a long record is not copied once per chunk."""
-        rest = self._buffer[self._at :]
+        rest = self._buffer[self._pos :]
         if len(rest) > RECORD_BYTES_MAX:
-            raise self.damaged("invalid record: longer than {RECORD_BYTES_MAX} bytes")
-        wanted, gathered = max(PIECE_BYTES, len(rest)), [rest]
-        while wanted > 0 and (piece := next(self._pieces, None)) is not None:
-            gathered.append(piece)
-            wanted -= len(piece)
+            raise self.corrupt("invalid record: longer than {RECORD_BYTES_MAX} bytes")
+        wanted, gathered = max(CHUNK_BYTES, len(rest)), [rest]
+        while wanted > 0 and (chunk := next(self._chunks, None)) is not None:
+            gathered.append(chunk)
+            wanted -= len(chunk)
         if len(gathered) == 1:
             return False
-        self._discarded += self._at
-        self._buffer, self._at = b"".join(gathered), 0
+        self._discarded += self._pos
+        self._buffer, self._pos = b"".join(gathered), 0
         return True
 
 
@@ -107,15 +107,15 @@ def ignore_progress(_: int) -> None:
     """Discard a progress report."""
 
 
-def read_pieces(
-    path: Path, progress: Progress = ignore_progress, piece_bytes: int = PIECE_BYTES
+def read_chunks(
+    path: Path, progress: Progress = ignore_progress, chunk_bytes: int = CHUNK_BYTES
 ) -> Iterator[bytes]:
     """Yield a file's raw content in chunks."""
     try:
         with path.open("rb") as file:
-            while piece := file.read(piece_bytes):
-                progress(len(piece))
-                yield piece
+            while chunk := file.read(chunk_bytes):
+                progress(len(chunk))
+                yield chunk
     except OSError as error:
         raise ConversionError(f"cannot read {path}: {error.strerror}") from error
 
@@ -124,7 +124,7 @@ def unpacker(layout: str) -> Parser[tuple[int, ...]]:
     """Return a parser for the given `struct` layout."""
     numbers = struct.Struct(layout)
 
-    def parse(data: bytes, at: int) -> tuple[tuple[int, ...], int]:
-        return numbers.unpack_from(data, at), at + numbers.size
+    def parse(data: bytes, pos: int) -> tuple[tuple[int, ...], int]:
+        return numbers.unpack_from(data, pos), pos + numbers.size
 
     return parse

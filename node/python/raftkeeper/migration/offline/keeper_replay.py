@@ -1,10 +1,9 @@
 """Builds a RaftKeeper state from the records of ClickHouse Keeper or RaftKeeper 2.x (C++).
 
 Their logs contain requests, not results. Both servers assign session IDs during execution, and
-RaftKeeper 2.x also
-assigns zxids then; the replay does the same. Znode requests are executed by our own state machine.
-If a request's result
-could have been different on the old server, the conversion fails.
+RaftKeeper 2.x also assigns zxids then; the replay does the same. Znode requests are executed by our
+own state machine. If a request's result could have been different on the old server, the conversion
+fails.
 """
 
 import base64
@@ -40,8 +39,7 @@ IN_MULTI = WRITES - {SET_ACL, MULTI, REMOVE_RECURSIVE} | {CHECK, CHECK_NOT_EXIST
 """Operations that can be replayed inside a multi.
 
 A recursive delete cannot, because its result for a missing znode depends on the server's release.
-Neither can a check of
-a full Stat (504), which depends on how the server counted children.
+Neither can a check of a full Stat (504), which depends on how the server counted children.
 """
 
 READS = {3, 4, 6, 8, 9, 11, 12, CHECK, 17, 18, 22, 101, 103, 104, 105, 106, 107}
@@ -55,8 +53,7 @@ DETERMINISTIC_RESULTS = {0, -101, -103, -108, -110, -111}
 """Success, and the errors that depend only on the tree.
 
 Other errors may not have occurred on the old server: its superuser is unknown, and it accepts more
-names and ACLs than
-ZooKeeper does.
+names and ACLs than ZooKeeper does.
 """
 
 SCHEMES = {b"world", b"auth", b"digest"}
@@ -116,7 +113,7 @@ class Replay:
         self._time_ms = 0
         """The latest znode mtime. It is used for requests of old ClickHouse releases, which have no timestamp."""
 
-    def take_snapshot(self, records: Iterable[Record]) -> None:
+    def apply_snapshot(self, records: Iterable[Record]) -> None:
         """Apply all records of a snapshot."""
         znodes: list[PlainZnode] = []
         for record in self._without_server_znodes(records):
@@ -135,7 +132,7 @@ class Replay:
                 self.snapshot_position = record.term, record.log_index
         self._state.put_znodes(znodes)
 
-    def take_log(self, requests: Iterable[LogRequest]) -> None:
+    def apply_log(self, requests: Iterable[LogRequest]) -> None:
         """Apply logged requests in order."""
         for request in requests:
             try:
@@ -235,15 +232,15 @@ class Replay:
 
     def _authenticate(self, request: LogRequest) -> None:
         """Apply an auth request (kind i32, scheme, credentials). Both servers support only the digest scheme."""
-        scheme, at = _parse_string(request.body, _LENGTH.size)
-        credentials, _ = _parse_string(request.body, at)
+        scheme, pos = _parse_string(request.body, _LENGTH.size)
+        credentials, _ = _parse_string(request.body, pos)
         if scheme != b"digest" or credentials.count(b":") != 1:
             return
         hashed = base64.b64encode(hashlib.sha1(credentials, usedforsecurity=False).digest())
-        who = AuthIdentity("digest", f"{credentials.partition(b':')[0].decode()}:{hashed.decode()}")
+        identity = AuthIdentity("digest", f"{credentials.partition(b':')[0].decode()}:{hashed.decode()}")
         known = self._sessions[request.session]
-        if who not in known:
-            self._sessions[request.session] = (*known, who)
+        if identity not in known:
+            self._sessions[request.session] = (*known, identity)
 
 
 def _unsupported(request: LogRequest, op: int) -> ConversionError:
@@ -262,7 +259,7 @@ def _encode_acl(entries: Sequence[AclEntry]) -> bytes:
     out = [_LENGTH.pack(len(entries))]
     for entry in entries:
         out.append(_LENGTH.pack(entry.permissions))
-        for text in entry.who:
+        for text in entry.identity:
             encoded = text.encode()
             out += [_LENGTH.pack(len(encoded)), encoded]
     return b"".join(out)
@@ -270,21 +267,21 @@ def _encode_acl(entries: Sequence[AclEntry]) -> bytes:
 
 def _check_multi(request: LogRequest, uncertain_roots: set[str]) -> None:
     """Check that every operation in a multi can be replayed faithfully."""
-    body, at = request.body, 0
+    body, pos = request.body, 0
     while True:
-        op, is_end, _ = _MULTI_HEADER.unpack_from(body, at)
-        at += _MULTI_HEADER.size
+        op, is_end, _ = _MULTI_HEADER.unpack_from(body, pos)
+        pos += _MULTI_HEADER.size
         if is_end:
             return
         if op not in IN_MULTI:
             raise _unsupported(request, op)
-        at = _check_operation(request, at, op, uncertain_roots)
+        pos = _check_operation(request, pos, op, uncertain_roots)
 
 
-def _check_operation(request: LogRequest, at: int, op: int, uncertain_roots: set[str]) -> int:
+def _check_operation(request: LogRequest, pos: int, op: int, uncertain_roots: set[str]) -> int:
     """Check one operation, and return the position where it ends."""
     body = request.body
-    encoded, at = _parse_string(body, at)
+    encoded, pos = _parse_string(body, pos)
     path = encoded.decode(errors="replace")
     if "/".join(path.split("/", 2)[:2]) in uncertain_roots:
         raise _ambiguous(
@@ -292,22 +289,22 @@ def _check_operation(request: LogRequest, at: int, op: int, uncertain_roots: set
         )
     has_path_only = op in {DELETE, CHECK, CHECK_NOT_EXISTS, TRY_REMOVE, REMOVE_RECURSIVE}
     if not has_path_only and op != SET_ACL:
-        _, at = _parse_string(body, at)
+        _, pos = _parse_string(body, pos)
     if not has_path_only and op != SET_DATA:
-        (count,) = _LENGTH.unpack_from(body, at)
-        at += _LENGTH.size
+        (count,) = _LENGTH.unpack_from(body, pos)
+        pos += _LENGTH.size
         for _ in range(count):
-            scheme, at = _parse_string(body, at + _LENGTH.size)
+            scheme, pos = _parse_string(body, pos + _LENGTH.size)
             if scheme not in SCHEMES:
                 raise _ambiguous(request, "has an ACL scheme that the old server did not support")
-            _, at = _parse_string(body, at)
-    return at + (12 if op == CREATE_TTL else 4)
+            _, pos = _parse_string(body, pos)
+    return pos + (12 if op == CREATE_TTL else 4)
 
 
-def _parse_string(body: bytes, at: int) -> tuple[bytes, int]:
-    (length,) = _LENGTH.unpack_from(body, at)
-    at += _LENGTH.size
-    end = at + max(length, 0)
+def _parse_string(body: bytes, pos: int) -> tuple[bytes, int]:
+    (length,) = _LENGTH.unpack_from(body, pos)
+    pos += _LENGTH.size
+    end = pos + max(length, 0)
     if end > len(body):
         raise ValueError(f"invalid string length {length} in a request")
-    return body[at:end], end
+    return body[pos:end], end

@@ -1,8 +1,7 @@
-"""Finds and loads the data of ClickHouse Keeper or RaftKeeper 2.x (C++): the newest valid snapshot and the log after it.
+"""Finds and loads the snapshot and log of ClickHouse Keeper or RaftKeeper 2.x (C++).
 
 The names of their snapshot and log directories are configurable, so the given directories and their
-immediate
-subdirectories are searched.
+immediate subdirectories are searched.
 """
 
 import filecmp
@@ -22,14 +21,14 @@ from raftkeeper.migration.offline import (
     raftkeeper_cpp_snapshot,
 )
 from raftkeeper.migration.offline.clickhouse_changelog import read_changelogs
-from raftkeeper.migration.offline.content import ConversionError, Damaged, Progress
+from raftkeeper.migration.offline.content import ConversionError, CorruptData, Progress
 from raftkeeper.migration.offline.keeper_replay import Replay
 from raftkeeper.migration.offline.raftkeeper_cpp_log import read_last_committed, read_log
 from raftkeeper.migration.offline.records import LogRequest, Record, SnapshotHeader, Znode
 from raftkeeper.migration.offline.source import (
     Loaded,
     Position,
-    Unchanged,
+    ChangeDetector,
     new_state,
     reject_reserved,
 )
@@ -81,13 +80,13 @@ class _Reader(Protocol):
     first_zxid: int
 
     def snapshot(
-        self, files: SnapshotFiles, remarks: list[str], progress: Progress
+        self, files: SnapshotFiles, warnings: list[str], progress: Progress
     ) -> Iterator[Record]: ...
 
     def positions(self, log: Path) -> Iterator[tuple[int, int]]: ...
 
     def log(
-        self, files: ServerFiles, after: int, remarks: list[str], progress: Progress
+        self, files: ServerFiles, after: int, warnings: list[str], progress: Progress
     ) -> Iterator[LogRequest]: ...
 
 
@@ -96,7 +95,7 @@ class _ClickhouseReader:
     first_zxid = 1
 
     def snapshot(
-        self, files: SnapshotFiles, remarks: list[str], progress: Progress
+        self, files: SnapshotFiles, warnings: list[str], progress: Progress
     ) -> Iterator[Record]:
         return clickhouse_snapshot.read_snapshot(files.files[0], progress)
 
@@ -104,9 +103,9 @@ class _ClickhouseReader:
         return clickhouse_changelog.read_positions(log)
 
     def log(
-        self, files: ServerFiles, after: int, remarks: list[str], progress: Progress
+        self, files: ServerFiles, after: int, warnings: list[str], progress: Progress
     ) -> Iterator[LogRequest]:
-        return read_changelogs(files.logs, after, remarks, needed=files.needed, progress=progress)
+        return read_changelogs(files.logs, after, warnings, needed=files.needed, progress=progress)
 
 
 class _RaftkeeperReader:
@@ -114,13 +113,13 @@ class _RaftkeeperReader:
     first_zxid = 0
 
     def snapshot(
-        self, files: SnapshotFiles, remarks: list[str], progress: Progress
+        self, files: SnapshotFiles, warnings: list[str], progress: Progress
     ) -> Iterator[Record]:
         yield from raftkeeper_cpp_snapshot.read_snapshot(
             files.files, files.index, files.term, progress
         )
-        if not raftkeeper_cpp_snapshot.counts_its_objects(files.files[0]):
-            remarks.append(
+        if not raftkeeper_cpp_snapshot.has_object_count(files.files[0]):
+            warnings.append(
                 f"{files.files[0]} predates release 2.2 and has no object count, so missing "
                 "files cannot be detected; compare the number of znodes with the old server"
             )
@@ -129,7 +128,7 @@ class _RaftkeeperReader:
         return raftkeeper_cpp_log.read_positions(log)
 
     def log(
-        self, files: ServerFiles, after: int, remarks: list[str], progress: Progress
+        self, files: ServerFiles, after: int, warnings: list[str], progress: Progress
     ) -> Iterator[LogRequest]:
         last = read_last_committed(files.committed) if files.committed else None
         yield from read_log(files.logs, after, last, needed=files.needed, progress=progress)
@@ -138,7 +137,7 @@ class _RaftkeeperReader:
         replayed_index = max(last, files.needed)
         _, written = _find_last_position(self, files.logs)
         if written > replayed_index:
-            remarks.append(
+            warnings.append(
                 f"skipped entries {replayed_index + 1} to {written}, which {files.committed} "
                 "does not mark as committed. They may have been acknowledged to clients; to "
                 "keep them, start the old servers, stop them cleanly, and convert again"
@@ -151,18 +150,18 @@ class KeeperSource:
     def __init__(self, files: ServerFiles, reader: _Reader) -> None:
         self._files = files
         self._reader = reader
-        folders = {path.parent for path in files.logs}
-        folders |= {path.parent for snapshot in files.snapshots for path in snapshot.files}
-        self.folders = tuple(sorted(folders))
-        self._unchanged = Unchanged(self.folders)
+        directories = {path.parent for path in files.logs}
+        directories |= {path.parent for snapshot in files.snapshots for path in snapshot.files}
+        self.directories = tuple(sorted(directories))
+        self._change_detector = ChangeDetector(self.directories)
 
     @classmethod
-    def find(cls, folder: Path, log_folder: Path | None = None) -> "KeeperSource | None":
+    def find(cls, directory: Path, log_directory: Path | None = None) -> "KeeperSource | None":
         """Return the source in these directories, or None if they contain no matching files."""
-        folders = (folder, log_folder or folder)
-        if clickhouse := find_clickhouse_files(*folders):
+        directories = (directory, log_directory or directory)
+        if clickhouse := find_clickhouse_files(*directories):
             return cls(clickhouse, _ClickhouseReader())
-        raftkeeper = find_raftkeeper_files(*folders)
+        raftkeeper = find_raftkeeper_files(*directories)
         return cls(raftkeeper, _RaftkeeperReader()) if raftkeeper else None
 
     @property
@@ -185,24 +184,24 @@ class KeeperSource:
 
         Raises CorruptData if the files are incomplete.
         """
-        remarks: list[str] = []
-        state, replay, snapshot = self._load_snapshot(remarks, progress)
+        warnings: list[str] = []
+        state, replay, snapshot = self._load_snapshot(warnings, progress)
         after = snapshot.index if snapshot else 0
-        requests = self._reader.log(self._files, after, remarks, progress)
+        requests = self._reader.log(self._files, after, warnings, progress)
         with _translate_engine_errors():
-            replay.take_log(requests)
+            replay.apply_log(requests)
         state.zxid = max(state.zxid, 0)  # -1 in a RaftKeeper 2.x that never had a client
         files = [*(snapshot.files if snapshot else ()), *self._files.logs]
         reject_reserved(state, (CONFIG, *VIRTUAL))
         try:
             state.finish()
         except EngineError as error:
-            raise Damaged(f"{files[0]}: {error}") from error
-        self._unchanged.check()
+            raise CorruptData(f"{files[0]}: {error}") from error
+        self._change_detector.check()
         return Loaded(
             state,
             files,
-            remarks,
+            warnings,
             keeps_sessions=False,
             position=self._find_position(replay),
             skipped=replay.skipped,
@@ -211,7 +210,8 @@ class KeeperSource:
     def _find_position(self, replay: Replay) -> Position:
         """Return the term and index of the last entry in the converted state.
 
-        Zxids cannot be compared: RaftKeeper 2.x consumes one for each getACL or multiRead, on that member only.
+        Zxids cannot be compared: RaftKeeper 2.x consumes one for each getACL or multiRead, on that
+        member only.
         """
         files = self._files
         written = replayed = _find_last_position(self._reader, files.logs)
@@ -227,7 +227,7 @@ class KeeperSource:
         return Replay(state, is_clickhouse=isinstance(self._reader, _ClickhouseReader))
 
     def _load_snapshot(
-        self, remarks: list[str], progress: Progress
+        self, warnings: list[str], progress: Progress
     ) -> tuple[StateImport, Replay, SnapshotFiles | None]:
         """Load the newest valid snapshot, falling back to older ones."""
         for snapshot in self._files.snapshots:
@@ -235,13 +235,13 @@ class KeeperSource:
             replay = self._new_replay(state)
             try:
                 with _translate_engine_errors():
-                    replay.take_snapshot(self._reader.snapshot(snapshot, remarks, progress))
-            except Damaged as error:
-                remarks.append(f"{error}; falling back to the previous snapshot and the log")
+                    replay.apply_snapshot(self._reader.snapshot(snapshot, warnings, progress))
+            except CorruptData as error:
+                warnings.append(f"{error}; falling back to the previous snapshot and the log")
                 continue
             return state, replay, snapshot
-        if remarks:
-            raise Damaged("no valid snapshot:" + "; ".join(remarks))
+        if warnings:
+            raise CorruptData("no valid snapshot: " + "; ".join(warnings))
         if self._files.first_entry > 1:
             raise ConversionError(
                 f"there is no snapshot, and {self._files.logs[0]} does not start at the first "
@@ -250,7 +250,7 @@ class KeeperSource:
             )
         state = new_state("keeper", verify_digest=False)
         replay = self._new_replay(state)
-        replay.take_snapshot([SnapshotHeader(0, 0, self._reader.first_zxid - 1, 1), _EMPTY_ROOT])
+        replay.apply_snapshot([SnapshotHeader(0, 0, self._reader.first_zxid - 1, 1), _EMPTY_ROOT])
         return state, replay, None
 
 
@@ -259,7 +259,7 @@ def _find_last_position(
 ) -> tuple[int, int]:
     """Return (term, index) of the last entry written, up to `index_max`; (0, 0) if there is none."""
     for log in reversed(logs):
-        if last := deque((at for at in reader.positions(log) if at[1] <= index_max), maxlen=1):
+        if last := deque((pos for pos in reader.positions(log) if pos[1] <= index_max), maxlen=1):
             return last[0]
     return 0, 0
 
@@ -269,14 +269,14 @@ def _translate_engine_errors() -> Iterator[None]:
     try:
         yield
     except EngineError as error:
-        raise Damaged(str(error)) from error
+        raise CorruptData(str(error)) from error
     except OverflowError as error:
         raise ConversionError(f"a number is larger than ZooKeeper allows: {error}") from error
 
 
-def find_clickhouse_files(*folders: Path) -> ServerFiles | None:
+def find_clickhouse_files(*directories: Path) -> ServerFiles | None:
     """Return ClickHouse Keeper's files, or None. An empty file `tmp_NAME` marks the snapshot NAME as unfinished."""
-    found = _list_files(folders)
+    found = _list_files(directories)
     snapshots = [
         SnapshotFiles(int(match[1]), 0, (path,))
         for path in found
@@ -290,9 +290,9 @@ def find_clickhouse_files(*folders: Path) -> ServerFiles | None:
     return _group_files(snapshots, logs, None)
 
 
-def find_raftkeeper_files(*folders: Path) -> ServerFiles | None:
+def find_raftkeeper_files(*directories: Path) -> ServerFiles | None:
     """Return RaftKeeper 2.x's files, or None. A snapshot with a gap in its object numbers is ignored."""
-    found = _list_files(folders)
+    found = _list_files(directories)
     objects: dict[tuple[int, int], dict[int, tuple[str, Path]]] = {}
     for path in found:
         if match := CPP_OBJECT.fullmatch(path.name):
@@ -310,9 +310,9 @@ def find_raftkeeper_files(*folders: Path) -> ServerFiles | None:
     return _group_files(snapshots, logs, committed)
 
 
-def _list_files(folders: Iterable[Path]) -> list[Path]:
+def _list_files(directories: Iterable[Path]) -> list[Path]:
     def walk() -> Iterator[Path]:
-        for path in (path for folder in folders for path in folder.iterdir()):
+        for path in (path for directory in directories for path in directory.iterdir()):
             if path.is_dir():
                 yield from path.iterdir()
             else:

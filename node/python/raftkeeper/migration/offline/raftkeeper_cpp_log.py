@@ -16,10 +16,10 @@ from pathlib import Path
 from raftkeeper.migration.offline.content import (
     RECORD_BYTES_MAX,
     Content,
-    DamagedFile,
+    CorruptFile,
     Progress,
     ignore_progress,
-    read_pieces,
+    read_chunks,
 )
 from raftkeeper.migration.offline.raftkeeper_cpp_snapshot import compute_crc, take_version
 from raftkeeper.migration.offline.records import LogRequest, parse_logged_request
@@ -50,30 +50,30 @@ def read_log(
         last = needed = max(last, needed)
     expected = 0
     for path in segments:
-        content = Content(path, read_pieces(path, progress))
+        content = Content(path, read_chunks(path, progress))
         take_version(content, MAGIC, VERSION_MAX)
         while (last is None or expected <= last) and not content.is_at_end():
             offset = content.offset
             term, index, body = content.take(_parse_entry)
             if index != (expected or index) or (not expected and index > after + 1):
                 message = f"gap in the log: expected entry {expected or after + 1}, found {index}"
-                raise DamagedFile(path, offset, message)
+                raise CorruptFile(path, offset, message)
             expected = index + 1
             if after < index and (last is None or index <= last) and body[0] == REQUEST:
                 try:
                     yield _parse_request(term, index, body[1:])
                 except (ValueError, struct.error) as error:
                     message = f"cannot decode entry {index}: {error}"
-                    raise DamagedFile(path, offset, message) from error
+                    raise CorruptFile(path, offset, message) from error
     if max(expected, after + 1) <= needed:
         message = f"committed entry {needed} is missing"
-        raise DamagedFile(segments[-1] if segments else "the log", 0, message)
+        raise CorruptFile(segments[-1] if segments else "the log", 0, message)
 
 
 def read_positions(segment: Path) -> Iterator[tuple[int, int]]:
     """Yield (term, index) of each entry. Stops at corruption, which `read_log` reports."""
-    content = Content(segment, read_pieces(segment))
-    with suppress(DamagedFile):
+    content = Content(segment, read_chunks(segment))
+    with suppress(CorruptFile):
         take_version(content, MAGIC, VERSION_MAX)
         while not content.is_at_end():
             yield content.take(_parse_entry)[:2]
@@ -83,15 +83,15 @@ def read_last_committed(file: Path) -> int:
     """Read the commit index from `last_committed_index.bin`. It may be up to 100 ms out of date."""
     data = file.read_bytes()
     if len(data) != 8:
-        raise DamagedFile(file, 0, f"invalid commit index: expected 8 bytes, got {len(data)}")
+        raise CorruptFile(file, 0, f"invalid commit index: expected 8 bytes, got {len(data)}")
     return int.from_bytes(data, "little")
 
 
-def _parse_entry(data: bytes, at: int) -> tuple[tuple[int, int, bytes], int]:
-    term, index, length, crc = _ENTRY.unpack_from(data, at)
+def _parse_entry(data: bytes, pos: int) -> tuple[tuple[int, int, bytes], int]:
+    term, index, length, crc = _ENTRY.unpack_from(data, pos)
     if not 0 < length <= RECORD_BYTES_MAX:
         raise ValueError(f"invalid entry length {length}")
-    begin, end = at + _ENTRY.size, at + _ENTRY.size + length
+    begin, end = pos + _ENTRY.size, pos + _ENTRY.size + length
     if end > len(data):
         raise IndexError
     body = data[begin:end]

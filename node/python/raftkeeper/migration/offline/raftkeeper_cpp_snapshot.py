@@ -9,9 +9,8 @@
                                                                              by zstd
 
 These numbers are little-endian; those inside elements are big-endian. An object's checksum is
-chained: each step is the
-CRC of the previous value and the next batch's CRC. Version 3 comes from a branch that was
-unreleased as of 2.3.
+chained: each step is the CRC of the previous value and the next batch's CRC. Version 3 comes from a
+branch that was unreleased as of 2.3.
 """
 
 import struct
@@ -23,10 +22,10 @@ import zstandard
 
 from raftkeeper.migration.offline.content import (
     Content,
-    DamagedFile,
+    CorruptFile,
     Progress,
     ignore_progress,
-    read_pieces,
+    read_chunks,
     unpacker,
 )
 from raftkeeper.migration.offline.records import (
@@ -81,17 +80,17 @@ def read_snapshot(
                 elif kind == ACLS and version > 0:
                     yield from map(_parse_acl_list, elements)
             except (ValueError, IndexError, struct.error) as error:
-                raise DamagedFile(path, offset, f"cannot decode an element: {error}") from error
+                raise CorruptFile(path, offset, f"cannot decode an element: {error}") from error
 
 
-def counts_its_objects(first: Path) -> bool:
+def has_object_count(first: Path) -> bool:
     """Return whether the snapshot that starts with this object records its number of objects."""
     for kind, _, elements, offset in _read_batches(first, ignore_progress):
         try:
             if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):
                 return True
         except (ValueError, struct.error) as error:
-            raise DamagedFile(first, offset, f"cannot decode an element: {error}") from error
+            raise CorruptFile(first, offset, f"cannot decode an element: {error}") from error
     return False
 
 
@@ -105,11 +104,11 @@ def _build_header(
 ) -> SnapshotHeader:
     """Build the header. ZXID holds the next zxid, and OBJECTCOUNT exists from release 2.2 on."""
     if "ZXID" not in numbers or "SESSIONID" not in numbers:
-        raise DamagedFile(objects[0], 0, "the snapshot has no ZXID or SESSIONID")
+        raise CorruptFile(objects[0], 0, "the snapshot has no ZXID or SESSIONID")
     count = numbers.get("OBJECTCOUNT", len(objects))
     if count != len(objects):
         message = f"expected {count} snapshot objects, found {len(objects)}"
-        raise DamagedFile(objects[0], 0, message)
+        raise CorruptFile(objects[0], 0, message)
     return SnapshotHeader(index, term, numbers["ZXID"] - 1, numbers["SESSIONID"])
 
 
@@ -120,7 +119,7 @@ def take_version(content: Content, magic: bytes, version_max: int) -> int:
     content.take(unpacker("8x"))
     (version,) = content.take(unpacker("<B"))
     if version > version_max:
-        raise content.damaged(
+        raise content.corrupt(
             f"unsupported format version {version}; the newest supported is {version_max}"
         )
     return version
@@ -128,15 +127,15 @@ def take_version(content: Content, magic: bytes, version_max: int) -> int:
 
 def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, list[bytes], int]]:
     """Yield (kind, version, elements, offset) for each batch."""
-    content = Content(path, read_pieces(path, progress))
+    content = Content(path, read_chunks(path, progress))
     if content.is_at_end():
-        raise content.damaged("the file is empty")
+        raise content.corrupt("the file is empty")
     version, checksum = take_version(content, HEAD, VERSION_MAX), 0
     while not content.is_at_end():
         if version > 0 and content.peek(len(TAIL)) == TAIL:
             content.take(unpacker("8x"))
             if content.take(unpacker("<I")) != (checksum,) or not content.is_at_end():
-                raise content.damaged("object checksum mismatch")
+                raise content.corrupt("object checksum mismatch")
             return
         offset = content.offset
         crc, body = content.take(_parse_batch)
@@ -144,17 +143,17 @@ def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, li
         try:
             kind, elements = _parse_body(body, version)
         except (ValueError, IndexError, struct.error, zstandard.ZstdError) as error:
-            raise DamagedFile(path, offset, f"cannot decode a batch: {error}") from error
+            raise CorruptFile(path, offset, f"cannot decode a batch: {error}") from error
         yield kind, version, elements, offset
     if version > 0:
-        raise content.damaged("the file is truncated: its trailer is missing")
+        raise content.corrupt("the file is truncated: its trailer is missing")
 
 
-def _parse_batch(data: bytes, at: int) -> tuple[tuple[int, bytes], int]:
-    length, crc = _BATCH.unpack_from(data, at)
+def _parse_batch(data: bytes, pos: int) -> tuple[tuple[int, bytes], int]:
+    length, crc = _BATCH.unpack_from(data, pos)
     if length > BATCH_BYTES_MAX:
         raise ValueError(f"invalid batch length {length}")
-    begin, end = at + _BATCH.size, at + _BATCH.size + length
+    begin, end = pos + _BATCH.size, pos + _BATCH.size + length
     if end > len(data):
         raise IndexError
     body = data[begin:end]
@@ -169,28 +168,28 @@ def _parse_body(body: bytes, version: int) -> tuple[int, list[bytes]]:
     if version == 3:
         body = decompress_frame(body, BATCH_BYTES_MAX)
     kind, count = _BODY.unpack_from(body)
-    at, elements = _BODY.size, []
+    pos, elements = _BODY.size, []
     for _ in range(count):
-        (length,) = _LENGTH.unpack_from(body, at)
-        at += _LENGTH.size
-        elements.append(_slice(body, at, length))
-        at += length
-    if at != len(body):
+        (length,) = _LENGTH.unpack_from(body, pos)
+        pos += _LENGTH.size
+        elements.append(_slice(body, pos, length))
+        pos += length
+    if pos != len(body):
         raise ValueError("unexpected data after the last element")
     return kind, elements
 
 
 def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
     """Parse the protobuf message {1: kind, 2: repeated {1: element}}."""
-    kind, at, elements = 0, 0, []
-    while at < len(body):
-        tag, at = _parse_varint(body, at)
-        value, at = _parse_varint(body, at)
+    kind, pos, elements = 0, 0, []
+    while pos < len(body):
+        tag, pos = _parse_varint(body, pos)
+        value, pos = _parse_varint(body, pos)
         if tag == 1 << 3:
             kind = value
         elif tag == 2 << 3 | 2:
-            item = _slice(body, at, value)
-            at += value
+            item = _slice(body, pos, value)
+            pos += value
             elements.append(_parse_item(item))
         else:
             raise ValueError(f"unknown protobuf field {tag >> 3}")
@@ -200,60 +199,60 @@ def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
 def _parse_item(item: bytes) -> bytes:
     if not item:
         return b""
-    tag, at = _parse_varint(item, 0)
-    length, at = _parse_varint(item, at)
-    if tag != 1 << 3 | 2 or at + length != len(item):
+    tag, pos = _parse_varint(item, 0)
+    length, pos = _parse_varint(item, pos)
+    if tag != 1 << 3 | 2 or pos + length != len(item):
         raise ValueError("malformed protobuf element")
-    return item[at:]
+    return item[pos:]
 
 
-def _parse_varint(data: bytes, at: int) -> tuple[int, int]:
+def _parse_varint(data: bytes, pos: int) -> tuple[int, int]:
     value = 0
     for shift in range(0, 64, 7):
-        byte = data[at]
-        at += 1
+        byte = data[pos]
+        pos += 1
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return value, at
+            return value, pos
     raise ValueError("varint is too long")
 
 
 # Elements use the wire format.
 
 
-def _slice(data: bytes, at: int, length: int) -> bytes:
-    if length < 0 or at + length > len(data):
+def _slice(data: bytes, pos: int, length: int) -> bytes:
+    if length < 0 or pos + length > len(data):
         raise ValueError(f"invalid length {length}")
-    return data[at : at + length]
+    return data[pos : pos + length]
 
 
-def _parse_string(data: bytes, at: int) -> tuple[bytes, int]:
-    (length,) = _SHORT.unpack_from(data, at)
-    at += _SHORT.size
-    value = _slice(data, at, max(length, 0))
-    return value, at + len(value)
+def _parse_string(data: bytes, pos: int) -> tuple[bytes, int]:
+    (length,) = _SHORT.unpack_from(data, pos)
+    pos += _SHORT.size
+    value = _slice(data, pos, max(length, 0))
+    return value, pos + len(value)
 
 
 def _parse_number(element: bytes) -> tuple[str, int]:
-    key, at = _parse_string(element, 0)
-    (value,) = _LONG.unpack_from(element, at)
+    key, pos = _parse_string(element, 0)
+    (value,) = _LONG.unpack_from(element, pos)
     return key.decode(), value
 
 
-def _parse_identity(element: bytes, at: int) -> tuple[AuthIdentity, int]:
-    scheme, at = _parse_string(element, at)
-    name, at = _parse_string(element, at)
-    return AuthIdentity(scheme.decode(), name.decode()), at
+def _parse_identity(element: bytes, pos: int) -> tuple[AuthIdentity, int]:
+    scheme, pos = _parse_string(element, pos)
+    name, pos = _parse_string(element, pos)
+    return AuthIdentity(scheme.decode(), name.decode()), pos
 
 
 def _parse_session(element: bytes, version: int) -> Session:
     (number,), (timeout_ms,) = _LONG.unpack_from(element), _LONG.unpack_from(element, 8)
-    identities, at = [], 16
+    identities, pos = [], 16
     if version > 0:
-        (count,) = _SHORT.unpack_from(element, at)
-        at += _SHORT.size
+        (count,) = _SHORT.unpack_from(element, pos)
+        pos += _SHORT.size
         for _ in range(count):
-            identity, at = _parse_identity(element, at)
+            identity, pos = _parse_identity(element, pos)
             identities.append(identity)
     return Session(number, timeout_ms, tuple(identities))
 
@@ -263,33 +262,33 @@ def _parse_acl_list(element: bytes) -> AclList:
     return AclList(number, _parse_entries(element, _LONG.size)[0])
 
 
-def _parse_entries(element: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
-    (count,) = _SHORT.unpack_from(element, at)
-    at += _SHORT.size
+def _parse_entries(element: bytes, pos: int) -> tuple[tuple[AclEntry, ...], int]:
+    (count,) = _SHORT.unpack_from(element, pos)
+    pos += _SHORT.size
     entries = []
     for _ in range(count):
-        (permissions,) = _SHORT.unpack_from(element, at)
-        identity, at = _parse_identity(element, at + _SHORT.size)
+        (permissions,) = _SHORT.unpack_from(element, pos)
+        identity, pos = _parse_identity(element, pos + _SHORT.size)
         entries.append(AclEntry(permissions, identity))
-    return tuple(entries), at
+    return tuple(entries), pos
 
 
 def _parse_znode(element: bytes, version: int) -> Znode:
     """Parse a znode. Version 0 has an inline ACL, which RaftKeeper 2.x never enforced, so it is ignored."""
-    path, at = _parse_string(element, 0)
-    data, at = _parse_string(element, at)
+    path, pos = _parse_string(element, 0)
+    data, pos = _parse_string(element, pos)
     acl = OPEN
     if version == 0:
-        _, at = _parse_entries(element, at)
+        _, pos = _parse_entries(element, pos)
     else:
-        (acl,) = _LONG.unpack_from(element, at)
-        at += _LONG.size
-    at += _FLAGS_BYTES
-    if at + _STAT.size != len(element):
+        (acl,) = _LONG.unpack_from(element, pos)
+        pos += _LONG.size
+    pos += _FLAGS_BYTES
+    if pos + _STAT.size != len(element):
         raise ValueError(
-            f"invalid znode length: expected {at + _STAT.size} bytes, got {len(element)}"
+            f"invalid znode length: expected {pos + _STAT.size} bytes, got {len(element)}"
         )
-    stat = _STAT.unpack_from(element, at)
+    stat = _STAT.unpack_from(element, pos)
     czxid, mzxid, ctime, mtime, znode_version, creates, aversion, owner, _, _, pzxid = stat
     return Znode(
         path=path.decode(),

@@ -1,8 +1,7 @@
 """The records that the ClickHouse Keeper and RaftKeeper 2.x (C++) parsers yield, in file order.
 
 A snapshot yields a `SnapshotHeader` first, and each `AclList` before the znodes that use it.
-`Znode` and `Session`
-records come in any order, so children may precede their parents.
+`Znode` and `Session` records come in any order, so children may precede their parents.
 """
 
 import struct
@@ -25,7 +24,7 @@ class AuthIdentity(NamedTuple):
 
 class AclEntry(NamedTuple):
     permissions: int
-    who: AuthIdentity
+    identity: AuthIdentity
 
 
 class SnapshotHeader(NamedTuple):
@@ -96,8 +95,7 @@ def parse_logged_request(data: bytes) -> tuple[tuple[int, int, int, bytes], int]
     """Parse a logged request of either server, and return (session, xid, op, body) and its end position.
 
     The session is a little-endian i64. The length, xid, op and body follow in wire format. Raises
-    struct.error or ValueError
-    if the data is malformed.
+    struct.error or ValueError if the data is malformed.
     """
     (session,) = _SESSION.unpack_from(data)
     length, xid, op = _WIRE.unpack_from(data, _SESSION.size)

@@ -41,7 +41,7 @@ SCHEMES = frozenset({"world", "digest", "ip", "x509", "sasl", "super"})
 """The ACL schemes with which clients can authenticate to RaftKeeper."""
 
 
-def warn_of_schemes(schemes: Iterable[str]) -> list[str]:
+def unsupported_scheme_warnings(schemes: Iterable[str]) -> list[str]:
     """Return a warning for each unsupported ACL scheme. Such ACLs are preserved and lock out their owners."""
     return [
         f"some ACLs use the unsupported scheme {scheme}; only a superuser (auth.super_digest) "
@@ -59,7 +59,7 @@ class Report:
     zxid: int
     counts: dict[str, int]
     files: list[str]
-    remarks: list[str]
+    warnings: list[str]
     sessions: list[tuple[int, int, int]]
     """The (ID, timeout in ms, ephemeral count) of the first sessions that own ephemeral znodes."""
     keeps_sessions: bool
@@ -84,7 +84,7 @@ class Report:
             zxid=state.zxid,
             counts=counts,
             files=[str(path) for path in loaded.files],
-            remarks=[*loaded.remarks, *warn_of_schemes(state.schemes())],
+            warnings=[*loaded.warnings, *unsupported_scheme_warnings(state.schemes())],
             sessions=state.ephemeral_owners(LISTED_SESSIONS_MAX),
             keeps_sessions=loaded.keeps_sessions,
         )
@@ -99,7 +99,7 @@ class Report:
             "reconciliation": self.reconciliation.as_json(),
             **self.counts,
             "files": self.files,
-            "remarks": self.remarks,
+            "warnings": self.warnings,
             "keeps_sessions": self.keeps_sessions,
             "sessions_with_ephemerals": [
                 {
@@ -126,4 +126,4 @@ class Report:
             f"  session 0x{session & (1 << 64) - 1:x}: {count} ephemeral znodes, timeout {timeout} ms"
             for session, timeout, count in self.sessions
         ]
-        return "\n".join([*lines, *self.remarks])
+        return "\n".join([*lines, *self.warnings])

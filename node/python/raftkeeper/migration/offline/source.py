@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from raftkeeper._engine import EngineError, StateImport
-from raftkeeper.migration.offline.content import ConversionError, Damaged, Progress
+from raftkeeper.migration.offline.content import ConversionError, CorruptData, Progress
 
 
 class Position(NamedTuple):
@@ -24,7 +24,7 @@ class Loaded:
 
     state: StateImport
     files: list[Path] = field(default_factory=list)
-    remarks: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
     keeps_sessions: bool = True
     """Whether clients can resume their sessions on RaftKeeper."""
     position: Position = field(default_factory=Position)
@@ -40,7 +40,7 @@ class Source(Protocol):
         """The product name to display."""
 
     @property
-    def folders(self) -> tuple[Path, ...]:
+    def directories(self) -> tuple[Path, ...]:
         """The directories that contain the files."""
 
     @property
@@ -68,22 +68,22 @@ def reject_reserved(state: StateImport, paths: Iterable[str]) -> None:
         )
 
 
-def take_file(state: StateImport, format_name: str, path: Path, pieces: Iterable[bytes]) -> str:
+def load_file(state: StateImport, format_name: str, path: Path, chunks: Iterable[bytes]) -> str:
     """Feed a file's content to the state. Return a warning about the file, or ''."""
     state.open(format_name)
     try:
-        for piece in pieces:
-            state.feed(piece)
+        for chunk in chunks:
+            state.feed(chunk)
         return state.end() or ""
     except EngineError as error:
-        raise Damaged(f"{path} {error}") from error
+        raise CorruptData(f"{path} {error}") from error
 
 
-class Unchanged:
+class ChangeDetector:
     """Detects whether a server is still writing to its directories."""
 
-    def __init__(self, folders: tuple[Path, ...]) -> None:
-        self._folders = folders
+    def __init__(self, directories: tuple[Path, ...]) -> None:
+        self._directories = directories
         self._before = self._scan()
 
     def check(self) -> None:
@@ -94,5 +94,5 @@ class Unchanged:
             )
 
     def _scan(self) -> dict[str, tuple[int, int]]:
-        entries = [entry for folder in self._folders for entry in os.scandir(folder)]
+        entries = [entry for directory in self._directories for entry in os.scandir(directory)]
         return {entry.path: (entry.stat().st_size, entry.stat().st_mtime_ns) for entry in entries}

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from raftkeeper._engine import Engine, EngineError, StateImport, ZookeeperSnapshot
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.zookeeper_source import SNAPSHOT, VERSION_FOLDER
+from raftkeeper.migration.offline.zookeeper_source import SNAPSHOT, VERSION_DIRECTORY
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in
@@ -33,25 +33,25 @@ JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
 """Allowance for the headers of a request or response that carries the znode."""
 
-REMAINS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
+LEFTOVERS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
 """Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
 
 LOST_FOUND = "lost+found"
 """Present on every new ext4 volume."""
 
 
-def check_empty(folder: Path, *allowed: str) -> None:
+def check_empty(directory: Path, *allowed: str) -> None:
     """Raise ConversionError unless the directory is missing or contains only `allowed` names."""
     try:
-        names = {path.name for path in folder.iterdir()} - {LOST_FOUND, *allowed}
-        if is_swapping(folder):  # interrupted while moving the new data in
+        names = {path.name for path in directory.iterdir()} - {LOST_FOUND, *allowed}
+        if is_swapping(directory):  # interrupted while moving the new data in
             names.discard(HARD_STATE)
         for inner in {LOG, SNAPSHOTS}.intersection(allowed):
             # ClickHouse Keeper uses the same directory names, and its files must not be mixed with
             # ours.
             names |= {
                 f"{inner}/{path.name}"
-                for path in folder.glob(f"{inner}/*")
+                for path in directory.glob(f"{inner}/*")
                 if not _is_ours(path.name)
             }
     except FileNotFoundError:
@@ -69,23 +69,22 @@ def _is_ours(name: str) -> bool:
     return is_known or name == LOST_FOUND or is_unfinished(name)
 
 
-def write_first_member(state: StateImport, folder: Path, address: str) -> tuple[Identity, Path]:
+def write_first_member(state: StateImport, directory: Path, address: str) -> tuple[Identity, Path]:
     """Durably write the state as the first member of a new ensemble, and return its identity and snapshot path.
 
     The identity is written last, so a node never starts from a partial result. `address` is the
-    member's peer address, or ''
-    for a standalone node.
+    member's peer address, or '' for a standalone node.
     """
     identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
     me = Member(identity.member_id, identity.incarnation, address)
     try:
-        begin_in(folder, state, identity, Membership.initial([me]), FIRST_TERM)
+        begin_in(directory, state, identity, Membership.initial([me]), FIRST_TERM)
     except (StorageError, EngineError) as error:
         raise ConversionError(str(error)) from error
-    return identity, next((folder / SNAPSHOTS).glob("*.snap"))
+    return identity, next((directory / SNAPSHOTS).glob("*.snap"))
 
 
-def write_zookeeper(engine: Engine, folder: Path) -> tuple[Path, int]:
+def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int]:
     """Write a ZooKeeper snapshot atomically.
 
     Returns:
@@ -94,18 +93,18 @@ def write_zookeeper(engine: Engine, folder: Path) -> tuple[Path, int]:
     """
     snapshot = ZookeeperSnapshot(engine)
     files = RealFiles()
-    path = folder / VERSION_FOLDER / f"{SNAPSHOT}{engine.last_zxid:x}"
-    unfinished = folder / "unfinished"
+    path = directory / VERSION_DIRECTORY / f"{SNAPSHOT}{engine.last_zxid:x}"
+    unfinished = directory / "unfinished"
     try:
-        files.make_directory(folder)
+        files.make_directory(directory)
         with unfinished.open("wb") as file:
-            for piece in snapshot:
-                file.write(piece)
+            for chunk in snapshot:
+                file.write(chunk)
             file.flush()
             os.fsync(file.fileno())
         files.make_directory(path.parent)
         files.rename(unfinished, path)
-        for changed in (path.parent, folder):
+        for changed in (path.parent, directory):
             files.sync_directory(changed)
     except OSError as error:
         raise ConversionError(f"cannot write to {directory}: {error.strerror}") from error

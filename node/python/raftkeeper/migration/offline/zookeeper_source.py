@@ -4,8 +4,7 @@
     dataLogDir/version-2/log.<hex zxid of its first transaction>
 
 A server that is killed while writing a snapshot leaves it incomplete. Like ZooKeeper, the loader
-then falls back to the
-previous snapshot, but only if the logs reach the zxid of the incomplete one.
+then falls back to the previous snapshot, but only if the logs reach the zxid of the incomplete one.
 """
 
 import os
@@ -18,23 +17,23 @@ from pathlib import Path
 
 from raftkeeper._engine import EngineError, uncompress_snappy
 from raftkeeper.migration.offline.content import (
-    PIECE_BYTES,
+    CHUNK_BYTES,
     ConversionError,
-    Damaged,
+    CorruptData,
     Progress,
-    read_pieces,
+    read_chunks,
 )
 from raftkeeper.migration.offline.source import (
     Loaded,
     Position,
-    Unchanged,
+    ChangeDetector,
     new_state,
     reject_reserved,
-    take_file,
+    load_file,
 )
 from raftkeeper.server.system_paths import VIRTUAL
 
-VERSION_FOLDER = "version-2"
+VERSION_DIRECTORY = "version-2"
 SNAPSHOT, LOG = "snapshot.", "log."
 
 FIRST_ZXIDS = (0x1, 0x1_0000_0001)
@@ -64,17 +63,17 @@ class ZookeeperSource:
 
     server = "ZooKeeper"
 
-    def __init__(self, folder: Path, log_folder: Path) -> None:
-        self.folders = (folder, log_folder)
-        self._unchanged = Unchanged(self.folders)
-        self._snapshots = _numbered(folder, SNAPSHOT)
-        self._logs = _numbered(log_folder, LOG)
-        self._epoch_file = folder / "currentEpoch"
+    def __init__(self, directory: Path, log_directory: Path) -> None:
+        self.directories = (directory, log_directory)
+        self._change_detector = ChangeDetector(self.directories)
+        self._snapshots = _numbered(directory, SNAPSHOT)
+        self._logs = _numbered(log_directory, LOG)
+        self._epoch_file = directory / "currentEpoch"
 
     @classmethod
-    def find(cls, folder: Path, log_folder: Path | None = None) -> "ZookeeperSource | None":
+    def find(cls, directory: Path, log_directory: Path | None = None) -> "ZookeeperSource | None":
         """Return the source in these directories, or None if they contain no ZooKeeper files."""
-        snapshots, logs = _version_folder(folder), _version_folder(log_folder or folder)
+        snapshots, logs = _version_directory(directory), _version_directory(log_directory or directory)
         if _numbered(snapshots, SNAPSHOT) or _numbered(logs, LOG):
             return cls(snapshots, logs)
         return None
@@ -93,8 +92,9 @@ class ZookeeperSource:
     def _ends_with_synchronization(self) -> bool:
         """Return whether the files are those of a member that logged nothing after synchronizing with a leader.
 
-        A new leader consumes a zxid without logging it, and a snapshot sent by the leader comes without a log.
-        A dataDir whose dataLogDir was not given can look the same, so any sign of one counts against this.
+        A new leader consumes a zxid without logging it, and a snapshot sent by the leader comes
+        without a log. A dataDir whose dataLogDir was not given can look the same, so any sign of
+        one counts against this.
         """
         if not self._snapshots or self._has_log_nearby():
             return False
@@ -111,17 +111,17 @@ class ZookeeperSource:
 
     def _is_new_member(self) -> bool:
         """Return whether all snapshots can be from the member's first start. An older member has a log somewhere."""
-        oldest, newest = (self._snapshots[at][1].stat().st_mtime for at in (0, -1))
+        oldest, newest = (self._snapshots[pos][1].stat().st_mtime for pos in (0, -1))
         after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)
         return after_writes <= 1 and newest - oldest <= FIRST_SYNC_S_MAX
 
     def _has_log_nearby(self) -> bool:
         """Return whether a directory in or next to dataDir has logs but no snapshots, as a dataLogDir does."""
-        snapshots, logs = (folder.resolve() for folder in self.folders)
+        snapshots, logs = (directory.resolve() for directory in self.directories)
         nearby = {
             path.parent
             for base in snapshots.parents[:2]
-            for path in base.glob(f"*/{VERSION_FOLDER}/{LOG}*")
+            for path in base.glob(f"*/{VERSION_DIRECTORY}/{LOG}*")
         }
         return any(not _numbered(other, SNAPSHOT) for other in nearby - {logs})
 
@@ -132,7 +132,7 @@ class ZookeeperSource:
         except FileNotFoundError:
             return 0
         except ValueError:
-            raise Damaged(
+            raise CorruptData(
                 f"{self._epoch_file} is corrupt: expected a number. Convert another member"
             ) from None
 
@@ -149,46 +149,46 @@ class ZookeeperSource:
         loaded = self._load_snapshot(progress, verify_digest=verify_digest)
         state = loaded.state
         for _, path in self._logs_from(state.zxid):
-            remark = take_file(state, "zookeeper log", path, read_pieces(path, progress))
+            warning = load_file(state, "zookeeper log", path, read_chunks(path, progress))
             loaded.files.append(path)
-            if remark:
-                loaded.remarks.append(f"{path}: {remark}")
+            if warning:
+                loaded.warnings.append(f"{path}: {warning}")
         reject_reserved(state, VIRTUAL)
         try:
             state.finish()
         except EngineError as error:
-            raise Damaged(f"{loaded.files[-1]}: {error}") from error
-        self._unchanged.check()
+            raise CorruptData(f"{loaded.files[-1]}: {error}") from error
+        self._change_detector.check()
         epoch = max(self._read_epoch(), state.zxid // ZXIDS_PER_EPOCH)
         loaded.position = Position((epoch, state.zxid), f"epoch {epoch}, zxid 0x{state.zxid:x}")
         if not self._log_reaches_snapshot:
-            loaded.remarks.append(
-                f"WARNING: no transaction log in {self.folders[1]} reaches the newest snapshot. This is normal if"
+            loaded.warnings.append(
+                f"WARNING: no transaction log in {self.directories[1]} reaches the newest snapshot. This is normal if"
                 " nothing was written after the member last synchronized with a leader. If zoo.cfg sets a different"
                 " dataLogDir, later writes are MISSING: convert again with --log-dir"
             )
         dropped = sum(session < 0 for session, _, _ in state.ephemeral_owners(SESSIONS_MAX))
         if dropped:
-            loaded.remarks.append(
+            loaded.warnings.append(
                 f"{dropped} sessions with ephemeral znodes will expire, because they were "
                 "opened on a server with a myid above 127"
             )
         return loaded
 
     def _load_snapshot(self, progress: Progress, *, verify_digest: bool) -> Loaded:
-        remarks: list[str] = []
+        warnings: list[str] = []
         for zxid, path in reversed(self._snapshots):
             state = new_state("zookeeper", verify_digest=verify_digest)
             state.zxid = zxid
             state.require_zxid(self._snapshots[-1][0])
             try:
-                take_file(state, "zookeeper snapshot", path, _content(path, progress))
-            except Damaged as error:
-                remarks.append(f"{error}; falling back to the previous snapshot and the logs")
+                load_file(state, "zookeeper snapshot", path, _content(path, progress))
+            except CorruptData as error:
+                warnings.append(f"{error}; falling back to the previous snapshot and the logs")
                 continue
-            return Loaded(state, [path], remarks)
-        if remarks:
-            raise Damaged("no valid snapshot:" + "; ".join(remarks))
+            return Loaded(state, [path], warnings)
+        if warnings:
+            raise CorruptData("no valid snapshot: " + "; ".join(warnings))
         if self._logs[0][0] not in FIRST_ZXIDS:
             raise ConversionError(
                 f"{self._logs[0][1].parent} has no snapshot, and the logs do not start at the "
@@ -220,80 +220,80 @@ def _find_last_zxid(log: Path) -> int:
     return last
 
 
-def _version_folder(folder: Path) -> Path:
-    inner = folder / VERSION_FOLDER
-    return inner if inner.is_dir() else folder
+def _version_directory(directory: Path) -> Path:
+    inner = directory / VERSION_DIRECTORY
+    return inner if inner.is_dir() else directory
 
 
-def _numbered(folder: Path, prefix: str) -> list[tuple[int, Path]]:
+def _numbered(directory: Path, prefix: str) -> list[tuple[int, Path]]:
     """Return the files whose names contain a zxid, sorted by it."""
     name = re.compile(rf"{re.escape(prefix)}([0-7]?[0-9a-f]{{1,15}})(\.gz|\.snappy)?")
     return sorted(
         (int(match[1], 16), path)
-        for path in folder.iterdir()
+        for path in directory.iterdir()
         if (match := name.fullmatch(path.name))
     )
 
 
 def _content(path: Path, progress: Progress) -> Iterable[bytes]:
-    pieces = read_pieces(path, progress)
+    chunks = read_chunks(path, progress)
     unpack: Callable[[Iterable[bytes]], Iterator[bytes]] | None
     unpack = {".gz": _gunzip, ".snappy": _unsnappy}.get(path.suffix)
     if unpack is None:
-        return pieces
-    return _add_path_to_errors(path, unpack(pieces))
+        return chunks
+    return _add_path_to_errors(path, unpack(chunks))
 
 
-def _add_path_to_errors(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
+def _add_path_to_errors(path: Path, chunks: Iterator[bytes]) -> Iterator[bytes]:
     try:
-        yield from pieces
+        yield from chunks
     except ValueError as error:
-        raise Damaged(f"cannot decompress {path}: {error}") from error
+        raise CorruptData(f"cannot decompress {path}: {error}") from error
 
 
-def _gunzip(pieces: Iterable[bytes]) -> Iterator[bytes]:
+def _gunzip(chunks: Iterable[bytes]) -> Iterator[bytes]:
     decompressor, offset = zlib.decompressobj(GZIP), 0
-    for piece in pieces:
-        rest, is_full = piece, False
+    for chunk in chunks:
+        rest, is_full = chunk, False
         while (rest or is_full) and not decompressor.eof:
             try:
-                plain = decompressor.decompress(rest, PIECE_BYTES)
+                plain = decompressor.decompress(rest, CHUNK_BYTES)
             except zlib.error as error:
                 raise ValueError(f"at or after byte {offset}: {error}") from error
             yield plain
-            rest, is_full = decompressor.unconsumed_tail, len(plain) == PIECE_BYTES
-        offset += len(piece)
+            rest, is_full = decompressor.unconsumed_tail, len(plain) == CHUNK_BYTES
+        offset += len(chunk)
         if decompressor.unused_data:
             raise ValueError(f"before byte {offset}: unexpected data after the end of the stream")
     if not decompressor.eof:
         raise ValueError(f"at byte {offset}: the file is truncated")
 
 
-def _unsnappy(pieces: Iterable[bytes]) -> Iterator[bytes]:
+def _unsnappy(chunks: Iterable[bytes]) -> Iterator[bytes]:
     """Decompress snappy-java's stream format: a header, which may repeat, and length-prefixed blocks."""
     pending, offset = b"", 0
-    for piece in pieces:
-        pending += piece
-        at = 0
+    for chunk in chunks:
+        pending += chunk
+        pos = 0
         while True:
-            start = pending[at : at + _SNAPPY_HEADER_BYTES]
+            start = pending[pos : pos + _SNAPPY_HEADER_BYTES]
             if start.startswith(_SNAPPY_MAGIC):
                 if len(start) < _SNAPPY_HEADER_BYTES:
                     break
-                at += _SNAPPY_HEADER_BYTES
+                pos += _SNAPPY_HEADER_BYTES
                 continue
             if len(start) < len(_SNAPPY_MAGIC):
                 break
             (length,) = struct.unpack_from(">I", start)
-            if length > SNAPPY_BLOCK_BYTES_MAX or (offset + at == 0):
-                raise ValueError(f"at byte {offset + at}: invalid Snappy block")
-            if len(pending) < at + 4 + length:
+            if length > SNAPPY_BLOCK_BYTES_MAX or (offset + pos == 0):
+                raise ValueError(f"at byte {offset + pos}: invalid Snappy block")
+            if len(pending) < pos + 4 + length:
                 break
             try:
-                yield uncompress_snappy(pending[at + 4 : at + 4 + length])
+                yield uncompress_snappy(pending[pos + 4 : pos + 4 + length])
             except ValueError as error:
-                raise ValueError(f"at byte {offset + at}: {error}") from error
-            at += 4 + length
-        pending, offset = pending[at:], offset + at
+                raise ValueError(f"at byte {offset + pos}: {error}") from error
+            pos += 4 + length
+        pending, offset = pending[pos:], offset + pos
     if pending:
         raise ValueError(f"at byte {offset}: the file is truncated")

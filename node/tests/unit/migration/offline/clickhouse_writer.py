@@ -1,4 +1,4 @@
-"""Writes files as ClickHouse Keeper does, after a description of the formats, and independent of our reader."""
+"""Writes ClickHouse Keeper's file formats, independently of the parser under test."""
 
 import struct
 from collections.abc import Sequence
@@ -46,7 +46,7 @@ def snapshot(
     *,
     with_digest: bool = True,
 ) -> bytes:
-    """The body, not compressed."""
+    """Encode an uncompressed snapshot."""
     raft = struct.pack("<BQQQ", 1, head.log_index, head.term, 0) + b"cluster"
     out = [bytes([version]), text(raft)]
     if version >= 5:
@@ -69,12 +69,14 @@ def snapshot(
 
 
 def entries(acl: AclList) -> bytes:
-    encoded = [struct.pack("<i", entry.permissions) + identity(entry.who) for entry in acl.entries]
+    encoded = [
+        struct.pack("<i", entry.permissions) + identity(entry.identity) for entry in acl.entries
+    ]
     return b"".join([u64(len(acl.entries)), *encoded])
 
 
-def identity(who: AuthIdentity) -> bytes:
-    return text(who.scheme) + text(who.name)
+def identity(value: AuthIdentity) -> bytes:
+    return text(value.scheme) + text(value.name)
 
 
 def znode(version: int, node: Znode, lists: dict[int, bytes]) -> bytes:
@@ -92,7 +94,7 @@ def znode(version: int, node: Znode, lists: dict[int, bytes]) -> bytes:
     if version < 6:
         out.append(struct.pack("<i", len(node.data)))
     out.append(struct.pack("<iq", 7, node.pzxid))
-    counter = 12345 if node.owner > 0 else node.creates  # means nothing for an ephemeral one
+    counter = 12345 if node.owner > 0 else node.creates  # unused for ephemeral znodes
     out.append(struct.pack("<q" if version >= 7 else "<i", counter))
     if version in {4, 5}:
         out.append(u64(200))
@@ -104,10 +106,10 @@ def znode(version: int, node: Znode, lists: dict[int, bytes]) -> bytes:
 
 
 def blocks(body: bytes, method: int, block_bytes: int = 1000) -> bytes:
-    """ClickHouse's own frames."""
+    """Compress with ClickHouse's block format."""
     out = []
-    for at in range(0, len(body), block_bytes):
-        plain = body[at : at + block_bytes]
+    for pos in range(0, len(body), block_bytes):
+        plain = body[pos : pos + block_bytes]
         packed = {
             0x82: lambda data: lz4.block.compress(data, store_size=False),
             0x90: zstandard.ZstdCompressor().compress,
@@ -124,7 +126,7 @@ def zstd(body: bytes) -> bytes:
 
 
 def request(entry: LogRequest, *, release: int = 3) -> bytes:
-    """The content of a record; each release has written more behind the request."""
+    """Encode a logged request. Each later `release` appends more fields."""
     wire = struct.pack(">ii", entry.xid, entry.op) + entry.body
     out = struct.pack("<q", entry.session) + struct.pack(">i", len(wire)) + wire
     if release >= 1:

@@ -1,4 +1,4 @@
-"""Writes files as RaftKeeper in C++ does, after a description of the formats, and independent of our reader."""
+"""Writes the file formats of RaftKeeper 2.x (C++), independently of the parser under test."""
 
 import struct
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ KINDS = {"znodes": 0, "sessions": 4, "numbers": 6, "acls": 7}
 
 
 def crc(data: bytes) -> int:
-    """Bit by bit: the polynomial of zlib, begun with zero and inverted at the end."""
+    """Compute CRC-32 bit by bit, with zlib's polynomial, an initial value of zero and a final inversion."""
     value = 0
     for byte in data:
         value ^= byte
@@ -32,12 +32,12 @@ def text(value: str | bytes) -> bytes:
     return struct.pack(">i", len(data)) + data
 
 
-def identity(who: AuthIdentity) -> bytes:
-    return text(who.scheme) + text(who.name)
+def identity(value: AuthIdentity) -> bytes:
+    return text(value.scheme) + text(value.name)
 
 
 def entries(found: Sequence[AclEntry]) -> bytes:
-    encoded = [struct.pack(">i", entry.permissions) + identity(entry.who) for entry in found]
+    encoded = [struct.pack(">i", entry.permissions) + identity(entry.identity) for entry in found]
     return b"".join([struct.pack(">i", len(found)), *encoded])
 
 
@@ -76,7 +76,7 @@ def varint(value: int) -> bytes:
 
 
 def protobuf(kind: int, elements: Sequence[bytes]) -> bytes:
-    """Message {1: kind, 2: repeated {1: bytes}}. The default, zero, is not written."""
+    """Encode the message {1: kind, 2: repeated {1: bytes}}. A zero kind is omitted."""
     out = b"\x08" + varint(kind) if kind else b""
     for element in elements:
         item = b"\x0a" + varint(len(element)) + element
@@ -95,9 +95,9 @@ def body(version: int, kind: int, elements: Sequence[bytes]) -> bytes:
 def snapshot_object(
     version: int, kind: str, elements: Sequence[bytes], per_batch: int = 2
 ) -> bytes:
-    """One file. An empty table is a batch of kind 0 without elements."""
+    """Encode one snapshot file. An empty table is a batch of kind 0 with no elements."""
     out, checksum = [], 0
-    groups = [elements[at : at + per_batch] for at in range(0, len(elements), per_batch)]
+    groups = [elements[pos : pos + per_batch] for pos in range(0, len(elements), per_batch)]
     for group in groups or [[]]:
         content = body(version, KINDS[kind] if group else 0, group)
         out.append(struct.pack("<II", len(content), crc(content)) + content)

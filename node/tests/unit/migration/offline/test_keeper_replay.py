@@ -1,4 +1,4 @@
-"""Claims about what the logs of ClickHouse Keeper and RaftKeeper 2.x (C++) mean."""
+"""Tests for replaying the logs of ClickHouse Keeper and RaftKeeper 2.x (C++)."""
 
 import struct
 from collections.abc import Sequence
@@ -19,11 +19,11 @@ from raftkeeper.migration.offline.records import (
 )
 
 USER = AuthIdentity("digest", "user:smGaoVKd/cQkjm7b88GyorAUz20=")
-"""Of user:pass, as ZooKeeper computes it."""
+"""The digest of user:pass, as ZooKeeper computes it."""
 
 
 class RecordingState:
-    """Notes what it is told."""
+    """A fake state that records every call."""
 
     def __init__(self) -> None:
         self.zxid = 0
@@ -42,7 +42,7 @@ class RecordingState:
     def put_session(self, session: int, timeout_ms: int) -> None:
         self.sessions[session] = timeout_ms
 
-    def request(  # noqa: PLR0917  as the engine has it
+    def request(  # noqa: PLR0917  matches the engine's signature
         self,
         session: int,
         op: int,
@@ -64,11 +64,11 @@ def request(op: int, body: bytes = b"", session: int = 5, zxid: int | None = Non
 
 
 def replayed(*requests: LogRequest, records: Sequence[Record] = ()) -> RecordingState:
-    """Behind a snapshot with session 5, whose last transaction is 100."""
+    """Replay the requests after a snapshot with zxid 100 and session 5."""
     state = RecordingState()
     replay = Replay(state)
-    replay.take_snapshot([SnapshotHeader(7, 1, 100, 6), Session(5, 1000, ()), *records])
-    replay.take_log(requests)
+    replay.apply_snapshot([SnapshotHeader(7, 1, 100, 6), Session(5, 1000, ()), *records])
+    replay.apply_log(requests)
     return state
 
 
@@ -79,8 +79,7 @@ def zxids(*requests: LogRequest) -> list[int]:
 DELETE = text(b"/a") + struct.pack(">i", -1)
 
 
-def test_snapshot_is_taken_without_the_znodes_of_the_server_itself() -> None:
-    """A znode that is only called alike stays."""
+def test_server_metadata_znodes_are_skipped() -> None:
     acl = AclList(1, (AclEntry(31, USER),))
     nodes = [
         Znode(
@@ -107,19 +106,17 @@ def test_snapshot_is_taken_without_the_znodes_of_the_server_itself() -> None:
     assert (state.zxid, state.sessions) == (100, {5: 1000})
 
 
-def test_znode_with_an_unknown_acl_is_refused() -> None:
-    """It would come out open to everybody."""
-    with pytest.raises(ConversionError, match="/a has an ACL that the snapshot does not hold"):
+def test_znode_with_unknown_acl_is_rejected() -> None:
+    with pytest.raises(ConversionError, match="/a refers to ACL 2, which is not in the snapshot"):
         replayed(records=[Znode("/a", b"", 2, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0)])
 
 
-def test_zxids_of_the_log_count_where_it_has_them() -> None:
-    """ClickHouse Keeper writes them down."""
+def test_logged_zxids_are_used() -> None:
     assert zxids(request(2, DELETE, zxid=205), request(2, DELETE, zxid=300)) == [205, 300]
 
 
-def test_zxids_are_counted_where_the_log_has_none() -> None:
-    """As RaftKeeper does: reads and requests of unknown sessions take none, but a new session does."""
+def test_zxids_are_assigned_if_not_logged() -> None:
+    """In RaftKeeper 2.x a new session consumes a zxid, but reads and requests of unknown sessions do not."""
     new_session = struct.pack(">qii", 1, 4000, 1)
     found = zxids(
         request(2, DELETE),
@@ -135,29 +132,26 @@ def test_zxids_are_counted_where_the_log_has_none() -> None:
 
 
 @pytest.mark.parametrize("layout", [">qqi", ">qii"])
-def test_new_sessions_are_numbered_from_that_of_the_snapshot(layout: str) -> None:
-    """The log has their timeouts only."""
+def test_session_ids_continue_from_snapshot(layout: str) -> None:
     body = struct.pack(layout, 1, 4000, 1)
     state = replayed(request(997, body), request(-10, body))
     assert state.sessions == {5: 1000, 6: 4000, 7: 4000}
 
 
-def test_requests_carry_who_their_session_has_proved_to_be() -> None:
-    """What was authenticated in the log counts from then on."""
+def test_logged_auth_applies_to_later_requests() -> None:
     credentials = struct.pack(">i", 0) + text(b"digest") + text(b"user:pass")
     state = replayed(request(100, credentials), request(2, DELETE))
     assert state.requests == [(5, 2, (USER,), 101, 9_000)]
 
 
-def test_requests_without_a_time_get_that_of_the_newest_znode() -> None:
-    """Old releases of ClickHouse Keeper write none, and a znode of 1970 would be a surprise."""
+def test_request_without_timestamp_uses_latest_mtime() -> None:
+    """Old ClickHouse Keeper releases log no timestamp."""
     znode = Znode("/a", b"", 0, 1, 1, 1, 5_000, 7_000, 0, 0, 0, 0, 0)
     state = replayed(request(2, DELETE)._replace(time_ms=0), records=[znode])
     assert state.requests == [(5, 2, (), 101, 7_000)]
 
 
-def test_operations_that_we_do_not_know_are_refused() -> None:
-    """Also inside a multi. To leave them out would make another tree."""
+def test_unsupported_operations_are_rejected_even_inside_multi() -> None:
     create = text(b"/a") + text(b"data") + struct.pack(">ii", 1, 31)
     create += text(b"world") + text(b"anyone") + struct.pack(">i", 0)
     end = struct.pack(">i?i", -1, True, -1)
@@ -166,12 +160,11 @@ def test_operations_that_we_do_not_know_are_refused() -> None:
     assert zxids(request(14, known + ttl + end)) == [101]
     recursive = struct.pack(">i?i", 503, False, -1) + DELETE
     for op, unknown in ((508, request(508, DELETE)), (503, request(14, known + recursive + end))):
-        with pytest.raises(ConversionError, match=f"operation {op}, which cannot be carried out"):
+        with pytest.raises(ConversionError, match=f"unsupported operation {op}"):
             replayed(unknown)
 
 
-def test_operations_of_clickhouse_are_carried_out() -> None:
-    """Alone, and those in a multi that mean the same in each of its releases."""
+def test_clickhouse_extensions_are_replayed() -> None:
     create = text(b"/a") + text(b"data") + struct.pack(">ii", 1, 31)
     create += text(b"world") + text(b"anyone") + struct.pack(">i", 0)
     parts = ((501, DELETE), (502, create), (505, DELETE))

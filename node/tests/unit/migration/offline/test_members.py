@@ -48,7 +48,7 @@ def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
     (directory / "snapshot.0").write_bytes(snapshot(server.tree.items(), {}, server.acls))
     for number in range(writes):
         server.begin()
-        server.note(*server.create(f"/{number}", None))
+        server.record(*server.create(f"/{number}", None))
     (directory / "log.100000001").write_bytes(log(server.transactions))
     (directory / "currentEpoch").write_text(str(epoch))
     return server
@@ -82,7 +82,6 @@ def test_later_term_wins_over_longer_log(
 def test_zookeeper_member_is_selected_by_epoch_then_zxid(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str], writes: int, epoch: int
 ) -> None:
-    """ZooKeeper's own election uses this order."""
     write_zookeeper(members[0], writes, epoch)
     write_zookeeper(members[1], 3, 2)
     check_selection(members, capsys, "epoch 2, zxid 0x100000003")
@@ -91,7 +90,7 @@ def test_zookeeper_member_is_selected_by_epoch_then_zxid(
 def test_corrupt_member_is_not_ignored(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """It may be the most recent one."""
+    """The corrupt member may be the most recent one."""
     for member in members:
         write_zookeeper(member, 3, 1)
     (members[1] / "log.100000001").write_bytes(b"corrupt" * 9)
@@ -116,7 +115,7 @@ def test_member_without_writes_since_synchronization_converts(
         (directory / "log.100000001").unlink()
     loaded = load(directory.parent)
     assert content(loaded)[0] == server.tree
-    assert "dataLogDir" in loaded.remarks[0]
+    assert "dataLogDir" in loaded.warnings[0]
 
 
 @pytest.mark.parametrize(
@@ -131,7 +130,6 @@ def test_member_without_writes_since_synchronization_converts(
 def test_omitted_log_directory_is_an_error(
     tmp_path: Path, zxids: list[int], epoch: int, logs: str
 ) -> None:
-    """The snapshots alone lack the latest writes."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, epoch)
     os.renames(directory / "log.100000001", tmp_path / logs / "version-2/log.100000001")
@@ -144,7 +142,7 @@ def test_omitted_log_directory_is_an_error(
 
 
 def test_old_member_without_a_log_is_an_error(tmp_path: Path) -> None:
-    """Only the age of its first snapshot tells a restarted member with a dataLogDir from a new one."""
+    """Only the age of its first snapshot distinguishes a restarted member with a dataLogDir from a new one."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)
     (directory / "log.100000001").unlink()

@@ -1,4 +1,4 @@
-"""Claims about reading ZooKeeper's files: the state is what the server had, or the files are refused."""
+"""Tests that ZooKeeper's files are either converted exactly or rejected."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.unit.migration.offline.zookeeper_files import (
 from raftkeeper._engine import Engine, ZookeeperSnapshot
 from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.recognition import recognise
+from raftkeeper.migration.offline.detection import detect_source
 from raftkeeper.migration.offline.source import Loaded
 from raftkeeper.server.state.recovered_state import load_state
 
@@ -35,69 +35,69 @@ ACLS = (OPEN_ACL, OPEN_ACL, ((31, "digest", "a:b"),), ((1, "world", "anyone"), (
 TTL = TTL_MARK << 40 | 5_000
 
 
-def load(folder: Path, *, verify_digest: bool = True) -> Loaded:
-    return recognise(folder).load(lambda _: None, verify_digest=verify_digest)
+def load(directory: Path, *, verify_digest: bool = True) -> Loaded:
+    return detect_source(directory).load(lambda _: None, verify_digest=verify_digest)
 
 
-def load_snapshot(folder: Path) -> Loaded:
-    """The folder has no log, and its being named twice says that there is none."""
-    return recognise(folder, folder).load(lambda _: None, verify_digest=True)
+def load_snapshot(directory: Path) -> Loaded:
+    """Load a directory that has no log, by passing it as its own log directory."""
+    return detect_source(directory, directory).load(lambda _: None, verify_digest=True)
 
 
 def content(loaded: Loaded) -> tuple[Tree, dict[int, int]]:
-    """Through our own snapshot, and out of it as a snapshot for ZooKeeper."""
-    return read_snapshot(b"".join(ZookeeperSnapshot(engine_of(loaded))))
+    """Export a loaded state as a ZooKeeper snapshot, and parse that."""
+    return read_snapshot(b"".join(ZookeeperSnapshot(to_engine(loaded))))
 
 
-def engine_of(loaded: Loaded) -> Engine:
+def to_engine(loaded: Loaded) -> Engine:
     loaded.state.snapshot_begin()
     engine = empty_engine()
     load_state(engine, iter(lambda: loaded.state.snapshot_next(1000), b""))
     return engine
 
 
-def write_some(server: Server, chance: random.Random) -> None:
-    """One transaction of any kind; a multi has up to four operations."""
+def random_transaction(server: Server, rng: random.Random) -> None:
+    """Execute one random transaction. A multi has up to four operations."""
     server.begin()
-    kind, session = chance.random(), next(iter(server.sessions), 0)
+    kind, session = rng.random(), next(iter(server.sessions), 0)
     if kind < 0.05 and len(server.sessions) < 5:
-        return server.open_session(chance.choice([1, -1]) * server.zxid << 32 | 5)
+        return server.open_session(rng.choice([1, -1]) * server.zxid << 32 | 5)
     if kind < 0.08 and server.sessions:
-        return server.close_session(chance.choice(list(server.sessions)))
+        return server.close_session(rng.choice(list(server.sessions)))
     if kind < 0.1:
-        return server.note(-1, b"\xff\xff\xff\x9b")
+        return server.record(-1, b"\xff\xff\xff\x9b")
     if kind < 0.2:
-        parts = [operate(server, chance) for _ in range(chance.randrange(5))]
+        parts = [random_operation(server, rng) for _ in range(rng.randrange(5))]
         body = b"".join(part[0].to_bytes(4, signed=True) + buffer(part[1]) for part in parts)
-        return server.note(MULTI, len(parts).to_bytes(4) + body, session)
-    return server.note(*operate(server, chance), session)
+        return server.record(MULTI, len(parts).to_bytes(4) + body, session)
+    return server.record(*random_operation(server, rng), session)
 
 
-def operate(server: Server, chance: random.Random) -> tuple[int, bytes]:
+def random_operation(server: Server, rng: random.Random) -> tuple[int, bytes]:
     own = [path for path in server.tree if not path.startswith("/zookeeper")]
     leaves = [
         path for path in own if path and not any(p.startswith(f"{path}/") for p in server.tree)
     ]
-    data = chance.choice([None, b"", bytes(chance.randrange(50))])
-    kind = chance.random()
+    data = rng.choice([None, b"", bytes(rng.randrange(50))])
+    kind = rng.random()
     if kind < 0.3 and leaves:
-        return server.delete(chance.choice(leaves))
+        return server.delete(rng.choice(leaves))
     if kind < 0.4:
-        return server.set_data(chance.choice(own), data)
+        return server.set_data(rng.choice(own), data)
     if kind < 0.5:
-        return server.set_acl(chance.choice(own), chance.choice(ACLS))
-    owner = chance.choice([0, 0, 0, CONTAINER, TTL, next(iter(server.sessions), 0)])
+        return server.set_acl(rng.choice(own), rng.choice(ACLS))
+    owner = rng.choice([0, 0, 0, CONTAINER, TTL, next(iter(server.sessions), 0)])
     parents = [path for path in own if server.tree[path].owner in {0, CONTAINER}]
-    path = f"{chance.choice(parents)}/{chance.choice('abcdé')}"
+    path = f"{rng.choice(parents)}/{rng.choice('abcdé')}"
     if path in server.tree:
         return server.set_data(path, data)
-    return server.create(path, data, chance.choice(ACLS), owner)
+    return server.create(path, data, rng.choice(ACLS), owner)
 
 
 def walk(
     server: Server, between: Callable[[], None], path: str = ""
 ) -> Iterator[tuple[str, Znode]]:
-    """As ZooKeeper writes a snapshot: others change the tree between two znodes."""
+    """Traverse the tree like ZooKeeper's fuzzy snapshot, calling `between` after each znode."""
     znode = server.tree.get(path)
     if znode is not None:
         depth = path.count("/") + 1
@@ -108,35 +108,36 @@ def walk(
             yield from walk(server, between, child)
 
 
-def live(server: Server, folder: Path, chance: random.Random) -> bytes:
-    """A server lives, writes a fuzzy snapshot, and is killed. Returns the snapshot."""
-    for _ in range(chance.randrange(60)):
-        write_some(server, chance)
-    begun, sessions, known = server.zxid, dict(server.sessions), len(server.acls)
+def run_workload(server: Server, directory: Path, rng: random.Random) -> bytes:
+    """Run random transactions, write a fuzzy snapshot and two logs, and return the snapshot."""
+    for _ in range(rng.randrange(60)):
+        random_transaction(server, rng)
+    start_zxid, sessions, known = server.zxid, dict(server.sessions), len(server.acls)
 
     def between() -> None:
-        for _ in range(chance.randrange(3)):
-            write_some(server, chance)
+        for _ in range(rng.randrange(3)):
+            random_transaction(server, rng)
 
     znodes = list(walk(server, between))
-    told = (server.zxid, digest(server.tree)) if server.writes_digest else None
-    last = server.zxid if chance.random() < 0.5 else None
-    data = snapshot(znodes, sessions, server.acls, known=known, told_digest=told, last_zxid=last)
-    (folder / f"snapshot.{begun:x}").write_bytes(data)
-    for _ in range(chance.randrange(30)):
-        write_some(server, chance)
-    cut = chance.randrange(len(server.transactions) + 1)
-    (folder / "log.1").write_bytes(log(server.transactions[:cut]))
-    (folder / f"log.{cut + 1:x}").write_bytes(log(server.transactions[cut:]))
+    recorded_digest = (server.zxid, digest(server.tree)) if server.writes_digest else None
+    last = server.zxid if rng.random() < 0.5 else None
+    data = snapshot(
+        znodes, sessions, server.acls, known=known, recorded_digest=recorded_digest, last_zxid=last
+    )
+    (directory / f"snapshot.{start_zxid:x}").write_bytes(data)
+    for _ in range(rng.randrange(30)):
+        random_transaction(server, rng)
+    cut = rng.randrange(len(server.transactions) + 1)
+    (directory / "log.1").write_bytes(log(server.transactions[:cut]))
+    (directory / f"log.{cut + 1:x}").write_bytes(log(server.transactions[cut:]))
     return data
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_state_is_what_the_server_had(tmp_path: Path, seed: int) -> None:
-    """After any history, with a snapshot that was written while the tree changed."""
-    chance = random.Random(seed)
+def test_fuzzy_snapshot_and_log_reproduce_server_state(tmp_path: Path, seed: int) -> None:
+    rng = random.Random(seed)
     server = Server(writes_digest=seed % 2 == 0)
-    live(server, tmp_path, chance)
+    run_workload(server, tmp_path, rng)
     loaded = load(tmp_path)
     tree, sessions = content(loaded)
     assert tree == server.tree
@@ -144,108 +145,103 @@ def test_state_is_what_the_server_had(tmp_path: Path, seed: int) -> None:
     assert loaded.state.zxid == server.zxid
 
 
-def furnish(folder: Path, seed: int = 4) -> Server:
-    """A server with some history, in a folder."""
+def write_sample_data(directory: Path, seed: int = 4) -> Server:
+    """Write the files of a server with a random history."""
     server = Server()
-    live(server, folder, random.Random(seed))
+    run_workload(server, directory, random.Random(seed))
     return server
 
 
-def test_damaged_byte_is_noticed_or_harmless(tmp_path: Path) -> None:
-    """Whichever byte of whichever file another value takes."""
-    server, chance = furnish(tmp_path), random.Random(5)
-    refused = 0
+def test_bit_flip_is_detected_or_harmless(tmp_path: Path) -> None:
+    server, rng = write_sample_data(tmp_path), random.Random(5)
+    rejected = 0
     for _ in range(500):
-        path = chance.choice(sorted(tmp_path.iterdir()))
-        whole = path.read_bytes()
-        at = chance.randrange(len(whole))
+        path = rng.choice(sorted(tmp_path.iterdir()))
+        original = path.read_bytes()
+        pos = rng.randrange(len(original))
         path.write_bytes(
-            whole[:at] + bytes([whole[at] ^ 1 << chance.randrange(8)]) + whole[at + 1 :]
+            original[:pos] + bytes([original[pos] ^ 1 << rng.randrange(8)]) + original[pos + 1 :]
         )
         try:
-            assert content(load(tmp_path))[0] == server.tree, f"{path.name} at {at}"
+            assert content(load(tmp_path))[0] == server.tree, f"{path.name} at {pos}"
         except ConversionError:
-            refused += 1
-        path.write_bytes(whole)
-    assert refused > 50
+            rejected += 1
+        path.write_bytes(original)
+    assert rejected > 50
 
 
-def test_damage_is_told_with_file_and_offset(tmp_path: Path) -> None:
-    """So that a person can look."""
-    furnish(tmp_path)
+def test_corruption_is_reported_with_file_and_offset(tmp_path: Path) -> None:
+    write_sample_data(tmp_path)
     path = max(tmp_path.glob("log.*"), key=lambda path: path.stat().st_size)
-    whole = path.read_bytes()
-    path.write_bytes(whole[:40] + b"\xff" + whole[41:])
+    original = path.read_bytes()
+    path.write_bytes(original[:40] + b"\xff" + original[41:])
     with pytest.raises(ConversionError, match=rf"{path} at byte 16: entry checksum mismatch"):
         load(tmp_path)
 
 
-def test_unfinished_last_entry_is_left_out(tmp_path: Path) -> None:
-    """Nobody was told that it is done."""
+def test_torn_last_entry_is_skipped(tmp_path: Path) -> None:
     server = Server()
     for path in ("/a", "/b"):
         server.begin()
-        server.note(*server.create(path, b"data"))
-    whole = log(server.transactions, zeros=0)
+        server.record(*server.create(path, b"data"))
+    original = log(server.transactions, zeros=0)
     for missing in (1, 2, 30):
         for zeros in (0, missing, 1000):
-            (tmp_path / "log.1").write_bytes(whole[:-missing] + bytes(zeros))
+            (tmp_path / "log.1").write_bytes(original[:-missing] + bytes(zeros))
             loaded = load(tmp_path)
             assert "/a" in content(loaded)[0]
             assert "/b" not in content(loaded)[0]
-            assert "is incomplete" in loaded.remarks[0]
+            assert "is incomplete" in loaded.warnings[0]
 
 
 @pytest.mark.parametrize("zeros", [0, 100_000])
-def test_rotten_sector_does_not_hide_the_entries_behind_it(tmp_path: Path, zeros: int) -> None:
-    """What the sector says of a length may lead to the end of the file, or to the zeros there."""
-    server, chance = Server(writes_digest=False), random.Random(3)
+def test_corrupt_sector_is_not_mistaken_for_end_of_log(tmp_path: Path, zeros: int) -> None:
+    """A corrupt length can point to the end of the file, or into the trailing zeros."""
+    server, rng = Server(writes_digest=False), random.Random(3)
     for number in range(300):
         server.begin()
-        server.note(*server.create(f"/{number}", bytes(100)))
-    whole = log(server.transactions, zeros=0)
+        server.record(*server.create(f"/{number}", bytes(100)))
+    original = log(server.transactions, zeros=0)
     for turn in range(120):
-        damaged, at = bytearray(whole), 512 * chance.randrange(len(whole) // 512 - 1)
-        if turn % 2:  # an entry begins with the sector, and its length could be right
-            at = len(log(server.transactions[: chance.randrange(290)], zeros=0))
-        damaged[at : at + 512] = chance.randbytes(512)
+        corrupt, pos = bytearray(original), 512 * rng.randrange(len(original) // 512 - 1)
+        if turn % 2:  # start at an entry boundary, with a plausible length
+            pos = len(log(server.transactions[: rng.randrange(290)], zeros=0))
+        corrupt[pos : pos + 512] = rng.randbytes(512)
         if turn % 2:
-            damaged[at : at + 12] = bytes(8) + chance.randrange(100, len(whole) * 2).to_bytes(4)
-        (tmp_path / "log.1").write_bytes(damaged + bytes(zeros))
+            corrupt[pos : pos + 12] = bytes(8) + rng.randrange(100, len(original) * 2).to_bytes(4)
+        (tmp_path / "log.1").write_bytes(corrupt + bytes(zeros))
         with pytest.raises(ConversionError):
             load(tmp_path)
 
 
-def test_report_tells_that_an_epoch_may_lack_its_end(tmp_path: Path) -> None:
-    """ZooKeeper 3.4 and 3.5 write no digests, and nothing else would show it."""
+def test_epoch_change_without_digests_produces_warning(tmp_path: Path) -> None:
+    """ZooKeeper 3.4 and 3.5 write no digests, so a missing end of an epoch is undetectable."""
     for writes_digest in (True, False):
         server = Server(writes_digest=writes_digest)
         for zxid in (1, 2, (1 << 32) + 1):
             server.zxid = zxid
-            server.note(*server.create(f"/{zxid}", None))
+            server.record(*server.create(f"/{zxid}", None))
         (tmp_path / "log.1").write_bytes(log(server.transactions))
-        remarks = load(tmp_path).remarks
-        assert any("a new epoch starts" in remark for remark in remarks) is not writes_digest
+        warnings = load(tmp_path).warnings
+        assert any("a new epoch starts" in warning for warning in warnings) is not writes_digest
 
 
-def test_snapshot_before_an_unfinished_one_counts(tmp_path: Path) -> None:
-    """If the logs reach from there to where the other began; otherwise a part is missing."""
-    server = furnish(tmp_path)
+def test_incomplete_snapshot_falls_back_only_if_log_covers_it(tmp_path: Path) -> None:
+    server = write_sample_data(tmp_path)
     (tmp_path / f"snapshot.{server.zxid:x}").write_bytes(b"ZKSN")
     loaded = load(tmp_path)
     assert content(loaded)[0] == server.tree
-    assert "truncated" in loaded.remarks[0]
+    assert "truncated" in loaded.warnings[0]
     (tmp_path / f"snapshot.{server.zxid + 1:x}").write_bytes(b"ZKSN")
     with pytest.raises(ConversionError, match="the state is incomplete"):
         load_snapshot(tmp_path)
 
 
-def test_missing_log_is_noticed(tmp_path: Path) -> None:
-    """Between two others, or all before the first snapshot."""
+def test_missing_log_file_is_detected(tmp_path: Path) -> None:
     server = Server()
     for number in range(9):
         server.begin()
-        server.note(*server.create(f"/{number}", None))
+        server.record(*server.create(f"/{number}", None))
     for first in (1, 4, 7):
         (tmp_path / f"log.{first}").write_bytes(log(server.transactions[first - 1 : first + 2]))
     assert content(load(tmp_path))[0] == server.tree
@@ -253,16 +249,15 @@ def test_missing_log_is_noticed(tmp_path: Path) -> None:
     with pytest.raises(ConversionError, match="transactions before this one are missing"):
         load(tmp_path)
     (tmp_path / "log.1").unlink()
-    with pytest.raises(ConversionError, match="do not reach back"):
+    with pytest.raises(ConversionError, match="do not start at the first transaction"):
         load(tmp_path)
 
 
-def test_log_that_ends_before_the_snapshot_is_no_log(tmp_path: Path) -> None:
-    """The one that the server used last is elsewhere, unless a person says that there is none."""
+def test_log_ending_before_snapshot_counts_as_missing(tmp_path: Path) -> None:
     server = Server()
     for number in range(9):
         server.begin()
-        server.note(*server.create(f"/{number}", None))
+        server.record(*server.create(f"/{number}", None))
     (tmp_path / "snapshot.9").write_bytes(snapshot(server.tree.items(), {}, server.acls))
     (tmp_path / "log.1").write_bytes(log(server.transactions))
     assert content(load(tmp_path))[0] == server.tree
@@ -272,30 +267,28 @@ def test_log_that_ends_before_the_snapshot_is_no_log(tmp_path: Path) -> None:
     assert content(load_snapshot(tmp_path))[0] == server.tree
 
 
-def test_digest_that_differs_is_refused_unless_ignored(tmp_path: Path) -> None:
-    """ZooKeeper itself goes on with such a tree, so a person may want to."""
+def test_digest_mismatch_is_rejected_unless_ignored(tmp_path: Path) -> None:
     server = Server()
     server.begin()
-    server.note(*server.create("/a", None))
+    server.record(*server.create("/a", None))
     server.tree["/a"] = replace(server.tree["/a"], data=b"lost")
     server.begin()
-    server.note(*server.create("/b", None))
+    server.record(*server.create("/b", None))
     (tmp_path / "log.1").write_bytes(log(server.transactions))
     with pytest.raises(ConversionError, match="digest mismatch"):
         load(tmp_path)
     assert set(content(load(tmp_path, verify_digest=False))[0]) == set(server.tree)
 
 
-def test_compressed_snapshots_are_read(tmp_path: Path) -> None:
-    """By gzip, and by snappy's stream; cut off, they are damaged."""
-    server = furnish(tmp_path)
+def test_gzip_and_snappy_snapshots_are_read_unless_truncated(tmp_path: Path) -> None:
+    server = write_sample_data(tmp_path)
     for path in tmp_path.glob("log.*"):
         path.unlink()
     plain = snapshot(server.tree.items(), server.sessions, server.acls)
     next(tmp_path.iterdir()).unlink()
     header = b"\x82SNAPPY\0" + (1).to_bytes(4) * 2
-    blocks = [plain[at : at + 50] for at in range(0, len(plain), 50)]
-    # A block of literals alone: its length, a tag with the length, the bytes.
+    blocks = [plain[pos : pos + 50] for pos in range(0, len(plain), 50)]
+    # A literal-only Snappy block: the length, a tag that repeats the length, and the bytes.
     raw = [bytes([len(block), (len(block) - 1) << 2]) + block for block in blocks]
     snappy = header + b"".join(buffer(block) for block in raw)
     for suffix, data in (("gz", gzip.compress(plain)), ("snappy", snappy)):
@@ -303,13 +296,12 @@ def test_compressed_snapshots_are_read(tmp_path: Path) -> None:
         path.write_bytes(data)
         assert content(load_snapshot(tmp_path))[0] == server.tree
         path.write_bytes(data[:-9])
-        with pytest.raises(ConversionError, match="cut off"):
+        with pytest.raises(ConversionError, match="truncated"):
             load_snapshot(tmp_path)
         path.unlink()
 
 
-def test_znode_with_a_missing_acl_is_named(tmp_path: Path) -> None:
-    """An operator has to find it among millions."""
+def test_missing_acl_error_names_the_znode(tmp_path: Path) -> None:
     server = Server()
     server.create("/dangling", None, ACLS[2])
     (tmp_path / "snapshot.5").write_bytes(snapshot(server.tree.items(), {}, server.acls, known=1))

@@ -1,5 +1,6 @@
-"""Writes and reads ZooKeeper's files as its documentation and source describe them. Apart from the engine's code, on
-purpose: a test that shared it would share its faults.
+"""Writes and reads ZooKeeper's file formats.
+
+The code is deliberately independent of the engine, so that the two cannot share a bug.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ OPEN_ACL = ((31, "world", "anyone"),)
 READABLE = ((1, "world", "anyone"),)
 CONTAINER = -(1 << 63)
 TTL_MARK = -(1 << 16)
-"""The upper 24 bits of an owner that is a time to live."""
+"""The upper 24 bits of the `owner` field of a TTL znode."""
 CREATE, DELETE, SET_DATA, SET_ACL, MULTI, CREATE2 = 1, 2, 5, 7, 14, 15
 CREATE_CONTAINER, CREATE_TTL = 19, 21
 CREATE_SESSION, CLOSE_SESSION, ERROR = -10, -11, -1
@@ -24,7 +25,7 @@ Acl = tuple[tuple[int, str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class Znode:
-    """All that ZooKeeper keeps of one."""
+    """A znode as ZooKeeper stores it."""
 
     data: bytes | None
     acl: Acl
@@ -61,7 +62,8 @@ def string(text: str) -> bytes:
 
 def acl_bytes(acl: Acl) -> bytes:
     entries = (
-        struct.pack(">i", perms) + string(scheme) + string(who) for perms, scheme, who in acl
+        struct.pack(">i", perms) + string(scheme) + string(identity)
+        for perms, scheme, identity in acl
     )
     return struct.pack(">i", len(acl)) + b"".join(entries)
 
@@ -70,7 +72,7 @@ Tree = dict[str, Znode]
 
 
 def fresh_tree() -> Tree:
-    """Of a server that has just begun."""
+    """Return the tree of a newly started server."""
     empty = Znode(b"", OPEN_ACL, 0, 0, 0, 0)
     config = replace(empty, acl=READABLE, aversion=-1)
     return {"": empty, "/zookeeper": empty, "/zookeeper/config": config, "/zookeeper/quota": empty}
@@ -86,10 +88,10 @@ def snapshot(
     acls: dict[Acl, int],
     *,
     known: int | None = None,
-    told_digest: tuple[int, int] | None = None,
+    recorded_digest: tuple[int, int] | None = None,
     last_zxid: int | None = None,
 ) -> bytes:
-    """`known`: how many of the ACLs were there when their table was written."""
+    """Encode a snapshot. Only the first `known` ACLs are written to its ACL table."""
     table = list(acls.items())[:known]
     out = b"ZKSN" + struct.pack(">iq", 2, -1) + struct.pack(">i", len(sessions))
     out += b"".join(struct.pack(">qi", *session) for session in sessions.items())
@@ -100,8 +102,8 @@ def snapshot(
         out += string(path) + buffer(znode.data) + struct.pack(">q", number) + znode.stat
     out += END
     out = with_checksum(out)
-    if told_digest is not None:
-        out = with_checksum(out + struct.pack(">qiQ", told_digest[0], 2, told_digest[1]))
+    if recorded_digest is not None:
+        out = with_checksum(out + struct.pack(">qiQ", recorded_digest[0], 2, recorded_digest[1]))
     return out if last_zxid is None else with_checksum(out + struct.pack(">q", last_zxid))
 
 
@@ -118,7 +120,7 @@ def log(transactions: Iterable[bytes], zeros: int = 64) -> bytes:
 
 @dataclass(slots=True)
 class Server:
-    """A ZooKeeper that carries out transactions and notes them: the truth that a conversion is compared with."""
+    """A model of ZooKeeper that executes and logs transactions. Conversions are compared with it."""
 
     tree: Tree = field(default_factory=fresh_tree)
     sessions: dict[int, int] = field(default_factory=dict)
@@ -134,19 +136,19 @@ class Server:
     def time_ms(self) -> int:
         return 1_700_000_000_000 + self.zxid * 7
 
-    def note(self, kind: int, body: bytes, session: int = 0) -> None:
+    def record(self, kind: int, body: bytes, session: int = 0) -> None:
         header = struct.pack(">qiqqi", session, 1, self.zxid, self.time_ms, kind)
-        told = (
+        suffix = (
             struct.pack(">iQ", 2, digest(self.tree))
             if self.writes_digest and kind != ERROR
             else b""
         )
-        self.transactions.append(header + body + told)
+        self.transactions.append(header + body + suffix)
 
     def create(
         self, path: str, data: bytes | None, acl: Acl = OPEN_ACL, owner: int = 0
     ) -> tuple[int, bytes]:
-        """Changes the tree; returns the transaction's kind and body."""
+        """Apply a create to the tree, and return the transaction's type and body."""
         parent = path.rsplit("/", 1)[0]
         before = self.tree[parent]
         self.tree[parent] = replace(before, cversion=before.cversion + 1, pzxid=self.zxid)
@@ -183,7 +185,7 @@ class Server:
 
     def open_session(self, session: int) -> None:
         self.sessions[session] = 30_000
-        self.note(CREATE_SESSION, struct.pack(">i", 30_000), session)
+        self.record(CREATE_SESSION, struct.pack(">i", 30_000), session)
 
     def close_session(self, session: int) -> None:
         owned = [path for path, znode in self.tree.items() if znode.owner == session]
@@ -191,7 +193,7 @@ class Server:
             self.delete(path)
         del self.sessions[session]
         body = struct.pack(">i", len(owned)) + b"".join(map(string, owned))
-        self.note(CLOSE_SESSION, body if self.writes_digest else b"", session)
+        self.record(CLOSE_SESSION, body if self.writes_digest else b"", session)
 
     def number(self, acl: Acl) -> None:
         if acl != OPEN_ACL:
@@ -199,7 +201,7 @@ class Server:
 
 
 def read_snapshot(data: bytes) -> tuple[Tree, dict[int, int]]:
-    """A snapshot that nothing follows behind the first checksum."""
+    """Parse a snapshot that ends after its first checksum."""
     fields = Fields(data)
     assert fields.take("4siq")[0] == b"ZKSN"
     sessions = dict(fields.take("qi") for _ in range(fields.number()))
@@ -210,20 +212,20 @@ def read_snapshot(data: bytes) -> tuple[Tree, dict[int, int]]:
         tree[path] = Znode(
             content, OPEN_ACL if number == -1 else acls[number], *fields.take("qqqqiiiqq")
         )
-    assert fields.take("q")[0] == zlib.adler32(data[: fields.at - 8])
-    assert data[fields.at :] == END
+    assert fields.take("q")[0] == zlib.adler32(data[: fields.pos - 8])
+    assert data[fields.pos :] == END
     return tree, sessions
 
 
 class Fields:
-    """Reads jute fields one after the other."""
+    """A sequential reader of jute fields."""
 
     def __init__(self, data: bytes) -> None:
-        self.data, self.at = data, 0
+        self.data, self.pos = data, 0
 
     def take(self, layout: str) -> tuple[int, ...]:
-        values = struct.unpack_from(f">{layout}", self.data, self.at)
-        self.at += struct.calcsize(f">{layout}")
+        values = struct.unpack_from(f">{layout}", self.data, self.pos)
+        self.pos += struct.calcsize(f">{layout}")
         return values
 
     def number(self) -> int:
@@ -233,8 +235,8 @@ class Fields:
         length = self.number()
         if length < 0:
             return None
-        self.at += length
-        return self.data[self.at - length : self.at]
+        self.pos += length
+        return self.data[self.pos - length : self.pos]
 
     def acl(self) -> Acl:
         def entries() -> Iterator[tuple[int, str, str]]:

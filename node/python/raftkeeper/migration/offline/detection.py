@@ -13,23 +13,23 @@ FDINFO_FLAGS = 3
 """Position of the octal open flags among the words of /proc/PID/fdinfo/FD: `pos: 0 flags: 0100001`."""
 
 
-def recognise(folder: Path, log_folder: Path | None = None) -> Source:
+def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
     """Detect the server whose data is in `directory`. `log_directory` is its log directory, if separate.
 
     Raises:
         ConversionError: The format is not recognized, or the log is missing.
     """
-    for path in (folder, log_folder):
+    for path in (directory, log_directory):
         if path is not None and not path.is_dir():
             raise ConversionError(f"{path} is not a readable directory")
-    source = ZookeeperSource.find(folder, log_folder) or KeeperSource.find(folder, log_folder)
+    source = ZookeeperSource.find(directory, log_directory) or KeeperSource.find(directory, log_directory)
     if source is None:
         raise ConversionError(
             f"no supported data found in {directory}. Pass ZooKeeper's dataDir, or the snapshot "
             "directory of ClickHouse Keeper or RaftKeeper 2.x. Use --log-dir for a separate "
             "log directory"
         )
-    if log_folder != folder and not source.has_log:
+    if log_directory != directory and not source.has_log:
         raise ConversionError(
             f"{directory} has {source.server} snapshots, but no log that reaches the newest "
             "one, so later writes would be lost. Pass the log directory with --log-dir. If the "
@@ -77,11 +77,11 @@ def check_stopped(source: Source) -> None:
 
     Only root can see other users' processes.
     """
-    folders = [folder.resolve() for folder in source.folders]
+    directories = [directory.resolve() for directory in source.directories]
     for link in Path("/proc").glob("[0-9]*/fd/*"):
         try:
             file = link.readlink()
-            if file.parent not in folders:
+            if file.parent not in directories:
                 continue
             fdinfo = (link.parents[1] / "fdinfo" / link.name).read_text()
         except OSError:  # the process exited or closed the file
