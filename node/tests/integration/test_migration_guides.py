@@ -100,7 +100,7 @@ def zookeeper(machines: Machines, number: int) -> str:
     (data / "myid").write_text(f"{number}\n")
     server = Server()
     server.begin()
-    server.note(*server.create("/queue", b"data"))
+    server.record(*server.create("/queue", b"data"))
     (data / "version-2/log.1").write_bytes(log(server.transactions))
     servers = [f"server.{n}=127.0.0.1:{port}:3888" for n, port in machines.peers.items()]
     return "\n".join([f"dataDir={data}", f"clientPort={machines.clients[number]}", *servers])

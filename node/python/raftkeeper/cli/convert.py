@@ -13,7 +13,7 @@ from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.detection import check_stopped, load_most_recent, detect_source
+from raftkeeper.migration.offline.detection import check_stopped, detect_source, load_most_recent
 from raftkeeper.migration.offline.report import Report
 from raftkeeper.migration.offline.source import Loaded, Source
 from raftkeeper.migration.offline.targets import (

@@ -1,7 +1,6 @@
 """The phases of a live migration, and recovery from lost connections.
 
 copy everything ──► follow changes ──► (writers stop) ──► drain changes, compare digests ──► rescan
-the source
       ▲                    │
       └── connection lost ◄┘
 """

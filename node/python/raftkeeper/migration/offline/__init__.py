@@ -22,11 +22,9 @@ microseconds per znode.
 To add a source format:
 
 1. Write a parser. In Python, call `StateImport.put_acl`, `put_znodes` (a few thousand at a time)
-   and `put_session` for
-   the snapshot and `request` for each log entry, then set `zxid`. If that is too slow, implement
-   the Rust trait
-   `zookeeper_format::Format`, register it by name, and pass the files to `StateImport.open`, `feed`
-   and `end`.
+   and `put_session` for the snapshot and `request` for each log entry, then set `zxid`. If that is
+   too slow, implement the Rust trait `zookeeper_format::Format`, register it by name, and pass the
+   files to `StateImport.open`, `feed` and `end`.
 2. Add a module `<server>_source.py` with a class that implements `source.Source`, and use it in
    `detection.py`.
 """

@@ -1,7 +1,6 @@
 """Parses ClickHouse Keeper's changelogs into the requests that follow a snapshot, in execution order.
 
-    record  = SipHash-2-4 of the rest u64, version u8, index u64, term u64, kind i32, length u64,
-    content
+    record  = SipHash-2-4 of the rest u64, version u8, index u64, term u64, kind i32, length u64, content
     request = session i64, length i32, then in wire format: xid i32, op i32, body;
               newer releases append: time i64, zxid i64, digest version u8, digest u64, more
 

@@ -1,5 +1,6 @@
 """Detects which server a data directory belongs to, and rejects incomplete data."""
 
+import glob
 import os
 from collections.abc import Sequence
 from pathlib import Path
@@ -22,7 +23,9 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
     for path in (directory, log_directory):
         if path is not None and not path.is_dir():
             raise ConversionError(f"{path} is not a readable directory")
-    source = ZookeeperSource.find(directory, log_directory) or KeeperSource.find(directory, log_directory)
+    source = ZookeeperSource.find(directory, log_directory) or KeeperSource.find(
+        directory, log_directory
+    )
     if source is None:
         raise ConversionError(
             f"no supported data found in {directory}. Pass ZooKeeper's dataDir, or the snapshot "
@@ -78,7 +81,8 @@ def check_stopped(source: Source) -> None:
     Only root can see other users' processes.
     """
     directories = [directory.resolve() for directory in source.directories]
-    for link in Path("/proc").glob("[0-9]*/fd/*"):
+    # Path.glob raises if a process exits during the scan.
+    for link in map(Path, glob.iglob("/proc/[0-9]*/fd/*")):  # noqa: PTH207
         try:
             file = link.readlink()
             if file.parent not in directories:

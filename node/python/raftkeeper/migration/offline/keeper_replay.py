@@ -237,7 +237,9 @@ class Replay:
         if scheme != b"digest" or credentials.count(b":") != 1:
             return
         hashed = base64.b64encode(hashlib.sha1(credentials, usedforsecurity=False).digest())
-        identity = AuthIdentity("digest", f"{credentials.partition(b':')[0].decode()}:{hashed.decode()}")
+        identity = AuthIdentity(
+            "digest", f"{credentials.partition(b':')[0].decode()}:{hashed.decode()}"
+        )
         known = self._sessions[request.session]
         if identity not in known:
             self._sessions[request.session] = (*known, identity)

@@ -26,9 +26,9 @@ from raftkeeper.migration.offline.keeper_replay import Replay
 from raftkeeper.migration.offline.raftkeeper_cpp_log import read_last_committed, read_log
 from raftkeeper.migration.offline.records import LogRequest, Record, SnapshotHeader, Znode
 from raftkeeper.migration.offline.source import (
+    ChangeDetector,
     Loaded,
     Position,
-    ChangeDetector,
     new_state,
     reject_reserved,
 )

@@ -24,12 +24,12 @@ from raftkeeper.migration.offline.content import (
     read_chunks,
 )
 from raftkeeper.migration.offline.source import (
+    ChangeDetector,
     Loaded,
     Position,
-    ChangeDetector,
+    load_file,
     new_state,
     reject_reserved,
-    load_file,
 )
 from raftkeeper.server.system_paths import VIRTUAL
 
@@ -73,7 +73,10 @@ class ZookeeperSource:
     @classmethod
     def find(cls, directory: Path, log_directory: Path | None = None) -> "ZookeeperSource | None":
         """Return the source in these directories, or None if they contain no ZooKeeper files."""
-        snapshots, logs = _version_directory(directory), _version_directory(log_directory or directory)
+        snapshots, logs = (
+            _version_directory(directory),
+            _version_directory(log_directory or directory),
+        )
         if _numbered(snapshots, SNAPSHOT) or _numbered(logs, LOG):
             return cls(snapshots, logs)
         return None

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
-from tests.unit.migration.offline.test_zookeeper_source import write_sample_data, run_workload
+from tests.unit.migration.offline.test_zookeeper_source import run_workload, write_sample_data
 from tests.unit.migration.offline.zookeeper_files import Server, log, read_snapshot
 
 from raftkeeper.cli.main import main
