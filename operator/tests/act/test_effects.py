@@ -137,7 +137,8 @@ async def test_name_conflict_is_reported(empty: Harness, kind: str) -> None:
         theirs["metadata"]["labels"] = object_labels
         report = await empty.act(action)
         assert (report.result, report.foreign) == (result, foreign)
-        assert f"{kind} {name} exists and does not belong" in report.message
+        problem = "exists and does not belong" if foreign else "belongs to a previous cluster"
+        assert f"{kind} {name} {problem}" in report.message
 
 
 async def test_admin_token_is_generated_once(empty: Harness) -> None:
@@ -278,10 +279,10 @@ async def test_recovery_is_recorded_when_a_majority_is_lost(env: Harness) -> Non
 async def test_recovery_is_not_started_from_a_stale_observation(env: Harness) -> None:
     healthy = await env.observe()
     report = await env.act(recovery(env, healthy), healthy)
-    assert (report.result, report.message) == (STALE, "there is a leader")
+    assert (report.result, report.message) == (STALE, "the ensemble has a leader")
     env.keepers.leader_id = 0
     report = await env.act(recovery(env, healthy), healthy)
-    assert (report.result, report.message) == (STALE, "a majority of the voters can come back")
+    assert (report.result, report.message) == (STALE, "a majority of the voters can still recover")
     await lose_two(env)
     report = await env.act(recovery(env, healthy), healthy)
     assert report.result is STALE
@@ -379,7 +380,7 @@ async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) 
         plans.RejectRevision(revision),
     ):
         report = await empty.act(action, observed)
-        assert (report.result, "does not belong" in report.message) == (STALE, True), action
+        assert (report.result, "previous cluster" in report.message) == (STALE, True), action
     assert empty.get("configmaps", "zoo-revisions")["data"] == {"good": "theirs"}
     assert ("statefulsets", SPACE, "zoo") not in empty.api.objects.by_key
 

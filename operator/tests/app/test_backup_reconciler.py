@@ -189,7 +189,7 @@ async def test_backup_of_a_missing_cluster_reports_cluster_not_found(
 async def test_restore_source_is_resolved_only_before_bootstrap(api: FakeApi, kube: Kube) -> None:
     spec = ClusterSpec.model_validate({"bootstrap": {"restore": {"backupName": "b"}}})
     cluster = replace(make_cluster(), spec=spec)
-    assert "is not there" in (await find_restore(kube, cluster, Objects()))[1]
+    assert "does not exist" in (await find_restore(kube, cluster, Objects()))[1]
     body = put_backup(api)
     assert "has not succeeded" in (await find_restore(kube, cluster, Objects()))[1]
     api.put(body, status={"phase": "Succeeded", "file": "b.snap"})

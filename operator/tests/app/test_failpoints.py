@@ -51,5 +51,5 @@ def test_annotations_are_ignored_unless_enabled() -> None:
 
 
 def test_invalid_failpoint_flag_is_rejected() -> None:
-    with pytest.raises(ValueError, match="write after:PromoteLearner"):
+    with pytest.raises(ValueError, match="such as after:PromoteLearner"):
         Failpoints("afterwards:PromoteLearner")

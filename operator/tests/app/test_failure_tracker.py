@@ -109,7 +109,7 @@ def test_repeatedly_reverted_action_is_backed_off() -> None:
         tracker.note(KEY, BUDGET, DONE)
     assert backed_off(tracker) == []
     tracker.note(KEY, BUDGET, DONE)
-    assert "undone each time" in backed_off(tracker)[0]
+    assert "reverted externally each time" in backed_off(tracker)[0]
 
 
 def test_spec_change_or_inactivity_resets_failures() -> None:

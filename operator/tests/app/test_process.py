@@ -203,4 +203,4 @@ def test_invalid_settings_exit_with_a_configuration_error(
 ) -> None:
     operator = start("--failpoint=sometimes")
     assert operator.wait_for_exit() == 78
-    assert "is no failpoint" in operator.log.read_text()
+    assert "invalid failpoint" in operator.log.read_text()

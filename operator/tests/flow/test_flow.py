@@ -191,7 +191,7 @@ async def apply_missing_storage_class(world: World) -> None:
     conditions = {c["type"]: c for c in status["conditions"]}
     assert conditions["StorageHealthy"]["reason"] == "VolumePending"
     for text in (conditions["StorageHealthy"]["message"], conditions["Ready"]["message"]):
-        assert "there is no StorageClass fst (storage.data.storageClassName)" in text
+        assert "StorageClass fst (storage.data.storageClassName) does not exist" in text
     assert "clusterId" not in status, "the API server would reject a corrected class"
 
 

@@ -136,7 +136,7 @@ def test_status_shows_members_zones_conditions_and_plan() -> None:
         "quorum lost",
         "DisruptionBlocked",
         "for 3m",
-        "waits for: zoo-0 must catch up",
+        "blocked by: zoo-0 must catch up",
         "data-zoo-3",
     ):
         assert words in text, words
@@ -159,9 +159,9 @@ def test_status_shows_survivors_and_recovery_progress() -> None:
     rows = output_of(Resources(STATUS | lost), "status", "zoo").splitlines()
     cells = {row.split()[0]: row.split()[1:] for row in rows if row.startswith(("zoo-2", "zoo-0"))}
     assert cells == {"zoo-2": ["3", "7", "90", "yes"], "zoo-0": ["1", "-", "-", "no"]}
-    assert "knows most: zoo-2" in rows
+    assert "proposed survivor: zoo-2" in rows
     order = {"order": "2@zoo-2.zoo-members.ns.svc:2888", "observedEpoch": 1}
-    assert "recovery 2 of zoo-2: under way" in output_of(
+    assert "recovery 2 of zoo-2: in progress" in output_of(
         Resources(STATUS | {"recovery": order}), "status", "zoo"
     )
     order["observedEpoch"] = 2
@@ -188,20 +188,20 @@ def test_problem_condition_links_to_its_runbook_page() -> None:
 
 
 def test_status_reports_an_unreconciled_cluster() -> None:
-    assert "no operator has looked at it" in output_of(Resources(None), "status", "zoo")
+    assert "has not been reconciled yet" in output_of(Resources(None), "status", "zoo")
 
 
 def test_status_works_with_an_invalid_spec() -> None:
     api = Resources(STATUS)
     api.clusters["zoo"]["spec"] = {"replicas": "many"}
     text = output_of(api, "status", "zoo")
-    assert "3/3 ready, many wanted" in text
+    assert "3/3 ready, many desired" in text
     assert "RollingOut" in text
 
 
 def test_unknown_status_value_gives_a_clear_error() -> None:
     with pytest.raises(
-        RequestFailed, match=r"status of zoo is not understood at phase: .* plugin older"
+        RequestFailed, match=r"cannot parse field phase in the status of zoo: .* plugin older"
     ):
         output_of(Resources(STATUS | {"phase": "Teleporting"}), "status", "zoo")
 
@@ -218,18 +218,16 @@ def test_members_are_listed_by_id() -> None:
 
 def test_plan_watch_prints_each_plan_once_until_reconciled() -> None:
     busy = STATUS | {"plan": {"action": "EvictPod", "reason": "RestartingPod", "message": "zoo-1"}}
-    idle = STATUS | {
-        "plan": {"reason": "Reconciled", "message": "everything is as the spec has it"}
-    }
+    idle = STATUS | {"plan": {"reason": "Reconciled", "message": "the cluster matches its spec"}}
     api = Resources(STATUS, [STATUS, busy, busy, idle])
     api.annotated["x"] = "y"
     text = output_of(api, "plan", "zoo", "--watch")
     assert text.count("EvictPod") == 1
-    assert text.rstrip().endswith("everything is as the spec has it")
+    assert text.rstrip().endswith("the cluster matches its spec")
 
 
 def test_plan_watch_times_out() -> None:
-    with pytest.raises(TimedOut, match="may still happen"):
+    with pytest.raises(TimedOut, match="may still complete"):
         output_of(Resources(STATUS), "plan", "zoo", "--watch", "--timeout", "5")
 
 
@@ -244,7 +242,7 @@ def test_transfer_waits_for_the_outcome_of_its_own_request() -> None:
 def test_transfer_to_a_non_member_is_rejected() -> None:
     api = Resources(STATUS)
     with pytest.raises(
-        RequestFailed, match=r"no member of zoo; its members: zoo-1 \(2\), zoo-0 \(1\)"
+        RequestFailed, match=r"not a member of zoo; members: zoo-1 \(2\), zoo-0 \(1\)"
     ):
         output_of(api, "transfer", "zoo", "--to", "zoo-7")
     assert api.annotated == {}
@@ -252,7 +250,7 @@ def test_transfer_to_a_non_member_is_rejected() -> None:
 
 def test_restart_sets_the_restart_annotation() -> None:
     api = Resources(STATUS)
-    assert "one by one" in output_of(api, "restart", "zoo")
+    assert "rolling restart" in output_of(api, "restart", "zoo")
     assert api.annotated == {"raftkeeper.io/restart": "t1"}
 
 
@@ -281,8 +279,8 @@ def test_backup_waits_and_reports_the_result() -> None:
     api.backup_status = {"phase": "Succeeded", "znodes": 5, "bytes": 100, "location": "s3://b/x"}
     text = output_of(api, "backup", "zoo", "--to-claim", "c")
     assert "5 znodes, 100 bytes at s3://b/x" in " ".join(text.split())
-    api.backup_status = {"phase": "Failed", "message": "the bucket refused"}
-    with pytest.raises(RequestFailed, match="the bucket refused"):
+    api.backup_status = {"phase": "Failed", "message": "access denied"}
+    with pytest.raises(RequestFailed, match="access denied"):
         output_of(api, "backup", "zoo", "--to-claim", "c")
 
 

@@ -218,9 +218,9 @@ def test_repr_hides_private_keys() -> None:
 
 def test_malformed_pem_raises_bad_certificate() -> None:
     ca = make_authority("c", NOW_MS)
-    with pytest.raises(BadCertificate, match="no certificate"):
+    with pytest.raises(BadCertificate, match="invalid certificate"):
         read_certificate_info(ca.key)
-    with pytest.raises(BadCertificate, match="no private key"):
+    with pytest.raises(BadCertificate, match="invalid private key"):
         key_matches(ca.certificate, ca.certificate)
     assert not is_signed_by(ca.certificate, "x")
     assert not is_signed_by(Issued("", "").certificate, ca.certificate)
