@@ -33,7 +33,7 @@ PROBE_WORDS = frozenset({"ruok", "isro"})
 class FourLetterCommands(Protocol):
     """The four-letter commands, implemented by the admin package."""
 
-    def output(self, word: bytes, peer: str) -> str | Iterator[str] | None:
+    def execute(self, word: bytes, peer: str) -> str | Iterator[str] | None:
         """Return a command's output, whole or in pieces, or None if `word` is not a command."""
 
 
@@ -216,7 +216,7 @@ class Clients:
     def _respond(self, peer: str, word: str) -> Iterator[bytes]:
         """Yield the parts of a response. The command runs when the first part is requested."""
         try:
-            output = self._commands.output(word.encode(), peer)
+            output = self._commands.execute(word.encode(), peer)
             if output is None:
                 self._log("rejected", peer, f"{word!r} is not a four-letter command")
                 return
