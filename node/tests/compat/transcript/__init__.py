@@ -1,1 +1,1 @@
-"""A/B transcript: the same scripted requests to ZooKeeper and to a node, compared field by field."""
+"""Differential tests that send the same scripted requests to ZooKeeper and RaftKeeper and compare the responses."""

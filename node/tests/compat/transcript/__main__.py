@@ -1,14 +1,14 @@
-"""Records and compares transcripts: `python -m tests.compat.transcript` from the folder node/.
+"""Record and compare transcripts. Run `python -m tests.compat.transcript` in node/.
 
-    show PEER [STORY...]      run stories against one server and print what came back
-    record [STORY...]         run them twice against ZooKeeper; if both agree, write golden/
-    compare [STORY...]        the node against golden/ (needs no JVM)
-    compare --live [STORY...] the node against a ZooKeeper of this run
-    compare --nodes 3         three nodes as an ensemble, the clients' connections spread over them
-    explore SEED [COUNT]      walks by chance from COUNT seeds on both; prints what differs
+    show SERVER [SCENARIO...]      run scenarios against one server and print the transcripts
+    record [SCENARIO...]           run them twice on ZooKeeper and write golden/ if the runs agree
+    compare [SCENARIO...]          compare RaftKeeper with golden/ (needs no JVM)
+    compare --live [SCENARIO...]   compare RaftKeeper with a running ZooKeeper
+    compare --nodes 3              use a three-member ensemble, with connections spread over it
+    explore SEED [COUNT]           run COUNT random walks on both servers and print the differences
 
-`compare` writes both transcripts and their differences below --out and exits 1 if a difference is
-not on the list of intended ones, or if a listed one is gone.
+`compare` writes both transcripts and their differences to --out. It exits with 1 if a difference is
+not listed as intentional, or if a listed difference no longer occurs.
 """
 
 from __future__ import annotations
@@ -31,86 +31,93 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="transcript", description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
     show = commands.add_parser("show")
-    show.add_argument("peer", choices=sorted(SERVERS))
+    show.add_argument("server", choices=sorted(SERVERS))
     record = commands.add_parser("record")
     compare = commands.add_parser("compare")
-    compare.add_argument("--live", action="store_true", help="start a ZooKeeper, ignore golden/")
+    compare.add_argument(
+        "--live", action="store_true", help="compare with a live ZooKeeper instead of golden/"
+    )
     compare.add_argument("--out", type=Path, default=Path("build/transcript"))
     explore = commands.add_parser("explore")
     explore.add_argument("seed", type=int)
     explore.add_argument("count", type=int, nargs="?", default=10)
     for command in (show, compare):
-        command.add_argument("--nodes", type=int, default=1, help="that many, connections spread")
+        command.add_argument("--nodes", type=int, default=1, help="number of ensemble members")
     for command in (show, record, compare):
         command.add_argument("stories", nargs="*", metavar="STORY")
-    chosen = parser.parse_args(arguments)
-    match chosen.command:
+    options = parser.parse_args(arguments)
+    match options.command:
         case "show":
-            return _show(chosen.peer, chosen.stories, chosen.nodes)
+            return _show(options.server, options.stories, options.nodes)
         case "record":
-            return _record(chosen.stories)
+            return _record(options.stories)
         case "explore":
-            return _explore(chosen.seed, chosen.count)
+            return _explore(options.seed, options.count)
         case _:
-            return _compare(chosen.stories, chosen.out, live=chosen.live, nodes=chosen.nodes)
+            return _compare(options.stories, options.out, live=options.live, nodes=options.nodes)
 
 
-def record_on(kind: str, stories: Sequence[str] = (), nodes: int = 1) -> dict[str, Recording]:
-    """Runs the stories on a fresh server of this kind, or on several as an ensemble."""
+def record_transcripts(
+    kind: str, stories: Sequence[str] = (), nodes: int = 1
+) -> dict[str, Recording]:
+    """Run the scenarios on a new standalone server or ensemble."""
     with make(kind, SETTINGS, nodes) as peer:
         return {recording.story: recording for recording in run_stories(peer, stories)}
 
 
 def _show(kind: str, stories: Sequence[str], nodes: int) -> int:
-    for recording in record_on(kind, stories, nodes).values():
+    for recording in record_transcripts(kind, stories, nodes).values():
         print(recording.text())
     return 0
 
 
 def _record(stories: Sequence[str]) -> int:
-    """Golden is what two runs agree on; what varies by itself is no measure for anyone."""
-    first, second = record_on("zookeeper", stories), record_on("zookeeper", stories)
+    """Write the golden transcripts, provided that two ZooKeeper runs agree."""
+    first, second = (
+        record_transcripts("zookeeper", stories),
+        record_transcripts("zookeeper", stories),
+    )
     unstable = [
         difference.text()
         for name, recording in first.items()
         for difference in differences(name, recording.steps, second[name].steps)
     ]
     if unstable:
-        print("ZooKeeper does not agree with itself:", *unstable, sep="\n")
+        print("two ZooKeeper runs differ:", *unstable, sep="\n")
         return 1
     for recording in first.values():
         write_golden(recording)
     requests = sum(recording.requests for recording in first.values())
-    print(f"{len(first)} stories, {requests} requests recorded, twice the same")
+    print(f"{len(first)} stories, {requests} requests recorded; both runs agree")
     return 0
 
 
 def _compare(stories: Sequence[str], out: Path, *, live: bool, nodes: int) -> int:
-    ours = record_on("raftkeeper", stories, nodes)
-    theirs = record_on("zookeeper", stories) if live else None
+    ours = record_transcripts("raftkeeper", stories, nodes)
+    theirs = record_transcripts("zookeeper", stories) if live else None
     listed = load_divergences() + (load_divergences(ENSEMBLE_LIST) if nodes > 1 else [])
-    complaints: list[str] = []
+    problems: list[str] = []
     differing = 0
     for name in ours:
         golden = theirs[name].steps if theirs else read_golden(name)
         found = differences(name, golden, ours[name].steps)
         differing += len(found)
-        complaints += judge(name, found, listed)
+        problems += judge(name, found, listed)
         _write(out / "raftkeeper" / f"{name}.txt", ours[name].text())
         _write(out / "differences" / f"{name}.txt", "\n".join(each.text() for each in found))
         if theirs:
             _write(out / "zookeeper" / f"{name}.txt", theirs[name].text())
-    print(*complaints, sep="\n")
+    print(*problems, sep="\n")
     requests = sum(recording.requests for recording in ours.values())
     print(
         f"{len(ours)} of {len(story_names())} stories, {requests} requests: {differing} steps "
-        f"differ, {len(complaints)} complaints; transcripts in {out}"
+        f"differ, {len(problems)} problems; transcripts in {out}"
     )
-    return 1 if complaints else 0
+    return 1 if problems else 0
 
 
 def _explore(first: int, count: int) -> int:
-    """A seed that finds a difference is worth a story; the printed steps say which."""
+    """Compare random walks on both servers. Add a scenario for any difference that this finds."""
     differing = 0
     with SERVERS["zookeeper"](SETTINGS) as zookeeper, SERVERS["raftkeeper"](SETTINGS) as node:
         for seed in range(first, first + count):

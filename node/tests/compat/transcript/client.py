@@ -1,8 +1,8 @@
-"""A named client whose every request and every received frame goes into the recording.
+"""A named client that records every request it sends and every frame it receives.
 
-It waits for the answer of a request before it returns, unless the request was only queued with
-`send`. Watch events are recorded where they arrive: their place among the replies is part of what is
-compared. It never retries and never reconnects by itself.
+Each request waits for its response, except those queued with `send`. Watch events are recorded in
+arrival order, because their position among the responses is part of the comparison. The client
+never retries or reconnects.
 """
 
 from __future__ import annotations
@@ -41,12 +41,15 @@ OPEN: list[Acl] = [(31, "world", "anyone")]
 
 DEFAULT_TIMEOUT_MS = 30_000
 
-HANG_UP_S = 0.3
-"""A server that hangs up after an answer does so within milliseconds of it."""
+DISCONNECT_WAIT_S = 0.3
+"""How long to wait for a disconnect.
+
+A server that closes the connection after a response does so within milliseconds.
+"""
 
 
 class Client:
-    """One client of a story. A method per opcode is in `verbs.Verbs`, which stories use."""
+    """A recording client. The subclass `api.ApiClient` adds one method per opcode."""
 
     def __init__(
         self,
@@ -55,21 +58,21 @@ class Client:
         recording: Recording,
         catch_up: Callable[[], None] = lambda: None,
     ) -> None:
-        """`catch_up` returns when this client's server has what other clients were shown."""
+        """Connect. `catch_up` must block until this client's server has caught up with what other clients saw."""
         self.name = name
         self.session = 0
         self.password = bytes(16)
         self.timeout_ms = 0
         self.last_zxid = 0
         self.piped = False
-        """Whether requests are left in flight; `settle` waits for their replies."""
+        """Whether requests return without waiting for a response. `drain` collects the responses."""
         self.connection = Connection(*address)
         self.address = address
         self._recording = recording
         self._catch_up = catch_up
         self._pending: deque[tuple[str, int]] = deque()
         self._xid = 0
-        self._gone = False
+        self._closed = False
 
     # ---- handshake
 
@@ -84,7 +87,7 @@ class Client:
         read_only: bool | None = False,
         protocol: int = 0,
     ) -> Self:
-        """`read_only=None` leaves the trailing byte out, as clients before 3.4 do."""
+        """Send a connect request. `read_only=None` omits the trailing byte, like clients before 3.4."""
         masks = self._recording.masks
         writer = Writer()
         writer.i32(protocol)
@@ -99,11 +102,11 @@ class Client:
             f"session={masks.session(session)} password={masks.password(password)} "
             f"readOnly={read_only} ({len(writer.bytes)} bytes)"
         )
-        self._connected(bytes(writer.bytes))
+        self._exchange_handshake(bytes(writer.bytes))
         return self
 
-    def _connected(self, request: bytes) -> None:
-        self._sent(self.connection.send_frame(request))
+    def _exchange_handshake(self, request: bytes) -> None:
+        self._check_sent(self.connection.send_frame(request))
         reply = self._frame()
         if reply is None:
             return
@@ -122,85 +125,85 @@ class Client:
     # ---- requests
 
     def ask(self, name: str, *, xid: int | None = None, **values: Any) -> None:
-        """Sends one request and records everything up to its reply."""
+        """Send a request and record all frames up to its response."""
         self.send(name, xid=xid, **values)
-        self._settle_unless_piped()
+        self._drain_unless_pipelined()
 
     def send(self, name: str, *, xid: int | None = None, **values: Any) -> None:
-        """Sends one request and does not wait: several in flight make a pipeline."""
-        shown = " ".join(
-            f"{field}={self._shown(kind, values[field])}"
+        """Send a request without waiting for its response."""
+        text = " ".join(
+            f"{field}={self._format(kind, values[field])}"
             for field, kind in fields(OPERATIONS[name].request)
             if field in values
         )
-        self._request(name, encode_request(name, values), shown, xid)
+        self._request(name, encode_request(name, values), text, xid)
 
     def ask_multi(self, name: str, operations: Sequence[SubRequest]) -> None:
         self._recording.opcodes.update(operation for operation, _ in operations)
-        shown = [
+        text = [
             " ".join(
                 [
                     operation,
                     *(
-                        f"{field}={self._shown(kind, values[field])}"
+                        f"{field}={self._format(kind, values[field])}"
                         for field, kind in fields(OPERATIONS[operation].request)
                     ),
                 ]
             )
             for operation, values in operations
         ]
-        listed = "; ".join(shortened(shown, "operations"))
+        listed = "; ".join(shortened(text, "operations"))
         self._request(name, encode_multi(operations), f"[{listed}]", None)
-        self._settle_unless_piped()
+        self._drain_unless_pipelined()
 
     def ask_raw(self, name: str, body: bytes, *, code: int | None = None) -> None:
-        """A body the tables would not make: cut short, too long, or of an operation unknown."""
-        shown = f"raw {body.hex() or 'nothing'}" if len(body) <= 64 else f"raw {len(body)} bytes"
-        self._request(name, body, shown, None, code)
-        self._settle_unless_piped()
+        """Send an arbitrary body, such as a truncated or oversized one, or one for an unknown opcode."""
+        text = f"raw {body.hex() or 'nothing'}" if len(body) <= 64 else f"raw {len(body)} bytes"
+        self._request(name, body, text, None, code)
+        self._drain_unless_pipelined()
 
     def settle(self) -> None:
-        """Records frames until nothing that was sent is unanswered."""
-        while self._pending and not self._gone:
+        """Record frames until every pending request has a response."""
+        while self._pending and not self._closed:
             self._receive_one(REPLY_DEADLINE_S)
 
     def receive_unasked(self) -> None:
-        """Records one frame that answers bytes sent with `send_bytes`."""
-        if not self._gone:
+        """Record one frame, such as the response to a request sent with `send_bytes`."""
+        if not self._closed:
             self._receive_one(REPLY_DEADLINE_S)
 
     def await_event(self, deadline_s: float) -> None:
-        """Records what arrives until one watch event, or the hang-up, has."""
+        """Record frames until a watch event arrives or the connection closes."""
         self._begin("waits for an event")
-        while not self._gone and self._receive_one(deadline_s) != XID_EVENT:
+        while not self._closed and self._receive_one(deadline_s) != XID_EVENT:
             pass
 
     def await_hang_up(self, deadline_s: float = REPLY_DEADLINE_S) -> None:
         self._begin("waits for the server to hang up")
-        while not self._gone:
+        while not self._closed:
             self._receive_one(deadline_s)
 
     def look_for_hang_up(self) -> None:
-        """Records whether the server has hung up, giving it a moment to do so."""
+        """Wait briefly, then record whether the connection is still open."""
         self._begin("looks whether it is still connected")
-        if not self._gone:
-            silent = self.connection.silent_for(HANG_UP_S)
+        if not self._closed:
+            silent = self.connection.silent_for(DISCONNECT_WAIT_S)
             self._add("(it is)" if silent else "(it is not, or something came)")
 
-    def send_bytes(self, data: bytes, shown: str) -> None:
-        """Bytes that are no frame. What comes back is for `await_hang_up` or `settle`."""
-        self._begin(f"sends {shown}")
-        self._sent(self.connection.send_bytes(data))
+    def send_bytes(self, data: bytes, text: str) -> None:
+        """Send raw bytes without framing them or waiting for a response."""
+        self._begin(f"sends {text}")
+        self._check_sent(self.connection.send_bytes(data))
 
     def drop(self) -> None:
-        """Closes the socket without a word; the session lives on until it expires."""
+        """Close the socket without closing the session, which remains until it expires."""
         self._begin("drops the connection")
-        self._gone = True
+        self._closed = True
         self.connection.close()
 
     def discard(self) -> None:
-        """The end of the story: whatever is left goes, unrecorded."""
-        if self.session and not self._gone:
+        """Close the session and the connection without recording anything."""
+        if self.session and not self._closed:
             self.connection.send_frame(struct.pack(">ii", 0, -11))
             try:
                 while self.connection.receive() is not None:
@@ -209,36 +212,36 @@ class Client:
                 pass
         self.connection.close()
 
-    # ---- inside
+    # ---- internals
 
-    def _settle_unless_piped(self) -> None:
+    def _drain_unless_pipelined(self) -> None:
         if not self.piped:
             self.settle()
 
     def _request(
-        self, name: str, body: bytes, shown: str, xid: int | None, code: int | None = None
+        self, name: str, body: bytes, text: str, xid: int | None, code: int | None = None
     ) -> None:
         if xid is None:
             xid = FIXED_XIDS.get(name) or self._next_xid()
         code = OPERATIONS[name].code if code is None else code
         self._recording.requests += 1
         self._recording.opcodes.add(name)
-        self._begin(f"{name} xid={xid} {shown}".rstrip())
+        self._begin(f"{name} xid={xid} {text}".rstrip())
         self._pending.append((name, xid))
         self._catch_up()
-        self._sent(self.connection.send_frame(struct.pack(">ii", xid, code) + body))
+        self._check_sent(self.connection.send_frame(struct.pack(">ii", xid, code) + body))
 
     def _next_xid(self) -> int:
         self._xid += 1
         return self._xid
 
-    def _sent(self, complete: bool) -> None:
-        """A refused send is no line of its own: whether the kernel noticed yet is chance."""
-        if not complete and not self._gone:
-            self._hung_up()
+    def _check_sent(self, complete: bool) -> None:
+        """Record a failed send as a plain disconnect, because whether a send fails depends on timing."""
+        if not complete and not self._closed:
+            self._record_disconnect()
 
     def _receive_one(self, deadline_s: float) -> int | None:
-        """The xid of the frame that came; None when the server hung up, or nothing came."""
+        """Record one frame and return its xid, or None on a disconnect or timeout."""
         payload = self._frame(deadline_s)
         if payload is None:
             return None
@@ -274,7 +277,7 @@ class Client:
     def _body(self, name: str, reader: Reader) -> str:
         try:
             return "".join(
-                f" {field}={self._shown(kind, value)}"
+                f" {field}={self._format(kind, value)}"
                 for field, kind, value in decode_reply(name, reader)
             )
         except Truncated:
@@ -288,43 +291,43 @@ class Client:
             return
         lines = []
         for name, error, values in results:
-            shown = "".join(
-                f" {field}={error_text(value) if field == 'error' else self._shown(kind, value)}"
+            text = "".join(
+                f" {field}={error_text(value) if field == 'error' else self._format(kind, value)}"
                 for field, kind, value in values
             )
             self._recording.errors.add(error)
-            lines.append(f"  {name} err={error_text(error)}{shown}")
+            lines.append(f"  {name} err={error_text(error)}{text}")
         for line in shortened(lines, "results"):
             self._add(line)
         if rest := _leftover(reader):
             self._add(f"  {rest.strip()}")
 
     def _frame(self, deadline_s: float = REPLY_DEADLINE_S) -> bytes | None:
-        if self._gone:
+        if self._closed:
             return None
         try:
             payload = self.connection.receive(deadline_s)
         except Silence:
             self._add("(no answer)")
-            self._gone = True
+            self._closed = True
             self.connection.close()
             return None
         if payload is None:
-            self._hung_up()
+            self._record_disconnect()
         return payload
 
-    def _hung_up(self) -> None:
+    def _record_disconnect(self) -> None:
         self._add("(the server hung up)")
-        self._gone = True
+        self._closed = True
         self._pending.clear()
 
-    def _begin(self, done: str) -> None:
-        self._recording.begin(f"{self.name} > {done}")
+    def _begin(self, action: str) -> None:
+        self._recording.begin(f"{self.name} > {action}")
 
     def _add(self, line: str) -> None:
         self._recording.add(f"{self.name} < {line}")
 
-    def _shown(self, kind: str, value: Any) -> str:
+    def _format(self, kind: str, value: Any) -> str:
         if kind == "acls" and value == OPEN:
             return "open"
         return self._recording.masks.value(kind, value)

@@ -1,7 +1,7 @@
-"""Compares two transcripts step by step, against the list of intended differences.
+"""Compare two transcripts step by step, allowing only the listed intentional differences.
 
-A difference that is not on the list is a failure. So is an entry of the list that no longer differs,
-or that differs otherwise than it says: the list in docs/reference/divergence.md stays true, or the run fails.
+An unlisted difference is a failure, and so is a listed one that has changed or no longer occurs.
+This keeps docs/reference/divergence.md accurate.
 """
 
 from __future__ import annotations
@@ -19,12 +19,11 @@ ENSEMBLE_LIST = Path(__file__).with_name("ensemble.toml")
 
 @dataclass(frozen=True, slots=True)
 class Divergence:
-    """One intended difference: in these steps of a story ZooKeeper says this and the node that.
+    """An intentional difference between the two servers in some steps of a scenario.
 
-    `steps` are numbers of the story. `zookeeper` and `node` are what tells the two apart: each must
-    stand in what that server answered in each of the steps, and not in what the other answered.
-    An empty text stands for no answer at all; a line feed at its end for the end of a line. Without a text
-    the node says less: nothing that ZooKeeper did not say too.
+    In each of `steps`, the `zookeeper` text must appear only in ZooKeeper's output and the `node`
+    text only in RaftKeeper's. An empty text matches empty output, and a trailing newline matches
+    the end of a line. If `node` is None, RaftKeeper's lines must be a strict subset of ZooKeeper's.
     """
 
     id: str
@@ -36,18 +35,18 @@ class Divergence:
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """One step that two servers answered differently."""
+    """A step in which the two servers responded differently."""
 
     story: str
     number: int
-    done: str
+    action: str
     zookeeper: tuple[str, ...]
     node: tuple[str, ...]
 
     def text(self) -> str:
         return "\n".join(
             [
-                f"{self.story} step {self.number}: {self.done}",
+                f"{self.story} step {self.number}: {self.action}",
                 *(f"  - {line}" for line in self.zookeeper),
                 *(f"  + {line}" for line in self.node),
             ]
@@ -55,7 +54,7 @@ class Difference:
 
 
 def load_divergences(path: Path = LIST) -> list[Divergence]:
-    """The machine-read half of docs/reference/divergence.md."""
+    """Load the machine-readable counterpart of docs/reference/divergence.md."""
     entries = tomllib.loads(path.read_text()).get("divergence", [])
     return [
         Divergence(
@@ -70,21 +69,25 @@ def load_divergences(path: Path = LIST) -> list[Divergence]:
 
 
 def differences(story: str, zookeeper: Sequence[Step], node: Sequence[Step]) -> list[Difference]:
-    """The steps whose answers differ, in order. Both have run the same story."""
+    """Return the steps that differ between two runs of the same scenario, in order."""
     found = []
     for number in range(1, max(len(zookeeper), len(node)) + 1):
         theirs, ours = _step(zookeeper, number), _step(node, number)
         if theirs != ours:
-            done = theirs.done if theirs.done == ours.done else f"{theirs.done} | {ours.done}"
+            action = (
+                theirs.action
+                if theirs.action == ours.action
+                else f"{theirs.action} | {ours.action}"
+            )
             found.append(
-                Difference(story, number, done, tuple(theirs.received), tuple(ours.received))
+                Difference(story, number, action, tuple(theirs.received), tuple(ours.received))
             )
     return found
 
 
 def judge(story: str, found: Iterable[Difference], listed: Iterable[Divergence]) -> list[str]:
-    """What is wrong, in words; nothing when all that differs is intended and all intended differs."""
-    complaints = []
+    """Return a message for each mismatch between the observed and the listed differences."""
+    problems = []
     expected = {
         (number, entry.id): entry
         for entry in listed
@@ -94,31 +97,33 @@ def judge(story: str, found: Iterable[Difference], listed: Iterable[Divergence])
     for difference in found:
         entries = [entry for (number, _), entry in expected.items() if number == difference.number]
         if not entries:
-            complaints.append(f"not listed as intended:\n{difference.text()}")
+            problems.append(f"difference is not listed as intentional:\n{difference.text()}")
         for entry in entries:
             del expected[difference.number, entry.id]
-            if not _as_listed(difference, entry):
-                complaints.append(f"differs otherwise than {entry.id} says:\n{difference.text()}")
-    complaints.extend(
-        f"{identity} says that {story} step {number} differs, and it does not"
+            if not _matches_entry(difference, entry):
+                problems.append(f"difference does not match {entry.id}:\n{difference.text()}")
+    problems.extend(
+        f"{identity} lists {story} step {number}, which no longer differs"
         for number, identity in expected
     )
-    return complaints
+    return problems
 
 
-def _as_listed(difference: Difference, entry: Divergence) -> bool:
+def _matches_entry(difference: Difference, entry: Divergence) -> bool:
     theirs = "".join(f"{line}\n" for line in difference.zookeeper)
     ours = "".join(f"{line}\n" for line in difference.node)
     if entry.node is None:
-        says_less = set(difference.node) < set(difference.zookeeper)
-        return says_less and _tells(entry.zookeeper, theirs, ours)
-    return _tells(entry.zookeeper, theirs, ours) and _tells(entry.node, ours, theirs)
+        is_subset = set(difference.node) < set(difference.zookeeper)
+        return is_subset and _distinguishes(entry.zookeeper, theirs, ours)
+    return _distinguishes(entry.zookeeper, theirs, ours) and _distinguishes(
+        entry.node, ours, theirs
+    )
 
 
-def _tells(mark: str, said: str, other: str) -> bool:
-    """Whether `mark` stands in what one said and not in what the other did."""
-    return mark in said and mark not in other if mark else said == ""
+def _distinguishes(marker: str, output: str, other: str) -> bool:
+    """Return whether `marker` appears in `output` but not in `other`."""
+    return marker in output and marker not in other if marker else output == ""
 
 
 def _step(steps: Sequence[Step], number: int) -> Step:
-    return steps[number - 1] if number <= len(steps) else Step(number, "(nothing more)")
+    return steps[number - 1] if number <= len(steps) else Step(number, "(missing step)")

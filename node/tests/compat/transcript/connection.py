@@ -1,7 +1,7 @@
-"""One TCP connection that speaks frames: length, then payload. It decodes nothing.
+"""A TCP connection that exchanges length-prefixed frames without decoding them.
 
-Every wait has a deadline. The end of a connection, however the server brings it about, is a value
-(`None`), because to be hung up on is one of the answers that are compared.
+Every wait has a deadline. A closed connection is returned as `None` rather than raised, because
+disconnects are part of the compared behavior.
 """
 
 from __future__ import annotations
@@ -10,18 +10,17 @@ import socket
 import struct
 
 REPLY_DEADLINE_S = 10.0
-"""A server that answers later than this has not answered."""
 
 FRAME_BYTES_MAX = 64 * 1024 * 1024
-"""Above anything a test asks for; a longer one is a broken stream."""
+"""Larger than any response in the tests. A longer frame indicates a corrupt stream."""
 
 
 class Silence(Exception):
-    """No frame came before the deadline."""
+    """No frame arrived before the deadline."""
 
 
 class Connection:
-    """A client's socket. `receive` returns one frame's payload, or None once the server hung up."""
+    """A client socket. `receive` returns a frame's payload, or None once the server has closed the connection."""
 
     def __init__(self, host: str, port: int) -> None:
         self._socket = socket.create_connection((host, port), timeout=REPLY_DEADLINE_S)
@@ -29,7 +28,7 @@ class Connection:
         self._received = bytearray()
 
     def send_frame(self, payload: bytes) -> bool:
-        """False when the server is found to have hung up."""
+        """Send a frame. Return False if the server has closed the connection."""
         return self.send_bytes(struct.pack(">i", len(payload)) + payload)
 
     def send_bytes(self, data: bytes) -> bool:
@@ -49,7 +48,7 @@ class Connection:
         return self._read(length, deadline_s)
 
     def silent_for(self, seconds: float) -> bool:
-        """True if neither a byte nor the server's hang-up came in this time."""
+        """Return whether the connection stays open and receives nothing for `seconds`."""
         try:
             self._received += self._recv(seconds)
         except Silence:
@@ -61,10 +60,10 @@ class Connection:
 
     def _read(self, count: int, deadline_s: float) -> bytes | None:
         while len(self._received) < count:
-            piece = self._recv(deadline_s)
-            if not piece:
+            chunk = self._recv(deadline_s)
+            if not chunk:
                 return None
-            self._received += piece
+            self._received += chunk
         data = bytes(self._received[:count])
         del self._received[:count]
         return data
@@ -73,7 +72,7 @@ class Connection:
         self._socket.settimeout(deadline_s)
         try:
             return self._socket.recv(65_536)
-        except TimeoutError as late:
-            raise Silence from late
+        except TimeoutError as error:
+            raise Silence from error
         except OSError:
             return b""

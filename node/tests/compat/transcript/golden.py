@@ -1,7 +1,7 @@
-"""The transcripts recorded from ZooKeeper 3.9.7, committed, so that no JVM is needed to compare.
+"""The golden transcripts recorded from ZooKeeper 3.9.7. They are committed, so comparing needs no JVM.
 
-Beside each story's text stands what it covered: `coverage.json` is written with the transcripts and
-lists the requests, opcodes and errors of each story as they were counted on ZooKeeper.
+`coverage.json` is written with them and lists each scenario's request count, opcodes and error
+codes.
 """
 
 from __future__ import annotations
@@ -12,17 +12,17 @@ from typing import Any
 
 from .recording import Recording, Step, parse_steps
 
-FOLDER = Path(__file__).with_name("golden")
-COVERAGE = FOLDER / "coverage.json"
+DIRECTORY = Path(__file__).with_name("golden")
+COVERAGE = DIRECTORY / "coverage.json"
 
 
 def read_golden(story: str) -> list[Step]:
-    return parse_steps((FOLDER / f"{story}.txt").read_text())
+    return parse_steps((DIRECTORY / f"{story}.txt").read_text())
 
 
 def write_golden(recording: Recording) -> None:
-    FOLDER.mkdir(exist_ok=True)
-    (FOLDER / f"{recording.story}.txt").write_text(recording.text())
+    DIRECTORY.mkdir(exist_ok=True)
+    (DIRECTORY / f"{recording.story}.txt").write_text(recording.text())
     coverage = read_coverage() if COVERAGE.exists() else {}
     coverage[recording.story] = {
         "requests": recording.requests,
@@ -33,6 +33,6 @@ def write_golden(recording: Recording) -> None:
 
 
 def read_coverage() -> dict[str, dict[str, Any]]:
-    """By story: how many requests, which opcodes, which error codes."""
+    """Return the request count, opcodes and error codes of each scenario."""
     coverage: dict[str, dict[str, Any]] = json.loads(COVERAGE.read_text())
     return coverage

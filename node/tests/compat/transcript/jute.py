@@ -1,7 +1,7 @@
-"""Jute, the encoding of every frame, written here a second time on purpose.
+"""An independent implementation of Jute, ZooKeeper's wire encoding.
 
-The engine has its own reader and writer in Rust; a transcript that used those would agree with their
-mistakes. Integers are big-endian and signed; a length of -1 is null.
+Using the engine's Rust codec here would hide its bugs. Integers are big-endian and signed, and a
+length of -1 means null.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ STAT_FIELDS = (
 
 
 class Truncated(Exception):
-    """The bytes end before the value does."""
+    """The input ends in the middle of a value."""
 
 
 class Writer:
-    """Puts values into a growing buffer; each method is named after a jute type."""
+    """A Jute encoder. Each method is named after the type it writes."""
 
     def __init__(self) -> None:
         self.bytes = bytearray()
@@ -73,15 +73,15 @@ class Writer:
 
 
 class Reader:
-    """Takes values from a received frame; each method is named after a jute type."""
+    """A Jute decoder. Each method is named after the type it reads."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
-        self._at = 0
+        self._offset = 0
 
     @property
     def rest(self) -> bytes:
-        return self._data[self._at :]
+        return self._data[self._offset :]
 
     def bool(self) -> bool:
         return self._take(1) != b"\0"
@@ -107,7 +107,7 @@ class Reader:
         return self._vector(lambda: (self.i32(), self.str(), self.str()))
 
     def ids(self) -> list[tuple[str | None, str | None]] | None:
-        """Of whoAmI: (scheme, user) pairs."""
+        """Read the (scheme, user) pairs of a whoAmI response."""
         return self._vector(lambda: (self.str(), self.str()))
 
     def stat(self) -> dict[str, int]:
@@ -118,8 +118,8 @@ class Reader:
         return None if count < 0 else [read() for _ in range(count)]
 
     def _take(self, count: int) -> bytes:
-        piece = self._data[self._at : self._at + count]
-        if len(piece) < count:
+        chunk = self._data[self._offset : self._offset + count]
+        if len(chunk) < count:
             raise Truncated
-        self._at += count
-        return piece
+        self._offset += count
+        return chunk

@@ -1,9 +1,9 @@
-"""Turns received values into text in which only what may differ between two runs is masked.
+"""Format received values as text, masking only what may differ between two runs.
 
-A zxid becomes the place that first showed it (`@12` is the first line received in step 12, `@12.2`
-the second), so "this node was created by that request" stays comparable while the number does not
-matter; a session id becomes the name of the client that opened it; a time becomes its relation to
-the other times of the same Stat. All else is printed as it is.
+A zxid becomes the position where it first appeared (`@12` is the first line received in step 12,
+`@12.2` the second), so the link between a request and the znode it created stays comparable. A
+session ID becomes the name of the client that opened it. A timestamp is expressed relative to the
+other timestamps in the same Stat. Everything else is printed unchanged.
 """
 
 from __future__ import annotations
@@ -18,54 +18,54 @@ from .jute import Acl
 from .operations import ERRORS
 
 CLOCK_SLACK_MS = 3_600_000
-"""A time stamp further than this from now is no clock reading and is printed as it is."""
+"""A timestamp further than this from the current time is printed unmasked."""
 
 ITEMS_SHOWN = 60
-"""Longer lists are shown by their count and a digest of all of them."""
+"""Longer lists are printed as a count and a digest."""
 
 DATA_SHOWN_BYTES = 64
-"""Longer values are shown by length and first bytes."""
+"""Longer values are printed as a prefix and a length."""
 
 
 class Masks:
-    """What has been seen in one story: zxids by step, sessions and passwords by client name."""
+    """The zxids, sessions and passwords seen in one scenario, and their masked names."""
 
     def __init__(self) -> None:
-        self._places_by_zxid: dict[int, str] = {}
+        self._positions_by_zxid: dict[int, str] = {}
         self._zxids: list[int] = []
         self._names_by_session: dict[int, str] = {}
         self._names_by_password: dict[bytes, str] = {}
 
     @property
     def newest_zxid(self) -> int:
-        """The highest one that any reply has shown; 0 before the first."""
+        """The highest zxid in any response header so far, or 0."""
         return self._zxids[-1] if self._zxids else 0
 
     def learn_session(self, session: int, password: bytes, name: str) -> None:
-        """The handshake that created a session names it after its client."""
+        """Name a new session and its password after the client that opened it."""
         self._names_by_session.setdefault(session, name)
         self._names_by_password.setdefault(password, name)
 
-    def header_zxid(self, zxid: int, place: str) -> str:
-        """A zxid in a reply header: `new` if beyond all before, else the place that first had it."""
+    def header_zxid(self, zxid: int, position: str) -> str:
+        """Mask a header zxid as `new` if it is the highest so far, and otherwise as its first position."""
         if zxid > 0 and (not self._zxids or zxid > self._zxids[-1]):
             self._zxids.append(zxid)
-            self._places_by_zxid[zxid] = place
+            self._positions_by_zxid[zxid] = position
             return "new"
         return self.zxid(zxid)
 
     def zxid(self, zxid: int) -> str:
-        """A zxid anywhere else; one that no header showed is placed between those that one did."""
+        """Mask a zxid in a body. One that no header contained is described relative to the known ones."""
         if zxid <= 0:
             return str(zxid)
-        if zxid in self._places_by_zxid:
-            return f"@{self._places_by_zxid[zxid]}"
-        place = bisect_left(self._zxids, zxid)
-        if place == 0:
+        if zxid in self._positions_by_zxid:
+            return f"@{self._positions_by_zxid[zxid]}"
+        index = bisect_left(self._zxids, zxid)
+        if index == 0:
             return "before"
-        if place == len(self._zxids):
+        if index == len(self._zxids):
             return "beyond"
-        return f"after@{self._places_by_zxid[self._zxids[place - 1]]}"
+        return f"after@{self._positions_by_zxid[self._zxids[index - 1]]}"
 
     def session(self, session: int) -> str:
         if session in self._names_by_session:
@@ -96,7 +96,7 @@ class Masks:
         return "{" + " ".join(f"{name}={value}" for name, value in shown.items()) + "}"
 
     def value(self, kind: str, value: Any) -> str:
-        """A field of a reply or request, by its jute type."""
+        """Format a request or response field according to its Jute type."""
         match kind:
             case "stat":
                 return self.stat(value)
@@ -139,7 +139,7 @@ def string_text(value: str | bytes | None) -> str:
 
 
 def strings_text(values: Sequence[str | None] | None) -> str:
-    """Sorted: no server promises an order of children, ephemerals or ids."""
+    """Format strings in sorted order, because servers return children, ephemerals and IDs in any order."""
     if values is None:
         return "null"
     shown = sorted(string_text(value) for value in values)
@@ -147,7 +147,7 @@ def strings_text(values: Sequence[str | None] | None) -> str:
 
 
 def shortened(items: Sequence[str], what: str) -> Sequence[str]:
-    """The items; of too many to read, their count and a digest, which differs if any of them does."""
+    """Return the items, or their count and digest if there are too many to print."""
     if len(items) <= ITEMS_SHOWN:
         return items
     digest = hashlib.sha256("\n".join(items).encode()).hexdigest()[:12]
@@ -155,7 +155,7 @@ def shortened(items: Sequence[str], what: str) -> Sequence[str]:
 
 
 def acls_text(acls: Sequence[Acl] | None) -> str:
-    """In their order, which is kept."""
+    """Format an ACL. Servers preserve the order of its entries, so they are not sorted."""
     if acls is None:
         return "null"
     shown = [
@@ -171,7 +171,7 @@ def _time(milliseconds: int) -> str:
 
 
 def _modification_time(stat: dict[str, int]) -> str:
-    """One transaction has one time; a later one never an earlier time."""
+    """Mask mtime, exposing any value that is inconsistent with ctime."""
     created, modified = stat["ctime"], stat["mtime"]
     if stat["czxid"] == stat["mzxid"]:
         return "ctime" if created == modified else f"ctime{modified - created:+d}"

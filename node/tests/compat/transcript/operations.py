@@ -1,7 +1,7 @@
-"""Every opcode a client may send: its number, the fields of its request, the fields of its reply.
+"""The code, request fields and response fields of every client operation.
 
-A field is `name:type`; the types are the methods of jute.Writer and jute.Reader. multi and multiRead
-frame other operations and have functions of their own. This table knows nothing of sockets.
+A field is written as `name:type`, where the type is a method of jute.Writer and jute.Reader. multi
+and multiRead wrap other operations and have their own functions.
 """
 
 from __future__ import annotations
@@ -114,19 +114,19 @@ MULTI_END = (-1, True, -1)
 
 
 def fields(spec: str) -> list[tuple[str, str]]:
-    """`"path:str watch:bool"` as [("path", "str"), ("watch", "bool")]."""
+    """Parse `"path:str watch:bool"` into [("path", "str"), ("watch", "bool")]."""
     return [(name, kind) for name, _, kind in (item.partition(":") for item in spec.split())]
 
 
 def encode_request(name: str, values: Mapping[str, Any]) -> bytes:
-    """The body of a request; every field of the table must be given."""
+    """Encode a request body. `values` must contain exactly the operation's fields."""
     writer = Writer()
     _write_fields(writer, OPERATIONS[name].request, values)
     return bytes(writer.bytes)
 
 
 def encode_multi(operations: Iterable[SubRequest]) -> bytes:
-    """The body of a multi or multiRead, terminator included."""
+    """Encode the body of a multi or multiRead, including the terminator."""
     writer = Writer()
     for name, values in operations:
         _write_header(writer, (OPERATIONS[name].code, False, -1))
@@ -136,14 +136,14 @@ def encode_multi(operations: Iterable[SubRequest]) -> bytes:
 
 
 def decode_reply(name: str, reader: Reader) -> list[tuple[str, str, Any]]:
-    """The body of a reply as (field, type, value)."""
+    """Decode a response body into (field, type, value) tuples."""
     return [
         (field, kind, getattr(reader, kind)()) for field, kind in fields(OPERATIONS[name].reply)
     ]
 
 
 def decode_multi(reader: Reader) -> list[tuple[str, int, list[tuple[str, str, Any]]]]:
-    """The results of a multi: (operation, error in its header, fields), terminator left out."""
+    """Decode the results of a multi into (operation, header error, fields) tuples."""
     results = []
     while (header := (reader.i32(), reader.bool(), reader.i32())) != MULTI_END:
         code, _, error = header
@@ -165,6 +165,6 @@ def _write_header(writer: Writer, header: tuple[int, bool, int]) -> None:
 def _write_fields(writer: Writer, spec: str, values: Mapping[str, Any]) -> None:
     wanted = fields(spec)
     if {name for name, _ in wanted} != set(values):
-        raise ValueError(f"the request has the fields {spec!r}, not {sorted(values)}")
+        raise ValueError(f"expected the fields {spec!r}, got {sorted(values)}")
     for name, kind in wanted:
         getattr(writer, kind)(values[name])

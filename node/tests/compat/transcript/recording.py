@@ -1,7 +1,7 @@
-"""What one run of one story leaves: numbered steps, each a request and all that came back.
+"""The record of one scenario run: numbered steps, each with an action and the frames received.
 
-Steps are text, because text is what people review and what is compared. Beside the text the recording
-keeps which opcodes were sent and which errors were seen, for the proof that the stories cover them.
+Steps are stored as text so that they can be reviewed and compared. The opcodes and error codes are
+collected separately for the coverage tests.
 """
 
 from __future__ import annotations
@@ -13,36 +13,36 @@ from .masks import Masks
 
 @dataclass(slots=True)
 class Step:
-    """One thing done (`done`) and everything received until its answer was complete."""
+    """One action and everything received until its response was complete."""
 
     number: int
-    done: str
+    action: str
     received: list[str] = field(default_factory=list)
 
     def text(self) -> str:
-        lines = [f"{self.number:>3} {self.done}", *(f"      {line}" for line in self.received)]
+        lines = [f"{self.number:>3} {self.action}", *(f"      {line}" for line in self.received)]
         return "\n".join(lines)
 
 
 @dataclass(slots=True)
 class Recording:
-    """The steps of one story as one server answered them."""
+    """The steps of one scenario run against one server."""
 
     story: str
-    about: str
+    summary: str
     steps: list[Step] = field(default_factory=list)
     masks: Masks = field(default_factory=Masks)
     requests: int = 0
     opcodes: set[str] = field(default_factory=set)
     errors: set[int] = field(default_factory=set)
 
-    def begin(self, done: str) -> Step:
-        self.steps.append(Step(len(self.steps) + 1, done))
+    def begin(self, action: str) -> Step:
+        self.steps.append(Step(len(self.steps) + 1, action))
         return self.steps[-1]
 
     @property
-    def place(self) -> str:
-        """Where the next received line will stand: step 12 first `12`, then `12.2`."""
+    def position(self) -> str:
+        """The position of the next received line: `12` for the first line of step 12, then `12.2`."""
         step = self.steps[-1]
         received = len(step.received)
         return f"{step.number}.{received + 1}" if received else str(step.number)
@@ -51,12 +51,12 @@ class Recording:
         self.steps[-1].received.append(line)
 
     def text(self) -> str:
-        head = f"# {self.story}: {self.about}\n"
+        head = f"# {self.story}: {self.summary}\n"
         return head + "\n".join(step.text() for step in self.steps) + "\n"
 
 
 def parse_steps(text: str) -> list[Step]:
-    """The steps of a transcript that was written by `Recording.text`."""
+    """Parse a transcript written by `Recording.text`."""
     steps: list[Step] = []
     for line in text.splitlines():
         if line.startswith("#") or not line.strip():
@@ -64,6 +64,6 @@ def parse_steps(text: str) -> list[Step]:
         if line.startswith("      "):
             steps[-1].received.append(line[6:])
         else:
-            number, _, done = line.strip().partition(" ")
-            steps.append(Step(int(number), done))
+            number, _, action = line.strip().partition(" ")
+            steps.append(Step(int(number), action))
     return steps

@@ -1,4 +1,4 @@
-"""What a story is given: clients by name, on a server with known settings."""
+"""The context of a scenario: named clients on a server with known settings."""
 
 from __future__ import annotations
 
@@ -21,52 +21,52 @@ SETTINGS = ServerProfile(
     enforce_quotas=True,
     java_heap="512m",
 )
-"""What the stories assume of the server: sessions that expire soon, containers that go soon, quotas that hold."""
+"""The server settings that scenarios assume: short timeouts, frequent container collection and enforced quotas."""
 
 
 class Run:
-    """The clients of one story; `finish` closes those it left open."""
+    """The clients of one scenario. `finish` closes any that are still open."""
 
-    def __init__(self, peer: Server | Ensemble, recording: Recording) -> None:
+    def __init__(self, server: Server | Ensemble, recording: Recording) -> None:
         self.recording = recording
-        self.is_ensemble = isinstance(peer, Ensemble)
-        self._peer = peer
+        self.is_ensemble = isinstance(server, Ensemble)
+        self._server = server
         self._clients: list[Verbs] = []
         self._opened_zxid = 0
-        """Of the newest session that was opened: no reply shows it, and the next one may be later."""
+        """The zxid of the most recently opened session, which no response reveals."""
 
     def client(self, name: str, **handshake: Any) -> Verbs:
-        """Connects and opens a session (or takes one up again, with session= and password=)."""
+        """Connect and open a session, or resume one if `session` and `password` are given."""
         client = self.connection(name).handshake(**handshake)
-        self._opened_zxid = max(self._opened_zxid, self._peer.reached(client.address))
+        self._opened_zxid = max(self._opened_zxid, self._server.reached(client.address))
         return client
 
     def connection(self, name: str) -> Verbs:
-        """Connects only: the story does its own handshake, or none."""
-        endpoint = self._peer.next_endpoint()
+        """Connect without sending a handshake."""
+        endpoint = self._server.next_endpoint()
 
         def catch_up() -> None:
             newest = max(self._opened_zxid, self.recording.masks.newest_zxid)
-            self._peer.catch_up(endpoint, newest)
+            self._server.catch_up(endpoint, newest)
 
         catch_up()
         client = Verbs(name, endpoint, self.recording, catch_up)
         self._clients.append(client)
         return client
 
-    def reconnect(self, name: str, before: Verbs, **handshake: Any) -> Verbs:
-        """A new connection that takes up the session of another client."""
-        taken = {"session": before.session, "password": before.password, **handshake}
-        return self.client(name, **taken)
+    def reconnect(self, name: str, previous: Verbs, **handshake: Any) -> Verbs:
+        """Resume another client's session on a new connection."""
+        options = {"session": previous.session, "password": previous.password, **handshake}
+        return self.client(name, **options)
 
     def restart(self, *, orderly: bool) -> None:
-        """Ends the server, with a word or without, and starts it again on its data."""
+        """Stop or kill the server, then start it again with the same data."""
         self.recording.begin("the server is " + ("restarted" if orderly else "killed and started"))
         if orderly:
-            self._peer.stop()
+            self._server.stop()
         else:
-            self._peer.kill()
-        self._peer.start()
+            self._server.kill()
+        self._server.start()
 
     def finish(self) -> None:
         for client in self._clients:
@@ -74,7 +74,7 @@ class Run:
 
     def close_abandoned_sessions(self) -> None:
         """Close the sessions of disconnected clients. Their expiry would consume a zxid during a later test."""
-        cleanup = Run(self._peer, Recording("cleanup", ""))
+        cleanup = Run(self._server, Recording("cleanup", ""))
         for client in self._clients:
             if client.session:
                 cleanup.reconnect("cleanup", client).discard()

@@ -1,4 +1,4 @@
-"""Runs stories against one server, one after another, and hands back their recordings."""
+"""Run scenarios sequentially against one server and return their recordings."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .run import Run
 from .stories import STORIES, chance
 
 EXPLORED_STEPS = 500
-"""Of one walk: half a second on either server."""
+"""The length of one random walk, which takes about half a second on either server."""
 
 
 def story_names() -> list[str]:
@@ -23,11 +23,11 @@ def name(story: ModuleType) -> str:
     return story.__name__.rpartition(".")[2]
 
 
-def run_story(story: ModuleType, peer: Server | Ensemble) -> Recording:
-    """One story, its clients closed at the end whatever happens."""
-    about = (story.__doc__ or "").partition("\n")[0]
-    recording = Recording(name(story), about)
-    run = Run(peer, recording)
+def run_story(story: ModuleType, server: Server | Ensemble) -> Recording:
+    """Run one scenario, and close its clients even if it fails."""
+    summary = (story.__doc__ or "").partition("\n")[0]
+    recording = Recording(name(story), summary)
+    run = Run(server, recording)
     try:
         story.story(run)
     finally:
@@ -36,10 +36,10 @@ def run_story(story: ModuleType, peer: Server | Ensemble) -> Recording:
     return recording
 
 
-def walk_on(peer: Server | Ensemble, seed: int) -> Recording:
-    """A walk by chance from any seed, as the story `chance` tells one from its own."""
-    recording = Recording(f"chance {seed}", "")
-    run = Run(peer, recording)
+def walk_on(server: Server | Ensemble, seed: int) -> Recording:
+    """Run a random walk with the given seed."""
+    recording = Recording(f"random walk {seed}", "")
+    run = Run(server, recording)
     try:
         chance.explore(run, seed, EXPLORED_STEPS)
     finally:
@@ -47,11 +47,11 @@ def walk_on(peer: Server | Ensemble, seed: int) -> Recording:
     return recording
 
 
-def run_stories(peer: Server | Ensemble, wanted: Iterable[str] = ()) -> Iterator[Recording]:
-    """The wanted stories in their fixed order; all if none is named."""
+def run_stories(server: Server | Ensemble, wanted: Iterable[str] = ()) -> Iterator[Recording]:
+    """Run the selected scenarios (by default, all) in their fixed order."""
     names = set(wanted) or set(story_names())
     if unknown := names - set(story_names()):
-        raise ValueError(f"no such story: {', '.join(sorted(unknown))}")
+        raise ValueError(f"unknown scenario: {', '.join(sorted(unknown))}")
     for story in STORIES:
         if name(story) in names:
-            yield run_story(story, peer)
+            yield run_story(story, server)

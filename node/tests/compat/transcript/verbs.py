@@ -1,4 +1,4 @@
-"""A method per opcode, with the defaults that make a story read like one."""
+"""One client method per opcode, with defaults that keep scenarios short."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Path = str | bytes | None
 
 
 class Verbs(Client):
-    """What a story can say."""
+    """The client that scenarios use."""
 
     def create(
         self,
@@ -81,7 +81,7 @@ class Verbs(Client):
         self.ask("sync", path=path)
 
     def ping(self) -> None:
-        """Also a barrier: events of writes that were answered before arrive before its reply."""
+        """Send a ping. It also acts as a barrier: events from completed writes arrive before its response."""
         self.ask("ping")
 
     def auth(self, scheme: str | None, auth: bytes | None, kind: int = 0) -> None:
@@ -150,7 +150,7 @@ class Verbs(Client):
         self.ask("deleteContainer", path=path)
 
     def close_session(self) -> None:
-        """The reply, then the hang-up."""
+        """Close the session and wait for the server to close the connection."""
         self.ask("closeSession")
         self.await_hang_up()
 

@@ -1,4 +1,4 @@
-"""The stories, in the order they are told. Each has its own part of the tree and its own clients."""
+"""The scenarios, in execution order. Each uses its own subtree and its own clients."""
 
 from types import ModuleType
 
@@ -36,14 +36,14 @@ from . import (
 )
 
 STORIES: tuple[ModuleType, ...] = (
-    # First, on a server where nobody has been before.
+    # Must run first, on an empty server.
     root,
-    # The tree.
+    # Tree operations.
     *(create, paths, reads, set_data, delete, children, sequential, ephemeral, containers_ttl),
     *(acl, auth, multi, multi_read, system_nodes, quota),
-    # Watches, sessions and the wire.
+    # Watches, sessions and the wire protocol.
     *(watches, persistent_watches, watch_removal, set_watches, order, sessions, admin),
     *(malformed, frames, extremes),
-    # What nobody wrote down; and the end.
+    # Randomized scenarios, then those that must run last.
     *(chance, bursts, quota_enforced, restart),
 )

@@ -1,4 +1,4 @@
-"""ACLs: valid and invalid lists of every scheme, and each permission asked for by each operation."""
+"""ACLs: valid and invalid lists for every scheme, and the permission that each operation requires."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from ..verbs import (
 
 READ, WRITE, CREATE, DELETE, ADMIN = 1, 2, 4, 8, 16
 ALICE = "alice:WN6Xab8SQnsUjIJDGPDhJgjCBQE="
-"""digest of alice:wonderland, in a form any digest id has; nobody here holds it."""
+"""A well-formed digest ID that no client in this scenario authenticates as."""
 
 VALID: tuple[list[Acl], ...] = (
     [(31, "world", "anyone")],
@@ -102,7 +102,7 @@ def _versions(a: Verbs) -> None:
 
 
 def _permissions(run: Run) -> None:
-    """A node per permission that it lacks; each operation on each."""
+    """Run every operation on znodes that each lack one permission."""
     b = run.client("b")
     b.create("/perm", b"")
     lacking = {"READ": READ, "WRITE": WRITE, "CREATE": CREATE, "DELETE": DELETE, "ADMIN": ADMIN}
@@ -136,11 +136,11 @@ def _permissions(run: Run) -> None:
         b.multi_read(get_data_op(path), get_children_op(path))
         b.set_acl(path, [(31 - bit, "world", "anyone")], version=77)
         b.set_acl(path, [(31 - bit, "world", "anyone")])
-    _watches_are_guarded(run, b)
+    _watch_permissions(run, b)
 
 
-def _watches_are_guarded(run: Run, b: Verbs) -> None:
-    """A read that is refused sets no watch; an event goes to who may read the node."""
+def _watch_permissions(run: Run, b: Verbs) -> None:
+    """A denied read sets no watch, and events go only to sessions that may read the znode."""
     c = run.client("c")
     b.create("/perm/guarded", b"", acl=[(31, "world", "anyone")])
     c.get_data("/perm/guarded", watch=True)

@@ -1,4 +1,4 @@
-"""The operations beside the tree: sync, whoAmI, sasl, reconfig, and codes no client may send."""
+"""Administrative operations: sync, whoAmI, sasl, reconfig, and opcodes that clients may not send."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ def story(run: Run) -> None:
     alone.ask("check", path="/admin", version=-1)
     alone.look_for_hang_up()
     _reconfig(run)
-    # A session is created by a handshake, and this is none.
+    # createSession is internal: only a handshake may create a session.
     nested = run.client("op -10")
     nested.ask_raw("op-10", b"", code=-10)
     nested.ping()
-    # Codes that only servers use among themselves, and codes that mean nothing.
+    # Server-internal and undefined opcodes.
     for code in (0, -1, 10, 23, 99, 108, 500, 997, -12, -1001, 2**31 - 1, -(2**31)):
         client = run.client(f"op {code}")
         client.ask_raw(f"op{code}", b"", code=code)
@@ -41,7 +41,7 @@ def story(run: Run) -> None:
 
 
 def _reconfig(run: Run) -> None:
-    """Off by default, for everyone."""
+    """Reconfiguration is disabled by default, even for the superuser."""
     a = run.client("a1")
     a.get_data("/zookeeper/config")
     a.exists("/zookeeper/config")

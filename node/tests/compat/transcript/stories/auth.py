@@ -1,4 +1,4 @@
-"""Authentication: digest, super, ip, world and schemes nobody knows; whoAmI; the auth ACL."""
+"""Authentication: the digest, super, ip, world and unknown schemes, whoAmI, and `auth` ACLs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def story(run: Run) -> None:
     a.auth("digest", b"carol:other")
     a.who_am_i()
     a.create("/auth/both", b"", acl=[(31, "auth", "ignored")])
-    # Whoever is not bob sees nothing; who may administer sees whole digests.
+    # Other users are denied access. Full digests are shown only with the ADMIN permission.
     b = run.client("b")
     b.get_data("/auth/bob")
     b.get_acl("/auth/bob")
@@ -39,7 +39,7 @@ def story(run: Run) -> None:
     b.set_data("/auth/bob", b"bob from elsewhere")
     _ip_and_world(run)
     _super(run)
-    _refused(run)
+    _failed_authentication(run)
 
 
 def _ip_and_world(run: Run) -> None:
@@ -72,8 +72,8 @@ def _super(run: Run) -> None:
     wrong.get_data("/auth/bob")
 
 
-def _refused(run: Run) -> None:
-    """A refused authentication ends the connection, not the session."""
+def _failed_authentication(run: Run) -> None:
+    """A failed authentication closes the connection but not the session."""
     cases: tuple[tuple[str | None, bytes | None], ...] = (
         ("unknown", b"x"),
         ("", b"x"),
@@ -100,7 +100,7 @@ def _refused(run: Run) -> None:
     odd.who_am_i()
     odd.ask("auth", xid=5, type=0, scheme="digest", auth=b"fay:pw")
     odd.who_am_i()
-    # A session taken up again has to authenticate anew.
+    # A resumed session must authenticate again.
     odd.drop()
     again = run.reconnect("again", odd)
     again.who_am_i()

@@ -1,4 +1,4 @@
-"""Bursts by chance: many requests of one session in flight at once, reads behind writes and events."""
+"""Random bursts: many pipelined requests from one session, mixing reads, writes and watch events."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A walk by chance: three sessions do anything to a small tree, always the same from the same seed.
+"""Random walk: three sessions run a seeded sequence of random operations on a small tree.
 
-What nobody thought of writing down as a story is found here. Left out is what has no order of its own:
-containers are collected at any time, and the ephemerals of a session go in any order.
+This covers cases that the handwritten scenarios miss. Nondeterministic behavior is excluded:
+container collection, and the order in which a session's ephemeral znodes are deleted.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ GOLDEN_SEED = 1
 GOLDEN_STEPS = 300
 
 BURST_STEPS = 12
-"""Few enough that the answers can be read beside the requests."""
+"""Small enough that a reader can match the responses to the requests."""
 
 TTL_MS = 3_600_000
 
@@ -58,22 +58,22 @@ def story(run: Run) -> None:
 
 
 def explore(run: Run, seed: int, steps: int) -> None:
-    """About `steps` steps from any seed, in a part of the tree of their own: one by one and at once."""
-    way = Walk(run, seed)
+    """Run about `steps` steps in the seed's own subtree, alternating sequential and pipelined requests."""
+    walk = Walk(run, seed)
     for _ in range(steps // (2 * BURST_STEPS)):
-        way.go(BURST_STEPS)
-        way.burst(BURST_STEPS)
+        walk.go(BURST_STEPS)
+        walk.burst(BURST_STEPS)
 
 
 Action = Callable[[Verbs], None]
 
 
 class Walk:
-    """Chooses; the same choices for the same seed, whatever the server answers."""
+    """A generator of random operations. Its choices depend only on the seed, not on the responses."""
 
     def __init__(self, run: Run, seed: int, *, below: str = "") -> None:
         self._run = run
-        self._chance = random.Random(seed)
+        self._random = random.Random(seed)
         self._root = f"{below}/chance{seed}"
         self._clients = [run.client(name) for name in ("x", "y", "z")]
         self._clients[0].create(self._root, b"")
@@ -87,22 +87,22 @@ class Walk:
             (3, self._set_acl),
             (3, self._persistent_watch),
             (2, self._remove_watch),
-            (2, self._ask_about_itself),
-            (1, self._come_back),
+            (2, self._query_session),
+            (1, self._reconnect),
             (1, self._authenticate),
         ]
 
     def burst(self, steps: int) -> None:
-        """One session asks so many things at once, and then waits for all the replies.
+        """Pipeline `steps` requests from one session, then wait for all responses.
 
-        Left out are a new connection; auth packets, which ZooKeeper answers out of turn; and setACL,
-        since ZooKeeper judges the writes behind it by the former ACL for as long as it is on its way.
+        Reconnects are excluded, as are auth packets, which ZooKeeper answers out of order, and
+        setACL, because ZooKeeper checks later writes against the old ACL while it is in flight.
         """
-        actor = self._chance.randrange(len(self._clients))
+        actor = self._random.randrange(len(self._clients))
         client = self._clients[actor]
         client.piped = True
-        alone = {self._come_back, self._authenticate, self._set_acl}
-        actions = [row for row in self._actions if row[1] not in alone]
+        excluded = {self._reconnect, self._authenticate, self._set_acl}
+        actions = [row for row in self._actions if row[1] not in excluded]
         for _ in range(steps):
             self._choose(actions)(client)
         client.piped = False
@@ -110,44 +110,44 @@ class Walk:
         self._clients[(actor + 1) % len(self._clients)].ping()
 
     def go(self, steps: int) -> None:
-        """One request after the other."""
+        """Send `steps` requests, waiting for each response."""
         for _ in range(steps):
             action = self._choose(self._actions)
-            actor = self._chance.randrange(len(self._clients))
+            actor = self._random.randrange(len(self._clients))
             action(self._clients[actor])
-            # Whoever else may have been told something says so now.
+            # The ping collects any watch events sent to another session.
             self._clients[(actor + 1) % len(self._clients)].ping()
 
     # ---- choices
 
     def _choose(self, actions: Sequence[tuple[int, Action]]) -> Action:
-        ((_, action),) = self._chance.choices(actions, [weight for weight, _ in actions])
+        ((_, action),) = self._random.choices(actions, [weight for weight, _ in actions])
         return action
 
     def _path(self) -> str:
-        depth = self._chance.choice((0, *(1,) * 6, *(2,) * 4, 3))
-        return "/".join([self._root, *self._chance.choices("abc", k=depth)])
+        depth = self._random.choice((0, *(1,) * 6, *(2,) * 4, 3))
+        return "/".join([self._root, *self._random.choices("abc", k=depth)])
 
     def _version(self) -> int:
-        return self._chance.choice((*(-1,) * 6, 0, 0, 1, 2))
+        return self._random.choice((*(-1,) * 6, 0, 0, 1, 2))
 
     def _data(self) -> bytes | None:
-        return self._chance.choice((None, b"", b"1", b"some data"))
+        return self._random.choice((None, b"", b"1", b"some data"))
 
     def _watch(self) -> bool:
-        return self._chance.random() < 0.5
+        return self._random.random() < 0.5
 
     # ---- actions
 
     def _create(self, client: Verbs) -> None:
-        flags, path, acl = self._chance.choice(FLAGS), self._path(), self._chance.choice(ACLS)
-        match self._chance.randrange(6):
+        flags, path, acl = self._random.choice(FLAGS), self._path(), self._random.choice(ACLS)
+        match self._random.randrange(6):
             case 0 | 1 | 2:
                 client.create(path, self._data(), acl=acl, flags=flags)
             case 3 | 4:
                 client.create2(path, self._data(), acl=acl, flags=flags)
             case _:
-                mode = self._chance.choice((TTL, SEQUENTIAL_TTL))
+                mode = self._random.choice((TTL, SEQUENTIAL_TTL))
                 client.create_ttl(path, TTL_MS, flags=mode)
 
     def _delete(self, client: Verbs) -> None:
@@ -157,11 +157,11 @@ class Walk:
         client.set_data(self._path(), self._data(), self._version())
 
     def _set_acl(self, client: Verbs) -> None:
-        client.set_acl(self._path(), self._chance.choice(ACLS), self._version())
+        client.set_acl(self._path(), self._random.choice(ACLS), self._version())
 
     def _read(self, client: Verbs) -> None:
         path = self._path()
-        match self._chance.randrange(6):
+        match self._random.randrange(6):
             case 0:
                 client.exists(path, watch=self._watch())
             case 1:
@@ -176,15 +176,15 @@ class Walk:
                 client.get_all_children_number(path)
 
     def _multi(self, client: Verbs) -> None:
-        client.multi(*(self._sub_request() for _ in range(self._chance.choice((1, 1, 2, 2, 3)))))
+        client.multi(*(self._sub_request() for _ in range(self._random.choice((1, 1, 2, 2, 3)))))
 
     def _sub_request(self) -> SubRequest:
         path = self._path()
-        match self._chance.randrange(6):
+        match self._random.randrange(6):
             case 0:
-                return create_op(path, self._data(), flags=self._chance.choice((0, 0, 1, 2, 3)))
+                return create_op(path, self._data(), flags=self._random.choice((0, 0, 1, 2, 3)))
             case 1:
-                return create2_op(path, self._data(), flags=self._chance.choice((0, 0, 1, 2, 3)))
+                return create2_op(path, self._data(), flags=self._random.choice((0, 0, 1, 2, 3)))
             case 2:
                 return delete_op(path, self._version())
             case 3:
@@ -196,21 +196,21 @@ class Walk:
 
     def _multi_read(self, client: Verbs) -> None:
         kinds = (get_data_op, get_children_op)
-        count = self._chance.randrange(1, 4)
-        client.multi_read(*(self._chance.choice(kinds)(self._path()) for _ in range(count)))
+        count = self._random.randrange(1, 4)
+        client.multi_read(*(self._random.choice(kinds)(self._path()) for _ in range(count)))
 
     def _persistent_watch(self, client: Verbs) -> None:
-        client.add_watch(self._path(), self._chance.randrange(2))
+        client.add_watch(self._path(), self._random.randrange(2))
 
     def _remove_watch(self, client: Verbs) -> None:
-        path, kind = self._path(), self._chance.randrange(1, 6)
-        if self._chance.random() < 0.5:
+        path, kind = self._path(), self._random.randrange(1, 6)
+        if self._random.random() < 0.5:
             client.check_watches(path, kind)
         else:
             client.remove_watches(path, kind)
 
-    def _ask_about_itself(self, client: Verbs) -> None:
-        match self._chance.randrange(3):
+    def _query_session(self, client: Verbs) -> None:
+        match self._random.randrange(3):
             case 0:
                 client.get_ephemerals(self._path())
             case 1:
@@ -218,14 +218,14 @@ class Walk:
             case _:
                 client.sync(self._path())
 
-    def _come_back(self, client: Verbs) -> None:
-        """Drops the connection, takes up the session, and arms some watches again."""
-        at = self._clients.index(client)
+    def _reconnect(self, client: Verbs) -> None:
+        """Drop the connection, resume the session and restore some watches."""
+        index = self._clients.index(client)
         seen = client.last_zxid
         client.drop()
-        back = self._run.reconnect(client.name + "'", client)
-        self._clients[at] = back
-        back.set_watches2(
+        resumed = self._run.reconnect(client.name + "'", client)
+        self._clients[index] = resumed
+        resumed.set_watches2(
             seen,
             data=[self._path(), self._path()],
             exist=[self._path()],

@@ -1,4 +1,4 @@
-"""Children: lists, counts of all below, and the parent's counters as children come and go."""
+"""Children: listings, descendant counts, and the parent's Stat as children are created and deleted."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def story(run: Run) -> None:
 
 
 def _ephemerals(run: Run) -> None:
-    """Of the asking session only, below a prefix that is text and not a path."""
+    """Test getEphemerals, which lists only the caller's znodes and matches the prefix as a string."""
     owner = run.client("owner")
     owner.get_ephemerals("/")
     owner.create("/children/e1", b"", flags=EPHEMERAL)

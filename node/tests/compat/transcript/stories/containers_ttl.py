@@ -1,4 +1,4 @@
-"""Containers and TTL nodes: how they are made, what they show, and that they go by themselves."""
+"""Container and TTL znodes: creation, Stat fields and automatic deletion."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from ..verbs import (
 
 COLLECT_DEADLINE_S = 10.0
 TTL_MS = 2_000
-"""Long enough to be looked at before it is over, on a busy machine too."""
+"""Long enough to inspect the znode before it expires, even on a busy machine."""
 
 TTL_MAX_MS = 0xFF_FFFF_FFFF
 
@@ -38,26 +38,26 @@ def story(run: Run) -> None:
         a.create_ttl(f"/kinds/ttl{ttl_ms}", ttl_ms)
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, CONTAINER, 7, -1):
         a.create_ttl(f"/kinds/t-flags{flags}", 3_600_000, flags=flags)
-    # Not asked: createTTL of a mode without TTL and a ttl of -1. ZooKeeper lets it into its log,
-    # dies of it, and again at each restart; ours refuses it (a test of the engine says so).
+    # A createTTL with a non-TTL mode and a TTL of -1 is omitted: ZooKeeper logs it, crashes, and
+    # crashes again on every restart. test_transcript.py checks that RaftKeeper rejects it.
     a.multi(container_op("/kinds/mc"), ttl_op("/kinds/mt", 3_600_000), create_op("/kinds/mc/x"))
     a.multi(container_op("/kinds/mc2"), ttl_op("/kinds/mt2", 0))
     a.multi(ttl_op("/kinds/mt3", 3_600_000, flags=PERSISTENT))
     a.get_children2("/kinds")
     a.delete("/kinds/c")
     a.delete("/kinds/t")
-    # A client may not do the collector's work.
+    # deleteContainer is reserved for the server's own collector.
     intruder = run.client("intruder")
     intruder.delete_container("/kinds/mt")
     # ZooKeeper disconnects it. The session survives on both servers.
     intruder.drop()
     run.reconnect("intruder again", intruder).close_session()
     a.exists("/kinds/mt")
-    _collected(run)
+    _automatic_deletion(run)
 
 
-def _collected(run: Run) -> None:
-    """A container goes once its last child has gone; a TTL node once it was left alone so long."""
+def _automatic_deletion(run: Run) -> None:
+    """A container is deleted after its last child, and a childless TTL znode after its TTL."""
     b = run.client("b")
     b.create("/collected", b"")
     b.create_container("/collected/never-used")

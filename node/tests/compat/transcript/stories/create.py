@@ -1,4 +1,4 @@
-"""Create and create2: the modes, the bad modes, what exists already, what has no parent."""
+"""create and create2: valid and invalid modes, existing znodes and missing parents."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def story(run: Run) -> None:
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, EPHEMERAL_SEQUENTIAL):
         a.create(f"/create/mode{flags}-", b"x", flags=flags)
         a.create2(f"/create/mode{flags}2-", b"x", flags=flags)
-    # Flags of another opcode, and flags that are no mode at all.
+    # Modes that belong to another opcode, and undefined modes.
     a.create("/create/container-by-create", b"x", flags=CONTAINER)
     a.create2("/create/container-by-create2", b"x", flags=CONTAINER)
     a.exists("/create/container-by-create")
@@ -29,7 +29,7 @@ def story(run: Run) -> None:
         a.create("/create/bad", b"x", flags=flags)
         a.create2("/create/bad", b"x", flags=flags)
     a.exists("/create/bad")
-    # The order of checks: a bad mode before all, then the ACL, the parent, the node itself.
+    # The checks run in this order: mode, ACL, parent, then the znode itself.
     a.create("/create/mode0-", b"again")
     a.create2("/create/mode0-", b"again")
     a.create("/create/no/parent", b"x")
@@ -41,17 +41,17 @@ def story(run: Run) -> None:
     a.create("/create/mode0-/child", b"x", flags=9)
     a.create("/", b"x")
     a.create2("/", b"x")
-    # Failed writes left no trace, and took a zxid each: the next success is further on.
+    # Failed writes change nothing, but each consumes a zxid.
     a.get_data("/create")
     a.get_children2("/create")
-    # Data: null and empty are two things.
+    # Null data and empty data are distinct.
     a.create("/create/null", None)
     a.get_data("/create/null")
     a.create("/create/empty", b"")
     a.get_data("/create/empty")
     a.create("/create/binary", bytes(range(48)))
     a.get_data("/create/binary")
-    # Deep, wide and strange but valid names.
+    # Deep paths, long names and unusual but valid names.
     a.create("/create/a", b"")
     a.create("/create/a/b", b"")
     a.create("/create/a/b/c", b"")

@@ -1,4 +1,4 @@
-"""Delete: versions, children in the way, what is not there, and what nobody may delete."""
+"""delete: version checks, non-empty and missing znodes, and protected system znodes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def story(run: Run) -> None:
     a.delete("/delete/a", version=0)
     a.delete("/delete/a", version=1)
     a.exists("/delete")
-    # Made again it is another node: everything starts anew, except the parent's counters.
+    # A recreated znode has a fresh Stat, but the parent's counters keep increasing.
     a.create2("/delete/a", b"again")
     a.exists("/delete")
     a.delete("/delete/a")

@@ -1,4 +1,4 @@
-"""Ephemerals: owner, no children, and their end with the session, by close and by expiry."""
+"""Ephemeral znodes: ownership, the ban on children, and deletion when the session closes or expires."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ..verbs import EPHEMERAL, EPHEMERAL_SEQUENTIAL, SEQUENTIAL, create_op
 EXPIRY_DEADLINE_S = 15.0
 
 SHORT_TIMEOUT_MS = 2_000
-"""Long enough to set a watch before it is over, on a busy machine too."""
+"""Long enough to set a watch before the session expires, even on a busy machine."""
 
 
 def story(run: Run) -> None:
@@ -26,11 +26,11 @@ def story(run: Run) -> None:
     owner.create_container("/ephemeral/e/child")
     owner.create_ttl("/ephemeral/e/child", 60_000)
     owner.multi(create_op("/ephemeral/e/child"))
-    # Others may change and delete what they do not own.
+    # Other sessions may modify and delete an ephemeral znode.
     a.set_data("/ephemeral/e", b"changed")
     a.delete("/ephemeral/f")
     owner.get_ephemerals("/ephemeral")
-    # Gone with the session, all at one zxid; made again it belongs to the new one.
+    # Closing the session deletes all its ephemeral znodes in one transaction.
     a.get_children("/ephemeral", watch=True)
     a.exists("/ephemeral/e", watch=True)
     owner.close_session()
@@ -41,7 +41,7 @@ def story(run: Run) -> None:
 
 
 def _expiry(run: Run) -> None:
-    """A session that is silent past its timeout: its nodes go, its connection too."""
+    """When an idle session expires, its ephemeral znodes are deleted and its connection is closed."""
     b = run.client("b")
     silent = run.client("silent", timeout_ms=SHORT_TIMEOUT_MS)
     silent.create("/ephemeral/x", b"", flags=EPHEMERAL)
@@ -51,13 +51,14 @@ def _expiry(run: Run) -> None:
     silent.await_hang_up()
     late = run.reconnect("late", silent)
     late.await_hang_up()
-    # The timeout of the last connect holds, not that of the first.
+    # The timeout of the most recent handshake applies.
     patient = run.client("patient", timeout_ms=20_000)
     patient.create("/ephemeral/z", b"", flags=EPHEMERAL)
     patient.drop()
     run.reconnect("patient no more", patient, timeout_ms=SHORT_TIMEOUT_MS)
     b.exists("/ephemeral/z", watch=True)
-    # An ensemble first waits for the former connection's lease to end (docs/reference/divergence.md).
+    # An ensemble first waits for the previous connection's lease to expire
+    # (docs/reference/divergence.md).
     b.await_event(EXPIRY_DEADLINE_S * (2 if run.is_ensemble else 1))
     dropped = run.client("dropped", timeout_ms=SHORT_TIMEOUT_MS)
     dropped.create("/ephemeral/y", b"", flags=EPHEMERAL)

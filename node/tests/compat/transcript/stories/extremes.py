@@ -1,4 +1,4 @@
-"""Much of everything: long names, deep trees, long ACLs, many watches, many sessions."""
+"""Large inputs: long names, deep trees, long ACLs, many watches and many sessions."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def _long_acl(a: Verbs) -> None:
 
 
 def _many_watches(run: Run, a: Verbs) -> None:
-    """All of them on one connection, some twice; and all on one znode from many connections."""
+    """Set many watches on one connection, each of them twice."""
     w = run.client("w")
     w.piped = True
     for number in range(WATCHES):

@@ -1,4 +1,4 @@
-"""Frames: lengths out of bounds, halves, garbage, four-letter words, values near the limit."""
+"""Framing: invalid lengths, fragments, garbage, and frames near the size limit."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ CREATE_OVERHEAD = 8 + 4 + len("/frames/x") + 4 + 4 + (4 + 4 + 5 + 4 + 6) + 4
 def story(run: Run) -> None:
     a = run.client("a")
     a.create("/frames", b"")
-    # The largest frame, and one byte more.
+    # The largest valid frame, then lengths that are out of range.
     a.create("/frames/x", b"l" * (FRAME_BYTES_MAX - CREATE_OVERHEAD))
     a.exists("/frames/x")
     a.get_data("/frames/x")
     a.delete("/frames/x")
-    _ended_by(run, "one byte too long", struct.pack(">i", FRAME_BYTES_MAX + 1))
-    _ended_by(run, "2 GiB", struct.pack(">i", 2**31 - 1))
-    _ended_by(run, "a negative length", struct.pack(">i", -1))
-    _ended_by(run, "the most negative length", struct.pack(">i", -(2**31)))
+    _expect_disconnect(run, "one byte too long", struct.pack(">i", FRAME_BYTES_MAX + 1))
+    _expect_disconnect(run, "2 GiB", struct.pack(">i", 2**31 - 1))
+    _expect_disconnect(run, "a negative length", struct.pack(">i", -1))
+    _expect_disconnect(run, "the most negative length", struct.pack(">i", -(2**31)))
     for length in range(8):
         _short(run, length)
     # Before any handshake.
@@ -39,26 +39,26 @@ def story(run: Run) -> None:
         client = run.connection(f"new, {shown}")
         client.send_bytes(data, shown)
         client.await_hang_up()
-    _pieces(run)
+    _fragmentation(run)
     _large_replies(run)
     a.get_children("/frames")
 
 
-def _ended_by(run: Run, shown: str, data: bytes) -> None:
+def _expect_disconnect(run: Run, shown: str, data: bytes) -> None:
     client = run.client(shown)
     client.send_bytes(data, shown)
     client.await_hang_up()
 
 
 def _short(run: Run, length: int) -> None:
-    """A frame too short for a request header."""
+    """Send a frame that is too short to hold a request header."""
     client = run.client(f"{length} bytes")
     client.send_bytes(struct.pack(">i", length) + bytes(length), f"a frame of {length} zeros")
     client.await_hang_up()
 
 
 def _large_replies(run: Run) -> None:
-    """A reply may be larger than any request: a list of many children with long names."""
+    """A response may exceed the request size limit, for example a list of many long child names."""
     a = run.client("large")
     a.create("/frames/many", b"")
     names = [f"{number:04}{'n' * 200}" for number in range(CHILDREN)]
@@ -72,8 +72,8 @@ def _large_replies(run: Run) -> None:
     a.delete("/frames/many")
 
 
-def _pieces(run: Run) -> None:
-    """A frame may come in any pieces, and several frames in one."""
+def _fragmentation(run: Run) -> None:
+    """A frame may arrive in fragments, and several frames may arrive together."""
     a = run.client("pieces")
     frame = struct.pack(">iii", 8, -2, 11)
     for byte in frame:

@@ -1,4 +1,4 @@
-"""Bodies that do not decode: cut short, too long, wrong lengths, for every operation."""
+"""Malformed request bodies for every operation: truncated, with trailing bytes, or with wrong lengths."""
 
 from __future__ import annotations
 
@@ -31,20 +31,20 @@ VALUES: dict[str, object] = {
     "recursive": [],
 }
 
-UNTOUCHED = ("ping", "closeSession", "whoAmI", "auth", "multi", "multiRead", "reconfig")
-"""Without a body, or told apart below."""
+SKIPPED = ("ping", "closeSession", "whoAmI", "auth", "multi", "multiRead", "reconfig")
+"""Operations that have no body or are tested separately below."""
 
-COMPLETE_TAIL = b"\0\1\2\3"
+TRAILING_BYTES = b"\0\1\2\3"
 
 
 def story(run: Run) -> None:
     a = run.client("a")
     a.create("/malformed", b"")
     for name in OPERATIONS:
-        if name in UNTOUCHED:
+        if name in SKIPPED:
             continue
         body = encode_request(name, _values(name))
-        # A connection each: a server may hang up on the first.
+        # Use one connection per case, because the server may close it.
         for number, cut in enumerate((b"", body[: len(body) // 2], body[:-1])):
             client = run.client(f"{name} cut {number}")
             client.ask_raw(name, cut)
@@ -52,12 +52,12 @@ def story(run: Run) -> None:
     for name in ("create", "setData", "exists", "getData", "getChildren", "sync", "delete"):
         client = run.client(f"{name} tail")
         client.ask_raw(
-            name, encode_request(name, {**_values(name), "path": "/malformed/t"}) + COMPLETE_TAIL
+            name, encode_request(name, {**_values(name), "path": "/malformed/t"}) + TRAILING_BYTES
         )
         client.ping()
     for name in ("ping", "whoAmI"):
         client = run.client(f"{name} tail")
-        client.ask_raw(name, COMPLETE_TAIL)
+        client.ask_raw(name, TRAILING_BYTES)
         client.ping()
     _lengths(run)
     _multis(run)
@@ -76,7 +76,7 @@ def _values(name: str) -> dict[str, object]:
 
 
 def _lengths(run: Run) -> None:
-    """Lengths that are negative, or say more than there is."""
+    """Send length fields that are negative or exceed the remaining bytes."""
     path = encode_request("sync", {"path": "/malformed"})
     bodies = {
         "path length -2": struct.pack(">i", -2) + b"\0",
@@ -114,7 +114,7 @@ def _multis(run: Run) -> None:
         "no terminator": ("multi", whole[:-9]),
         "cut in an operation": ("multi", whole[:30]),
         "cut in the terminator": ("multi", whole[:-3]),
-        "tail": ("multi", encode_multi([check_op("/malformed")]) + COMPLETE_TAIL),
+        "tail": ("multi", encode_multi([check_op("/malformed")]) + TRAILING_BYTES),
         "header only": ("multi", header),
         "unknown type": ("multi", struct.pack(">ibi", 77, 0, -1) + whole),
         "terminator first": ("multi", encode_multi([]) + whole),
@@ -134,7 +134,7 @@ def _multis(run: Run) -> None:
         body = encode_request("auth", {"type": 0, "scheme": "digest", "auth": b"u:p"})
         client.ask_raw("auth", body[:cut])
         client.ping()
-    # Refused before anything of it is read.
+    # reconfig is disabled, so RaftKeeper rejects it without parsing the body.
     client = run.client("reconfig cut")
     client.ask_raw("reconfig", b"")
     client.ping()

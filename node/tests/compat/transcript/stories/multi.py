@@ -1,4 +1,4 @@
-"""Multi: all or nothing; a failure of each kind at each place; what later operations see."""
+"""multi: atomicity, each kind of failure, and the visibility of earlier operations."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ FAILURES: tuple[SubRequest, ...] = (
 
 
 def _failures(a: Verbs) -> None:
-    """Each failing operation alone, and in the middle of two that would succeed."""
+    """Run each failing operation alone, and between two operations that would succeed."""
     for failing in FAILURES:
         a.multi(failing)
         a.multi(create_op("/multi/never"), failing, delete_op("/multi/full/child"))
@@ -92,7 +92,7 @@ def _failures(a: Verbs) -> None:
 
 
 def _visibility(a: Verbs) -> None:
-    """Operation k sees what operations before k did, and nobody sees half of it."""
+    """Each operation sees the effects of the earlier ones, and a failed multi has no effect."""
     a.multi(
         create_op("/multi/p"),
         create_op("/multi/p/q"),
@@ -120,7 +120,7 @@ def _visibility(a: Verbs) -> None:
 
 
 def _not_allowed(run: Run) -> None:
-    """Operations that have no place in a write multi."""
+    """Send operations that are not allowed in a multi."""
     others: tuple[SubRequest, ...] = (
         get_data_op("/multi"),
         get_children_op("/multi"),

@@ -1,4 +1,4 @@
-"""MultiRead: each result for itself, failures among successes, and what has no place in it."""
+"""multiRead: independent results, mixed successes and failures, and unsupported operations."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def story(run: Run) -> None:
     )
     a.multi_read(get_data_op("/multiread/none"))
     a.multi_read(get_data_op("multiread"), get_data_op("/multiread/"))
-    # The watch flag of an operation inside counts, or does not.
+    # Check whether the watch flag of a nested operation is honored.
     a.multi_read(
         get_data_op("/multiread", watch=True),
         get_children_op("/multiread", watch=True),

@@ -1,4 +1,4 @@
-"""Pipelines: several requests in flight on one connection keep their order, reads behind writes."""
+"""Pipelining: requests on one connection are processed in order, including reads after writes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def story(run: Run) -> None:
     _set(a, "/order", b"w3")
     _get(a, "/order")
     a.settle()
-    # Operations that touch no tree keep their place too.
+    # Operations that do not read or write the tree are ordered too.
     _set(a, "/order", b"p1")
     a.send("whoAmI")
     a.send("sync", path="/order")
@@ -42,7 +42,7 @@ def story(run: Run) -> None:
         _create(b, f"/order/n{number}", b"")
         b.send("getChildren", path="/order", watch=number % 5 == 0)
     b.settle()
-    # A failing write in the middle stops nobody.
+    # A failed write does not affect later requests.
     _create(b, "/order/n0", b"")
     _create(b, "/order/last", b"")
     b.send("setACL", path="/order/last", acl=[], version=-1)
@@ -50,7 +50,7 @@ def story(run: Run) -> None:
     b.send("getEphemerals", prefix="/")
     b.send("getAllChildrenNumber", path="/order")
     b.settle()
-    # The close is the last that is answered.
+    # closeSession is the last request that gets a response.
     c = run.client("c")
     _set(c, "/order", b"before the end")
     c.send("closeSession")

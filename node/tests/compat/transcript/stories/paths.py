@@ -1,4 +1,4 @@
-"""Bad paths of every kind, for every operation that takes one."""
+"""Invalid paths, sent to every operation that takes a path."""
 
 from __future__ import annotations
 
@@ -55,16 +55,16 @@ def story(run: Run) -> None:
         a.delete(path)
     for path in BAD_PATHS:
         a.set_data(path, b"x")
-    # In reads the empty path is the root, which is another story.
+    # Reads treat the empty path as the root; the scenario `root` covers that.
     for path in BAD_PATHS:
         if path != "":
             a.exists(path)
             a.get_data(path)
-    _the_rest(a)
+    _other_operations(a)
     a.get_children("/paths")
 
 
-def _the_rest(a: Verbs) -> None:
+def _other_operations(a: Verbs) -> None:
     for path in (None, "", "paths", "/paths/", "//paths", "/paths/..", "/paths/nul\0l"):
         a.set_acl(path, [(31, "world", "anyone")])
         if path != "":

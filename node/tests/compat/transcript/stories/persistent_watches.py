@@ -1,4 +1,4 @@
-"""Persistent and recursive watches: they stay; which events of which nodes; beside one-shot ones."""
+"""Persistent and recursive watches: which events they deliver, alone and combined with one-shot watches."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def story(run: Run) -> None:
     a.create("/pw", b"")
     _persistent(run)
     _recursive(run)
-    _together(run)
+    _combined(run)
     w = run.client("w")
     for mode in (2, -1, 100):
         w.add_watch("/pw", mode)
@@ -74,8 +74,8 @@ def _recursive(run: Run) -> None:
     root.ping()
 
 
-def _together(run: Run) -> None:
-    """A session with several kinds of watch on one node gets one event of a change."""
+def _combined(run: Run) -> None:
+    """A session with several kinds of watch on one znode receives one event per change."""
     w, a = run.client("w3"), run.client("a3")
     a.create("/pw/t", b"")
     w.get_data("/pw/t", watch=True)
@@ -90,7 +90,7 @@ def _together(run: Run) -> None:
     w.ping()
     a.delete("/pw/t/c")
     w.ping()
-    # A later mode takes the place of the earlier one.
+    # Add watches with different modes to the same path.
     w.add_watch("/pw/t", WATCH_MODE_RECURSIVE)
     a.create("/pw/t/c", b"")
     w.ping()

@@ -1,4 +1,4 @@
-"""Hard limits of quotas: what is refused, in which order of checks, and what is not measured."""
+"""Hard quotas: which writes are rejected, the order of checks, and which writes are exempt."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ def story(run: Run) -> None:
     a = run.client("a")
     a.create(ROOT, b"12345")
     a.create(QUOTA, None)
-    _limit(a, "", create=True)
+    _set_limits(a, "", create=True)
     a.create(STATS, b"count=0,bytes=0")
     _count(a)
     _bytes(a)
     _both(a)
     _order_of_checks(run, a)
-    _nearest(a)
+    _nested_quotas(a)
     _ephemerals(run, a)
-    _limit(a, "")
+    _set_limits(a, "")
     a.create(f"{ROOT}/no-limit", b"0123456789" * 10)
     _within_a_multi(a)
 
 
 def _count(a: Verbs) -> None:
-    """A limit of znodes, the root of the quota counted."""
-    _limit(a, "countHardLimit=3")
+    """Test the znode count limit, which includes the quota's root."""
+    _set_limits(a, "countHardLimit=3")
     a.create(f"{ROOT}/a", b"a")
     a.create(f"{ROOT}/a/b", b"b")
     a.create(f"{ROOT}/c", b"c")
@@ -42,23 +42,23 @@ def _count(a: Verbs) -> None:
     a.create_container(f"{ROOT}/container", b"c")
     a.create_ttl(f"{ROOT}/ttl", 60_000)
     a.set_data(f"{ROOT}/a", b"as long as it likes")
-    _look(a)
+    _read_stats(a)
     a.multi(create_op(f"{ROOT}/m", b"m"))
     a.delete(f"{ROOT}/a/b")
     a.multi(create_op(f"{ROOT}/m", b"m"), set_data_op(f"{ROOT}/m", b"mm"))
-    _look(a)
+    _read_stats(a)
     a.create(f"{ROOT}/c", b"c")
-    _limit(a, "countHardLimit=0")
+    _set_limits(a, "countHardLimit=0")
     a.set_data(f"{ROOT}/a", b"a")
     a.delete(f"{ROOT}/m")
     a.create(f"{ROOT}/c", b"c")
-    _look(a)
+    _read_stats(a)
 
 
 def _bytes(a: Verbs) -> None:
-    """A limit of bytes; what does not change them is not measured against it."""
-    _limit(a, "byteHardLimit=16")
-    _look(a)
+    """Test the byte limit. Writes that do not change the size are exempt."""
+    _set_limits(a, "byteHardLimit=16")
+    _read_stats(a)
     a.create(f"{ROOT}/b", b"1234567890")
     a.create(f"{ROOT}/b1", b"1")
     a.create(f"{ROOT}/b1", b"")
@@ -69,34 +69,34 @@ def _bytes(a: Verbs) -> None:
     a.set_data(f"{ROOT}/b2", b"1")
     a.set_data(f"{ROOT}/b2", b"12")
     a.multi(set_data_op(f"{ROOT}/b2", b"12"))
-    _look(a)
-    _limit(a, "byteHardLimit=5")
+    _read_stats(a)
+    _set_limits(a, "byteHardLimit=5")
     a.set_data(f"{ROOT}/b", b"12345678")
     a.set_data(f"{ROOT}/b", None)
     a.set_data(ROOT, b"1234567")
-    _look(a)
+    _read_stats(a)
     for name in ("b", "b1", "b2"):
         a.delete(f"{ROOT}/{name}")
 
 
 def _both(a: Verbs) -> None:
-    """Both limits; the soft ones beside them say nothing; an empty one cannot be read."""
-    _look(a)
-    _limit(a, "byteHardLimit=1000;countHardLimit=4", soft="count=1,bytes=1")
+    """Combine both hard limits with soft limits, which reject nothing, and try an empty limit."""
+    _read_stats(a)
+    _set_limits(a, "byteHardLimit=1000;countHardLimit=4", soft="count=1,bytes=1")
     a.create(f"{ROOT}/1", b"1")
     a.create(f"{ROOT}/2", b"2")
     a.create(f"{ROOT}/3", b"3")
-    _limit(a, "byteHardLimit=-1;countHardLimit=-1", soft="count=1,bytes=1")
+    _set_limits(a, "byteHardLimit=-1;countHardLimit=-1", soft="count=1,bytes=1")
     a.create(f"{ROOT}/3", b"3")
-    _limit(a, "byteHardLimit=;countHardLimit=1", soft="count=-1,bytes=-1=")
+    _set_limits(a, "byteHardLimit=;countHardLimit=1", soft="count=-1,bytes=-1=")
     a.create(f"{ROOT}/4", b"3")
     for name in ("1", "2", "3"):
         a.delete(f"{ROOT}/{name}")
 
 
 def _order_of_checks(run: Run, a: Verbs) -> None:
-    """Behind all of create's checks, and before the version of setData."""
-    _limit(a, "byteHardLimit=1;countHardLimit=1")
+    """The quota is checked after all other create checks, but before setData's version check."""
+    _set_limits(a, "byteHardLimit=1;countHardLimit=1")
     a.create(f"{ROOT}/a", b"it is there")
     a.create(f"{ROOT}/none/x", b"no parent")
     a.create(f"{ROOT}/bad//x", b"bad path")
@@ -112,13 +112,15 @@ def _order_of_checks(run: Run, a: Verbs) -> None:
     b.close_session()
 
 
-def _nearest(a: Verbs) -> None:
-    """Of two quotas one below the other the nearer one counts, for ZooKeeper."""
+def _nested_quotas(a: Verbs) -> None:
+    """With nested quotas, ZooKeeper applies only the innermost one."""
     outer, inner = "/hard-outer", "/hard-outer/inner"
     for path, limit in ((outer, 2), (inner, 3)):
         a.create(path, b"")
         a.create(f"/zookeeper/quota{path}", b"")
-        a.create(f"/zookeeper/quota{path}/zookeeper_limits", _text(f"countHardLimit={limit}"))
+        a.create(
+            f"/zookeeper/quota{path}/zookeeper_limits", _format_limits(f"countHardLimit={limit}")
+        )
         a.create(f"/zookeeper/quota{path}/zookeeper_stats", b"")
     for path in (f"{inner}/1", f"{inner}/2", f"{inner}/3", f"{outer}/1", f"{outer}-beside"):
         a.create(path, b"")
@@ -131,42 +133,44 @@ def _nearest(a: Verbs) -> None:
 
 
 def _ephemerals(run: Run, a: Verbs) -> None:
-    """They count, and make room when their session ends."""
+    """Ephemeral znodes count toward the quota until their session ends."""
     root = "/hard-ephemerals"
     a.create(root, b"")
     a.create(f"/zookeeper/quota{root}", b"")
-    a.create(f"/zookeeper/quota{root}/zookeeper_limits", _text("countHardLimit=2"))
+    a.create(f"/zookeeper/quota{root}/zookeeper_limits", _format_limits("countHardLimit=2"))
     a.create(f"/zookeeper/quota{root}/zookeeper_stats", b"")
-    leaver = run.client("leaver")
-    leaver.create(f"{root}/e", b"", flags=EPHEMERAL)
+    owner = run.client("leaver")
+    owner.create(f"{root}/e", b"", flags=EPHEMERAL)
     a.create(f"{root}/p", b"", flags=PERSISTENT)
-    leaver.close_session()
+    owner.close_session()
     a.create(f"{root}/p", b"", flags=PERSISTENT)
 
 
 def _within_a_multi(a: Verbs) -> None:
-    """Two creates as one where there is room for one: a later part stands on the earlier ones."""
+    """Create two znodes in one multi when the quota allows only one."""
     root = "/hard-multi"
     a.create(root, b"")
     a.create(f"/zookeeper/quota{root}", b"")
-    a.create(f"/zookeeper/quota{root}/zookeeper_limits", _text("countHardLimit=2"))
+    a.create(f"/zookeeper/quota{root}/zookeeper_limits", _format_limits("countHardLimit=2"))
     a.create(f"/zookeeper/quota{root}/zookeeper_stats", b"")
     a.multi(create_op(f"{root}/1", b""), create_op(f"{root}/2", b""))
     a.get_children(root)
 
 
-def _limit(a: Verbs, hard: str, *, soft: str = "count=-1,bytes=-1", create: bool = False) -> None:
-    text = _text(hard, soft)
+def _set_limits(
+    a: Verbs, hard: str, *, soft: str = "count=-1,bytes=-1", create: bool = False
+) -> None:
+    text = _format_limits(hard, soft)
     if create:
         a.create(LIMITS, text)
     else:
         a.set_data(LIMITS, text)
 
 
-def _text(hard: str, soft: str = "count=-1,bytes=-1") -> bytes:
-    """As ZooKeeper's setquota writes it: the lone `=` ends the numbers of older readers."""
+def _format_limits(hard: str, soft: str = "count=-1,bytes=-1") -> bytes:
+    """Format limits like ZooKeeper's setquota. The lone `=` terminates the values for older parsers."""
     return (f"{soft}=;{hard}" if hard else soft).encode()
 
 
-def _look(a: Verbs) -> None:
+def _read_stats(a: Verbs) -> None:
     a.get_data(STATS)

@@ -1,4 +1,4 @@
-"""Exists and getData: what they show, of what is there and what is not; null and empty values."""
+"""exists and getData: existing and missing znodes, and null and empty values."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ def story(run: Run) -> None:
     a.delete("/reads/large")
     b.exists("/reads/large")
     b.get_data("/reads/large")
-    # Xids belong to the client: any value comes back as it went.
+    # The client chooses the xid, and the server echoes any value.
     a.ask("exists", xid=0, path="/reads", watch=False)
     a.ask("exists", xid=2**31 - 1, path="/reads", watch=False)
     a.ask("exists", xid=-(2**31), path="/reads", watch=False)
     a.ask("exists", xid=-3, path="/reads", watch=False)
     a.ask("getData", xid=7, path="/reads", watch=False)
     a.ask("getData", xid=7, path="/reads", watch=False)
-    # Reads take no zxid, pings neither.
+    # Reads and pings do not consume a zxid.
     a.ping()
     a.get_data("/reads")
     b.ping()

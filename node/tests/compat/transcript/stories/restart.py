@@ -1,22 +1,22 @@
-"""The server ends and comes back, told to and killed: what was acknowledged, and who may go on."""
+"""Restarts, graceful and after a kill: acknowledged writes survive and sessions can resume."""
 
 from __future__ import annotations
 
 from ..run import Run
 from ..verbs import EPHEMERAL, SEQUENTIAL, create_op, set_data_op
 
-LEAVER_TIMEOUT_MS = 8_000
-"""Longer than a server takes to come back and to be asked a few things, a JVM on a busy machine too."""
+ABANDONED_TIMEOUT_MS = 8_000
+"""Longer than a restart plus a few requests, even for a JVM on a busy machine."""
 
 EXPIRY_DEADLINE_S = 25.0
 
 
 def story(run: Run) -> None:
-    _again(run, "told", orderly=True)
-    _again(run, "killed", orderly=False)
+    _restart(run, "told", orderly=True)
+    _restart(run, "killed", orderly=False)
 
 
-def _again(run: Run, name: str, *, orderly: bool) -> None:
+def _restart(run: Run, name: str, *, orderly: bool) -> None:
     root = f"/restart-{name}"
     a = run.client(f"{name} a")
     a.create(root, b"before")
@@ -28,8 +28,8 @@ def _again(run: Run, name: str, *, orderly: bool) -> None:
     a.multi(create_op(f"{root}/m", None), set_data_op(root, b"multi"))
     a.create(f"{root}/none/below", b"")
     a.get_data(root, watch=True)
-    leaver = run.client(f"{name} leaver", timeout_ms=LEAVER_TIMEOUT_MS)
-    leaver.create(f"{root}/gone", b"", flags=EPHEMERAL)
+    abandoned = run.client(f"{name} leaver", timeout_ms=ABANDONED_TIMEOUT_MS)
+    abandoned.create(f"{root}/gone", b"", flags=EPHEMERAL)
     seen = a.last_zxid
     run.restart(orderly=orderly)
     a.await_hang_up()
@@ -42,7 +42,7 @@ def _again(run: Run, name: str, *, orderly: bool) -> None:
     b.get_data(f"{root}/m")
     b.get_data(f"{root}/digest")
     b.get_acl(f"{root}/digest")
-    # Who does not come back is gone after its timeout; the watch tells.
+    # The session that does not reconnect expires, which triggers the watch.
     b.await_event(EXPIRY_DEADLINE_S)
     b.create(f"{root}/s-", b"", flags=SEQUENTIAL)
     b.get_children2(root)

@@ -1,4 +1,4 @@
-"""The root, first of all stories: on a server where nobody has been before, by both of its names."""
+"""The root znode of an empty server, addressed as "/" and as the empty path."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from ..run import Run
 
 def story(run: Run) -> None:
     a = run.client("a")
-    # The empty path names the root in reads, and nothing in writes.
+    # The empty path means the root in reads and is invalid in writes.
     for path in ("/", ""):
         a.exists(path)
         a.get_data(path)

@@ -1,4 +1,4 @@
-"""Sequential names: the parent's counter, who moves it, who does not, and odd prefixes."""
+"""Sequential znodes: which operations advance the parent's counter, and unusual prefixes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def story(run: Run) -> None:
     a.create("/seq/n", b"", flags=SEQUENTIAL)
     b.create("/seq/n", b"", flags=SEQUENTIAL)
     a.create("/seq/m", b"", flags=EPHEMERAL_SEQUENTIAL)
-    # Every create moves the counter, deletes do not, failed creates do not.
+    # Every successful create advances the counter. Deletes and failed creates do not.
     a.create("/seq/plain", b"")
     a.create("/seq/n", b"", flags=SEQUENTIAL)
     a.delete("/seq/plain")
@@ -25,7 +25,7 @@ def story(run: Run) -> None:
     a.exists("/seq")
     a.set_data("/seq", b"counter stays")
     a.create2("/seq/n", b"", flags=SEQUENTIAL)
-    # The prefix may be empty or end in anything; only the whole name must be a path.
+    # Only the final name must be a valid path, so the prefix may be empty or end in any character.
     a.create("/seq/", b"", flags=SEQUENTIAL)
     a.create("/seq/", b"", flags=EPHEMERAL_SEQUENTIAL)
     a.create("/seq/-", b"", flags=SEQUENTIAL)
@@ -35,12 +35,12 @@ def story(run: Run) -> None:
     a.create("seq/n", b"", flags=SEQUENTIAL)
     a.create("", b"", flags=SEQUENTIAL)
     a.create("/seq/none/n", b"", flags=SEQUENTIAL)
-    # The name it would get may be taken already.
+    # The generated name may already exist.
     a.create("/seq/taken", b"")
     a.create("/seq/taken/x0000000001", b"")
     a.create("/seq/taken/x", b"", flags=SEQUENTIAL)
     a.create("/seq/taken/x", b"", flags=SEQUENTIAL)
-    # Inside a multi each sees the one before.
+    # Within a multi, each create sees the counter left by the previous one.
     a.multi(
         create_op("/seq/multi-", flags=SEQUENTIAL),
         create_op("/seq/multi-", flags=SEQUENTIAL),

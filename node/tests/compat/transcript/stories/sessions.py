@@ -1,4 +1,4 @@
-"""Sessions: handshakes of every shape, reconnects, moves between connections, refusals, the end."""
+"""Sessions: handshake variants, reconnects, moves between connections, rejections and closing."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def story(run: Run) -> None:
     # Timeouts are clamped to the server's bounds.
     for timeout_ms in (0, -1, 1, 999, 1_000, 1_001, 12_345, 40_000, 40_001, 2**31 - 1, -(2**31)):
         run.client(f"timeout {timeout_ms}", timeout_ms=timeout_ms).ping()
-    # 44 bytes from clients that know no read-only mode; 45 from the others.
+    # The handshake has 44 bytes without the read-only flag and 45 with it.
     run.client("old", read_only=None).ping()
     run.client("readonly", read_only=True).ping()
     for protocol in (1, -1, 7):
@@ -20,8 +20,8 @@ def story(run: Run) -> None:
     for number, password in enumerate((None, b"", b"short", b"p" * 16, b"p" * 40)):
         run.client(f"password {number}", password=password).ping()
     _reconnects(run)
-    _refusals(run)
-    _ends(run)
+    _rejected_handshakes(run)
+    _closing(run)
 
 
 def _reconnects(run: Run) -> None:
@@ -31,7 +31,7 @@ def _reconnects(run: Run) -> None:
     b = run.reconnect("b", a)
     b.get_ephemerals("/session")
     b.exists("/session/e")
-    # Taken up elsewhere while the first connection is open: that one is closed.
+    # Resuming a session on a new connection closes the old connection.
     c = run.reconnect("c", b)
     c.get_ephemerals("/session")
     b.await_hang_up()
@@ -41,7 +41,7 @@ def _reconnects(run: Run) -> None:
     d.drop()
     e = run.reconnect("e", d, timeout_ms=5_000)
     e.ping()
-    # Seen no more than the server has: welcome. Seen more: refused, without a word.
+    # ZooKeeper disconnects a client that has seen a later zxid than the server, without a response.
     f = run.reconnect("f", e, last_zxid_seen=e.last_zxid, last_zxid_text="its last")
     f.ping()
     ahead = run.connection("ahead")
@@ -54,7 +54,7 @@ def _reconnects(run: Run) -> None:
     f.close_session()
 
 
-def _refusals(run: Run) -> None:
+def _rejected_handshakes(run: Run) -> None:
     a = run.client("a2")
     wrong = run.reconnect("wrong", a, password=b"x" * 16)
     wrong.await_hang_up()
@@ -74,7 +74,7 @@ def _refusals(run: Run) -> None:
     a.ping()
 
 
-def _ends(run: Run) -> None:
+def _closing(run: Run) -> None:
     a = run.client("a3")
     a.create("/session/g", b"", flags=EPHEMERAL)
     a.close_session()
@@ -82,7 +82,7 @@ def _ends(run: Run) -> None:
     b.exists("/session/g")
     closed = run.reconnect("closed", a)
     closed.await_hang_up()
-    # Nothing behind a close is answered.
+    # After closeSession, the server closes the connection.
     c = run.client("c3")
     c.send("closeSession")
     c.settle()
@@ -90,7 +90,7 @@ def _ends(run: Run) -> None:
     d = run.client("d3")
     d.ask("closeSession", xid=2**31 - 1)
     d.await_hang_up()
-    # A second handshake on an open connection is a request like any other, and a bad one.
+    # A ping with an xid other than the reserved -2.
     e = run.client("e3")
     e.ping()
     e.ask("ping", xid=9)

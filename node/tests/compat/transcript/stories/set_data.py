@@ -1,4 +1,4 @@
-"""SetData: versions, right, wrong and any; values; what it moves in the Stat and what it leaves."""
+"""setData: matching, wrong and wildcard versions, various values, and their effect on the Stat."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SetWatches and setWatches2: what happened since is told at once, the rest is armed again."""
+"""setWatches and setWatches2: missed changes trigger events immediately, and other watches are restored."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ def story(run: Run) -> None:
     a.create(MISSING, b"")
     a.create("/sw/same/child", b"")
     again.ping()
-    _version_two(run, seen, paths)
-    _several_and_odd(run, seen)
-    _private(run)
+    _set_watches2(run, seen, paths)
+    _multiple_and_invalid_paths(run, seen)
+    _unreadable_znode(run)
 
 
-def _version_two(run: Run, seen: int, paths: list[str]) -> None:
+def _set_watches2(run: Run, seen: int, paths: list[str]) -> None:
     a = run.client("a2")
     w = run.client("w2")
     for path in paths:
@@ -56,7 +56,7 @@ def _version_two(run: Run, seen: int, paths: list[str]) -> None:
     w.check_watches("/sw/parent", 5)
 
 
-def _several_and_odd(run: Run, seen: int) -> None:
+def _multiple_and_invalid_paths(run: Run, seen: int) -> None:
     w = run.client("w3")
     w.set_watches2(
         seen,
@@ -77,16 +77,16 @@ def _several_and_odd(run: Run, seen: int) -> None:
     bad.ping()
 
 
-def _private(run: Run) -> None:
-    """What a stranger is told of a znode that it may not read, by setWatches and by what is left of a watch."""
+def _unreadable_znode(run: Run) -> None:
+    """Check what setWatches and checkWatches reveal about a znode that the client may not read."""
     owner = run.client("owner")
     owner.auth("digest", b"bob:secret")
-    stranger = run.client("stranger")
-    stranger.exists("/sw/secret", watch=True)
+    anonymous = run.client("stranger")
+    anonymous.exists("/sw/secret", watch=True)
     owner.create("/sw/secret", b"1", acl=[(31, "auth", "")])
-    stranger.check_watches("/sw/secret", 2)
-    stranger.set_watches(0, exist=["/sw/secret"])
-    stranger.set_watches(0, data=["/sw/secret"])
-    stranger.set_watches(0, child=["/sw/secret"])
+    anonymous.check_watches("/sw/secret", 2)
+    anonymous.set_watches(0, exist=["/sw/secret"])
+    anonymous.set_watches(0, data=["/sw/secret"])
+    anonymous.set_watches(0, child=["/sw/secret"])
     owner.set_watches(0, exist=["/sw/secret"])
     owner.set_watches(0, data=["/sw/secret"])

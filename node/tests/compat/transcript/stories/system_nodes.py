@@ -1,4 +1,4 @@
-"""What a server has from the start: /zookeeper and below, and quota nodes made by hand."""
+"""System znodes: /zookeeper and its children, including manually created quota znodes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def story(run: Run) -> None:
     a.create("/zookeeper/mine/e", b"", flags=EPHEMERAL)
     a.delete("/zookeeper/mine/e")
     a.delete("/zookeeper/mine")
-    # Quotas as the command line tool makes them; soft ones only warn.
+    # Create a soft quota the way ZooKeeper's shell does. Soft limits only warn.
     a.create("/limited", b"12345")
     a.create("/limited/a", b"12345")
     a.create(QUOTA, None)

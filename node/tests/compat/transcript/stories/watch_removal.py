@@ -1,4 +1,4 @@
-"""CheckWatches and removeWatches: every kind on every kind, what is left, and NOWATCHER."""
+"""checkWatches and removeWatches: every watcher type against every kind of watch, and NOWATCHER."""
 
 from __future__ import annotations
 
@@ -42,11 +42,11 @@ def story(run: Run) -> None:
             w.remove_watches(path, kind)
             w.check_watches(path, ANY)
         w.check_watches("/wr/elsewhere", ANY)
-    _what_is_left(run, a)
+    _remaining_watches(run, a)
 
 
-def _what_is_left(run: Run, a: Verbs) -> None:
-    """A removed watch is silent; the others fire."""
+def _remaining_watches(run: Run, a: Verbs) -> None:
+    """A removed watch does not fire, and the others still do."""
     w = run.client("w")
     w.get_data("/wr", watch=True)
     w.get_children("/wr", watch=True)

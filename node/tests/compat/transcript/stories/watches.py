@@ -1,4 +1,4 @@
-"""One-shot watches: what sets them, what fires them, once, and in which order with the replies."""
+"""One-shot watches: which requests set and trigger them, and the order of events and responses."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ def story(run: Run) -> None:
     w = run.client("w")
     a = run.client("a")
     a.create("/watch", b"")
-    # A data watch: by getData and by exists; any change; one event however often it was set.
+    # getData and exists both set a data watch. It fires once, however many times it was set.
     w.get_data("/watch", watch=True)
     w.get_data("/watch", watch=True)
     w.exists("/watch", watch=True)
@@ -18,7 +18,7 @@ def story(run: Run) -> None:
     w.ping()
     a.set_data("/watch", b"2")
     w.ping()
-    # Failed writes and setACL fire nothing.
+    # Failed writes and setACL do not trigger a watch.
     w.get_data("/watch", watch=True)
     a.set_data("/watch", b"3", version=99)
     a.set_acl("/watch", [(31, "world", "anyone")])
@@ -35,7 +35,7 @@ def story(run: Run) -> None:
 
 
 def _creation(run: Run) -> None:
-    """Exists on what is not there waits for it; getData on what is not there does not."""
+    """On a missing znode, exists sets a watch but getData does not."""
     w, a = run.client("w1"), run.client("a1")
     w.exists("/watch/new", watch=True)
     w.get_data("/watch/other", watch=True)
@@ -69,7 +69,7 @@ def _children(run: Run) -> None:
 
 
 def _deletion(run: Run) -> None:
-    """One NodeDeleted for a session that holds both kinds of watch; then the parent's event."""
+    """A session with data and child watches receives one NodeDeleted, then the parent's event."""
     w, a = run.client("w3"), run.client("a3")
     a.create("/watch/gone", b"")
     w.get_data("/watch/gone", watch=True)
@@ -85,7 +85,7 @@ def _deletion(run: Run) -> None:
 
 
 def _own_writes(run: Run) -> None:
-    """Of one's own write: the event comes before the reply that tells of it."""
+    """The event caused by a session's own write arrives before the response to that write."""
     a = run.client("a4")
     a.exists("/watch/own", watch=True)
     a.get_children("/watch", watch=True)
@@ -99,7 +99,7 @@ def _own_writes(run: Run) -> None:
 
 
 def _by_multi(run: Run) -> None:
-    """In the order of its operations, all at its zxid, none when it fails."""
+    """Events follow the order of the operations and share one zxid. A failed multi triggers none."""
     w, a = run.client("w5"), run.client("a5")
     a.create("/watch/m", b"")
     for path in ("/watch/m/a", "/watch/m/b", "/watch/m/c"):
@@ -130,7 +130,7 @@ def _by_session_end(run: Run) -> None:
     a.exists("/watch/e1", watch=True)
     a.close_session()
     w.ping()
-    # Watches go with the connection, the session's data does not.
+    # Watches belong to the connection and do not survive a reconnect.
     w.exists("/watch/m", watch=True)
     w.drop()
     again = run.reconnect("again", w)
