@@ -80,7 +80,7 @@ def _put_client_ports(
     secure_listen = reader.text("secureClientPortAddress")
     if own and own.client_port:
         plain, listen = own.client_port, own.client_host or listen
-    origin = "clientPortAddress" if listen else ANY_ADDRESS
+    origin = "clientPortAddress" if listen else WILDCARD_ORIGIN
     if secure and not plain:
         listen, origin = (
             secure_listen,
@@ -213,7 +213,7 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
             translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
         )
     origin = "admin.serverPort" if has_admin else "metricsProvider.httpPort"
-    translation.put("http.listen", admin_host if has_admin else metrics_host, ANY_ADDRESS)
+    translation.put("http.listen", admin_host if has_admin else metrics_host, WILDCARD_ORIGIN)
     translation.put("http.port", admin_port if has_admin else metrics_port, origin)
     if has_admin and has_metrics:
         translation.tasks.append(
