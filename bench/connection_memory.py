@@ -52,7 +52,7 @@ def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
     }
     with (
         tempfile.TemporaryDirectory(prefix="raftkeeper-") as directory,
-        Node(Path, tls=True(directory), **settings) as node,
+        Node(Path(directory), tls=True, **settings) as node,
     ):
         port, context = (
             (node.tls_port, node.authority.client_context()) if is_tls else (node.port, None)
