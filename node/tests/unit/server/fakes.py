@@ -1,7 +1,4 @@
-"""Fakes of what the server stands on: an engine, a log writer, a transport.
-
-Small and strict: they do what the contract says and record what they were told.
-"""
+"""Fakes of the server's dependencies: the engine, the log writer and a transport."""
 
 import asyncio
 from collections.abc import Sequence
@@ -9,7 +6,7 @@ from typing import Any
 
 
 class FakeEngine:
-    """Echoes what it is fed; bytes that start with `W` are writes, answered when applied."""
+    """A fake engine that echoes its input. Input starting with `W` is a write, whose response comes on apply."""
 
     def __init__(self) -> None:
         self.fed: list[tuple[int, bytes]] = []
@@ -19,7 +16,7 @@ class FakeEngine:
         self.applied: list[tuple[int, bytes]] = []
         self.applied_index = 0
         self.turns: dict[int, int] = {}
-        """How many calls of `apply` an entry takes, by its index; 1 for the others."""
+        """The number of `apply` calls that each entry takes, by index. The default is 1."""
         self.entry_in_progress = False
         self.last_zxid = 0
         self.bootstrapped = False
@@ -60,7 +57,7 @@ class FakeEngine:
         return b";".join(b"%d=%b" % item for item in gathered), []
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
-        assert index == self.applied_index + 1, "entries are applied in order"
+        assert index == self.applied_index + 1, "entries must be applied in order"
         self.entry_in_progress = self.turns.get(index, 1) > 1
         if self.entry_in_progress:
             self.turns[index] -= 1
@@ -99,17 +96,17 @@ class FakeEngine:
         self.leading = leading
 
     def require_leases(self, required: bool, now_us: int) -> None:
-        """There are no sessions."""
+        pass
 
     def check_leases(self, now_us: int, grace_us: int) -> None:
-        """There are no sessions."""
+        pass
 
     def suspend_leases(self, suspended: bool) -> None:
-        """There are no sessions."""
+        pass
 
 
 class FakeWriter:
-    """A log whose fsyncs end when the test says so."""
+    """A fake log writer whose writes become durable only when `finish` is called."""
 
     def __init__(self) -> None:
         self.in_flight: list[tuple[int, Any, Sequence[Any]]] = []
@@ -139,7 +136,7 @@ class FakeWriter:
         self.written.append((number, hard_state, entries))
 
     def finish(self) -> None:
-        """Everything under way is durable; the driver is told by its next poll."""
+        """Make all in-flight writes durable. The next `poll` reports them."""
         if self.in_flight:
             self._durable = self.in_flight[-1][0]
             self.in_flight = []
@@ -157,11 +154,11 @@ class FakeWriter:
         return []
 
     def read(self, first: int, last: int) -> Any:
-        raise AssertionError("nothing is cold in these tests")
+        raise AssertionError("unexpected read from the log on disk")
 
 
 class FakeTransport(asyncio.Transport):
-    """Keeps what is written."""
+    """A fake transport that records written data."""
 
     def __init__(self) -> None:
         super().__init__()

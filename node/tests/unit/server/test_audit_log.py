@@ -1,4 +1,4 @@
-"""The file of the audit log."""
+"""The audit log file."""
 
 import asyncio
 import re
@@ -20,8 +20,7 @@ LINE = re.compile(
 )
 
 
-def test_start_and_stop_are_told(tmp_path: Path) -> None:
-    """A node that did not get as far as to serve has failed to start."""
+def test_server_start_and_stop_are_logged(tmp_path: Path) -> None:
     file = tmp_path / "audit.log"
     with open_audit_log(str(file)) as audit:
         assert audit is not None
@@ -35,8 +34,7 @@ def test_start_and_stop_are_told(tmp_path: Path) -> None:
     ]
 
 
-def test_old_files_are_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A disk does not fill with them."""
+def test_rotated_files_are_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "AUDIT_FILE_BYTES_MAX", 10)
     monkeypatch.setattr(limits, "AUDIT_FILES_KEPT", 2)
     for _ in range(5):
@@ -44,35 +42,31 @@ def test_old_files_are_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     assert len(list(tmp_path.iterdir())) == 3
 
 
-def test_full_disk_does_not_hold_up_the_end_of_a_node() -> None:
-    """It only says what is wrong."""
+def test_close_on_full_disk_logs_error_and_returns() -> None:
     audit = AuditLog("/dev/full")
-    with capture_logs() as said:
+    with capture_logs() as lines:
         audit.close()
-    assert [line["event"] for line in said] == ["audit.failed"]
+    assert [line["event"] for line in lines] == ["audit.failed"]
 
 
-def test_lines_wait_until_they_can_be_written(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Here a folder is in the way."""
+def test_lines_are_buffered_until_writable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A directory blocks the rotation until it is removed."""
     monkeypatch.setattr(limits, "AUDIT_FILE_BYTES_MAX", 10)
     monkeypatch.setattr(limits, "AUDIT_FILES_KEPT", 1)
     monkeypatch.setattr(limits, "AUDIT_RETRY_S", 0.01)
     file, obstacle = tmp_path / "audit.log", tmp_path / "audit.log.1"
     file.write_text("too long already")
     obstacle.mkdir()
-    with capture_logs() as said, closing(AuditLog(str(file))) as audit:
+    with capture_logs() as lines, closing(AuditLog(str(file))) as audit:
         asyncio.run(_begin(audit))
-        wait_until(lambda: len(said) >= 1)
+        wait_until(lambda: len(lines) >= 1)
         obstacle.rmdir()
-        wait_until(lambda: len(said) >= 2)
+        wait_until(lambda: len(lines) >= 2)
         assert LINE.findall(file.read_text()) == [("INFO", "serverStart", "success")]
-    assert [line["event"] for line in said] == ["audit.failed", "audit.resumed"]
+    assert [line["event"] for line in lines] == ["audit.failed", "audit.resumed"]
 
 
-def test_file_that_cannot_be_opened_is_named(tmp_path: Path) -> None:
-    """Before anything else is done."""
+def test_unwritable_file_fails_startup(tmp_path: Path) -> None:
     with pytest.raises(NodeError, match="cannot be written: No such file"):
         AuditLog(str(tmp_path / "none" / "audit.log"))
 

@@ -1,4 +1,4 @@
-"""Claims about the order of log, engine and answers, with an fsync that ends when the test says."""
+"""The order of log writes, applies and responses in the driver, with fsyncs controlled by the test."""
 
 import asyncio
 import os
@@ -20,7 +20,7 @@ from raftkeeper.storage import StorageFailed
 
 
 class FakeClients:
-    """The threads that serve clients: they feed the engine, and get what it has for their clients."""
+    """Fake client threads that collect the engine's responses."""
 
     def __init__(self, engine: FakeEngine) -> None:
         self.engine = engine
@@ -40,8 +40,8 @@ class FakeClients:
         self.admits = False
 
 
-class Bench:
-    """A driver among fakes, with a real Raft core of one voter."""
+class Fixture:
+    """A driver with a real single-voter Raft core and otherwise fake dependencies."""
 
     def __init__(self) -> None:
         self.engine = FakeEngine()
@@ -68,7 +68,7 @@ class Bench:
         self.ticker = Ticker(self.driver, asyncio.get_running_loop(), self.clock)
 
     async def fsync(self) -> None:
-        """The disk finishes what it has, and the loop is told."""
+        """Complete the pending writes and wake the loop."""
         self.writer.finish()
         os.eventfd_write(self.notify_fd, 1)
         await self.turn()
@@ -76,12 +76,12 @@ class Bench:
             os.eventfd_read(self.notify_fd)
 
     async def turn(self) -> None:
-        """A few turns of the loop."""
+        """Run a few iterations of the event loop."""
         for _ in range(5):
             await asyncio.sleep(0)
 
     async def serve(self) -> None:
-        """From an empty log to serving: hard state and no-op, then the first entry."""
+        """Run the driver from an empty log until it serves clients."""
         asyncio.get_running_loop().add_reader(
             self.notify_fd, self.driver.runner.guarded, self.driver.on_wake
         )
@@ -90,162 +90,151 @@ class Bench:
             if self.driver.serving.is_set():
                 return
             await self.fsync()
-        raise AssertionError("does not serve")
+        raise AssertionError("the driver did not start serving")
 
     def write(self, name: bytes, conn: int = 1) -> None:
-        """A client's write has come, and the threads wake the loop."""
+        """Feed a client write to the engine and schedule the driver."""
         self.engine.feed(conn, name, self.clock.now_us())
         self.driver.runner.schedule()
 
 
 @pytest.fixture
-async def bench() -> AsyncIterator[Any]:
-    """A fresh one, stopped at the end."""
-    bench = Bench()
-    yield bench
-    asyncio.get_running_loop().remove_reader(bench.notify_fd)
-    bench.driver.runner.stop()
-    os.close(bench.notify_fd)
+async def fixture() -> AsyncIterator[Any]:
+    fixture = Fixture()
+    yield fixture
+    asyncio.get_running_loop().remove_reader(fixture.notify_fd)
+    fixture.driver.runner.stop()
+    os.close(fixture.notify_fd)
 
 
-async def test_nothing_serves_before_the_first_entry_is_durable(bench: Bench) -> None:
-    """A vote, a no-op and the cluster's secret are on disk before a client is let in."""
+async def test_clients_are_admitted_only_after_bootstrap_entry_is_durable(fixture: Fixture) -> None:
     asyncio.get_running_loop().add_reader(
-        bench.notify_fd, bench.driver.runner.guarded, bench.driver.on_wake
+        fixture.notify_fd, fixture.driver.runner.guarded, fixture.driver.on_wake
     )
-    bench.ticker.start()
-    await bench.turn()
-    assert not bench.driver.serving.is_set()
+    fixture.ticker.start()
+    await fixture.turn()
+    assert not fixture.driver.serving.is_set()
     for _ in range(3):
-        await bench.fsync()
-    assert bench.driver.serving.is_set()
-    assert bench.clients.admits
-    assert bench.engine.applied[-1][1] == b"bootstrap"
+        await fixture.fsync()
+    assert fixture.driver.serving.is_set()
+    assert fixture.clients.admits
+    assert fixture.engine.applied[-1][1] == b"bootstrap"
 
 
-async def test_write_is_answered_only_when_durable(bench: Bench) -> None:
-    """The promise behind every acknowledged write."""
-    await bench.serve()
-    bench.write(b"W1")
-    await bench.turn()
-    assert not bench.writer.idle
-    assert bench.clients.sent == {}
-    await bench.fsync()
-    assert bench.clients.sent == {1: b"w1"}
+async def test_write_gets_response_only_when_durable(fixture: Fixture) -> None:
+    await fixture.serve()
+    fixture.write(b"W1")
+    await fixture.turn()
+    assert not fixture.writer.idle
+    assert fixture.clients.sent == {}
+    await fixture.fsync()
+    assert fixture.clients.sent == {1: b"w1"}
 
 
-async def test_entry_that_takes_long_leaves_turns_to_others(bench: Bench) -> None:
-    """Its client is answered at its end, and the core hears of it then."""
-    await bench.serve()
-    applied = bench.core.applied_index
-    bench.engine.turns = {applied + 1: 12}
-    bench.write(b"W1")
-    await bench.turn()
-    await bench.fsync()
-    assert bench.clients.sent == {}
-    assert bench.core.applied_index == applied
-    assert not bench.driver.is_idle
+async def test_slow_entry_yields_to_event_loop(fixture: Fixture) -> None:
+    await fixture.serve()
+    applied = fixture.core.applied_index
+    fixture.engine.turns = {applied + 1: 12}
+    fixture.write(b"W1")
+    await fixture.turn()
+    await fixture.fsync()
+    assert fixture.clients.sent == {}
+    assert fixture.core.applied_index == applied
+    assert not fixture.driver.is_idle
     for _ in range(3):
-        await bench.turn()
-    assert bench.clients.sent == {1: b"w1"}
-    assert bench.core.applied_index == applied + 1
-    assert bench.driver.is_idle
+        await fixture.turn()
+    assert fixture.clients.sent == {1: b"w1"}
+    assert fixture.core.applied_index == applied + 1
+    assert fixture.driver.is_idle
 
 
-async def test_writes_of_one_turn_share_an_entry(bench: Bench) -> None:
-    """Batch commit: one fsync for all sockets that were readable."""
-    await bench.serve()
-    before = len(bench.engine.applied)
+async def test_writes_in_one_iteration_share_an_entry(fixture: Fixture) -> None:
+    await fixture.serve()
+    before = len(fixture.engine.applied)
     for name in (b"W1", b"W2", b"W3"):
-        bench.write(name)
-    await bench.turn()
-    await bench.fsync()
-    assert [payload.count(b"=") for _, payload in bench.engine.applied[before:]] == [3]
+        fixture.write(name)
+    await fixture.turn()
+    await fixture.fsync()
+    assert [payload.count(b"=") for _, payload in fixture.engine.applied[before:]] == [3]
 
 
-async def test_batch_does_not_wait_for_ever_for_more(bench: Bench) -> None:
-    """Writes in every turn do not keep the first of them from the disk."""
-    await bench.serve()
+async def test_continuous_writes_do_not_delay_batch_indefinitely(fixture: Fixture) -> None:
+    await fixture.serve()
     for _ in range(8):
-        bench.write(b"W1")
+        fixture.write(b"W1")
         await asyncio.sleep(0)
-    assert not bench.writer.idle
+    assert not fixture.writer.idle
 
 
-async def test_next_batch_fills_while_one_block_is_under_way(bench: Bench) -> None:
-    """And leaves when that block is durable, as one."""
-    await bench.serve()
-    bench.write(b"W1")
-    await bench.turn()
-    under_way = len(bench.writer.written)
-    bench.write(b"W2")
-    bench.write(b"W3")
-    await bench.turn()
-    assert len(bench.writer.written) == under_way
-    await bench.fsync()
-    assert len(bench.writer.written) == under_way + 1
-    await bench.fsync()
-    assert bench.clients.sent == {1: b"w1w2w3"}
+async def test_next_batch_accumulates_while_block_is_in_flight(fixture: Fixture) -> None:
+    await fixture.serve()
+    fixture.write(b"W1")
+    await fixture.turn()
+    write_count = len(fixture.writer.written)
+    fixture.write(b"W2")
+    fixture.write(b"W3")
+    await fixture.turn()
+    assert len(fixture.writer.written) == write_count
+    await fixture.fsync()
+    assert len(fixture.writer.written) == write_count + 1
+    await fixture.fsync()
+    assert fixture.clients.sent == {1: b"w1w2w3"}
 
 
-async def test_failed_disk_stops_the_driver_for_good(bench: Bench) -> None:
-    """After a failed fsync nothing is answered any more, whatever is reported later."""
-    await bench.serve()
-    bench.write(b"W1")
-    await bench.turn()
-    bench.writer.error = StorageFailed(Path("log"), "it broke", "stop")
-    await bench.fsync()
-    assert [str(error) for error in bench.fatal] == ["log: it broke. stop"]
-    bench.writer.error = None
-    await bench.fsync()
-    assert bench.clients.sent == {}
+async def test_failed_fsync_stops_driver_permanently(fixture: Fixture) -> None:
+    await fixture.serve()
+    fixture.write(b"W1")
+    await fixture.turn()
+    fixture.writer.error = StorageFailed(Path("log"), "it broke", "stop")
+    await fixture.fsync()
+    assert [str(error) for error in fixture.fatal] == ["log: it broke. stop"]
+    fixture.writer.error = None
+    await fixture.fsync()
+    assert fixture.clients.sent == {}
 
 
-async def test_full_disk_refuses_writes_until_there_is_room(bench: Bench) -> None:
-    """No stop, no restart: it heals by itself."""
-    await bench.serve()
-    bench.writer.full = "no space on the disk of the log"
-    bench.writer.available_bytes = 0
-    bench.write(b"W1")
-    await bench.turn()
-    assert bench.engine.refusing == "no space on the disk of the log"
-    assert bench.writer.idle
-    bench.writer.full = ""
-    bench.writer.available_bytes = 1 << 20
-    bench.driver.runner.schedule()
-    bench.engine.gathered.append((1, b"W2"))
-    await bench.turn()
-    await bench.fsync()
-    assert bench.engine.refusing == ""
+async def test_full_disk_rejects_writes_until_space_is_available(fixture: Fixture) -> None:
+    await fixture.serve()
+    fixture.writer.full = "no space on the disk of the log"
+    fixture.writer.available_bytes = 0
+    fixture.write(b"W1")
+    await fixture.turn()
+    assert fixture.engine.refusing == "no space on the disk of the log"
+    assert fixture.writer.idle
+    fixture.writer.full = ""
+    fixture.writer.available_bytes = 1 << 20
+    fixture.driver.runner.schedule()
+    fixture.engine.gathered.append((1, b"W2"))
+    await fixture.turn()
+    await fixture.fsync()
+    assert fixture.engine.refusing == ""
 
 
-async def test_what_the_engine_wants_of_connections_is_delivered(bench: Bench) -> None:
-    """Without a write that would bring the driver there."""
-    await bench.serve()
-    bench.engine.replies.append((7, b"an event"))
-    bench.engine.actions.append((7, 1, ""))
-    bench.driver.runner.schedule()
-    await bench.turn()
-    assert bench.clients.sent == {7: b"an event"}
+async def test_engine_output_is_delivered_without_a_write(fixture: Fixture) -> None:
+    await fixture.serve()
+    fixture.engine.replies.append((7, b"an event"))
+    fixture.engine.actions.append((7, 1, ""))
+    fixture.driver.runner.schedule()
+    await fixture.turn()
+    assert fixture.clients.sent == {7: b"an event"}
 
 
-async def test_quiet_means_nothing_gathered_and_nothing_under_way(bench: Bench) -> None:
-    """What a stopping node waits for."""
-    await bench.serve()
-    bench.write(b"W1")
-    assert not bench.driver.is_idle
-    await bench.turn()
-    assert not bench.driver.is_idle
-    await bench.fsync()
-    assert bench.driver.is_idle
+async def test_driver_is_idle_only_without_queued_or_in_flight_writes(fixture: Fixture) -> None:
+    await fixture.serve()
+    fixture.write(b"W1")
+    assert not fixture.driver.is_idle
+    await fixture.turn()
+    assert not fixture.driver.is_idle
+    await fixture.fsync()
+    assert fixture.driver.is_idle
 
 
 WRITE = wire.request_frame(1, wire.SET_DATA, wire.set_body("/", b""))
 
 
 @pytest.mark.parametrize("member", [1, 2])
-def test_batch_that_had_to_wait_leaves_without_another_request(member: int) -> None:
-    """And without a tick, on the leader and on a follower: one of two prompt clients does not come back."""
+def test_delayed_batch_is_sent_by_timer(member: int) -> None:
+    """One of two prompt clients stops writing, and no tick or request follows."""
     with running_nodes(3) as nodes:
         node = nodes.all[member - 1]
         node.loop.later.clear()  # no more ticks
@@ -255,18 +244,17 @@ def test_batch_that_had_to_wait_leaves_without_another_request(member: int) -> N
             for conn in conns:
                 node.feed(conn, WRITE)
         nodes.settle()
-        node.answers.clear()
+        node.responses.clear()
         node.feed(conns[0], WRITE)
         nodes.settle()
-        assert not node.answers
+        assert not node.responses
         node.clock.us += limits.BATCH_SPACING_US
         node.loop.pass_time()
         nodes.settle()
-        assert len(node.answers) == 1
+        assert len(node.responses) == 1
 
 
-def test_leader_that_stops_does_not_wait_for_writes_of_followers() -> None:
-    """Their clients go on writing, and the next leader takes what is left."""
+def test_stopping_leader_does_not_wait_for_forwarded_writes() -> None:
     with running_nodes(3) as nodes:
         nodes.all[1].connect()
         nodes.all[1].wake()

@@ -1,4 +1,4 @@
-"""Neighbouring releases work together, and nothing is written that one of them cannot read."""
+"""Feature level compatibility between adjacent releases."""
 
 from raftkeeper.server.ensemble.feature_level import (
     FEATURE_LEVEL,
@@ -10,23 +10,20 @@ from raftkeeper.server.ensemble.feature_level import (
 )
 
 
-def test_the_table_of_levels_has_no_gaps() -> None:
-    """Each says what it brought; the last is this release's, the one before is the lowest it works beside."""
+def test_levels_are_consecutive() -> None:
     assert sorted(LEVELS) == list(range(1, FEATURE_LEVEL + 1))
     assert LOWEST_LEVEL == max(FEATURE_LEVEL - 1, 1)
 
 
-def test_only_neighbouring_releases_meet() -> None:
-    """Members are updated one release at a time."""
-    meet = [not why_incompatible(FEATURE_LEVEL, other) for other in range(FEATURE_LEVEL + 3)]
-    assert meet == [
+def test_only_adjacent_releases_are_compatible() -> None:
+    compatible = [not why_incompatible(FEATURE_LEVEL, other) for other in range(FEATURE_LEVEL + 3)]
+    assert compatible == [
         level > 0 and abs(level - FEATURE_LEVEL) <= 1 for level in range(FEATURE_LEVEL + 3)
     ]
-    assert why_incompatible(2, 4), "one that is held at a level is no more than that"
+    assert why_incompatible(2, 4), "a member pinned to a level counts as that level"
 
 
-def test_who_speaks_less_than_what_is_in_use_is_told_what_to_start() -> None:
-    """Not before it is in use."""
+def test_member_below_active_level_is_told_to_upgrade() -> None:
     assert why_too_low(1, 1, "member 3") == why_too_low(2, 1, "member 3") == ""
     assert why_too_low(1, 2, "member 3") == (
         "feature level 2 is in use in this ensemble, but member 3 supports only 1: "
@@ -34,8 +31,7 @@ def test_who_speaks_less_than_what_is_in_use_is_told_what_to_start() -> None:
     )
 
 
-def test_a_new_form_waits_for_the_last_member() -> None:
-    """One of the release before, or that is not linked, holds it back; a newer one does not."""
+def test_common_level_is_lowest_of_all_members() -> None:
     assert level_of_all(5, [5, 4]) == 4
     assert level_of_all(5, [5, 0]) == 0
     assert level_of_all(5, [5, 6]) == 5

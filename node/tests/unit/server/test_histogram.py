@@ -1,10 +1,9 @@
-"""Claims about histograms."""
+"""The engine's `Histogram`."""
 
 from raftkeeper._engine import Histogram
 
 
-def test_value_at_a_bound_counts_below_it() -> None:
-    """Buckets are `at most`, as Prometheus has them."""
+def test_bucket_bounds_are_inclusive() -> None:
     histogram = Histogram((10, 20))
     for value in (10, 11, 20, 21):
         histogram.add(value)
@@ -12,7 +11,6 @@ def test_value_at_a_bound_counts_below_it() -> None:
 
 
 def test_minimum_maximum_average_are_exact() -> None:
-    """They come from the values, not from the buckets."""
     histogram = Histogram((10, 20))
     assert (histogram.average, histogram.quantile(0.5)) == (0.0, 0)
     for value in (7, 5, 12):
@@ -21,8 +19,7 @@ def test_minimum_maximum_average_are_exact() -> None:
     assert histogram.last == 12
 
 
-def test_quantile_is_the_bucket_in_which_the_share_is_reached() -> None:
-    """And never above the largest value seen."""
+def test_quantile_is_bucket_bound_capped_at_maximum() -> None:
     histogram = Histogram((10, 20, 100))
     for value in [5] * 90 + [15] * 9 + [30]:
         histogram.add(value)

@@ -1,4 +1,4 @@
-"""A write goes through the nodes as ARCHITECTURE.md says, and through few functions."""
+"""Check the write path against the call sequence and function counts in ARCHITECTURE.md."""
 
 import re
 from pathlib import Path
@@ -13,8 +13,9 @@ STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` `([\w.]+)` \|
 
 
 def trace_create(member: int) -> dict[int, list[str]]:
-    """The functions of each member that a create at this member calls; member 1 leads. It is the fourth create: by then
-    nothing is done for the first time.
+    """Return the functions that each member calls for a create sent to `member`. Member 1 is the leader.
+
+    The fourth create is traced, to exclude first-use initialization.
     """
     with running_nodes(3) as nodes:
         node = nodes.all[member - 1]
@@ -34,8 +35,7 @@ def trace_create(member: int) -> dict[int, list[str]]:
         return nodes.trace(lambda: create(4))
 
 
-def test_architecture_tells_the_life_of_a_write() -> None:
-    """Each member comes through the functions of the table, in their order."""
+def test_write_path_matches_architecture_table() -> None:
     calls = trace_create(1)
     steps = STEP.findall(ARCHITECTURE.read_text())
     assert len(steps) > 10
@@ -43,7 +43,9 @@ def test_architecture_tells_the_life_of_a_write() -> None:
         rest = iter(calls_of_member)
         for who, path, function in steps:
             if (who == "leader") == (member == 1):
-                assert f"{path}:{function}" in rest, f"{function} is not where the table says"
+                assert f"{path}:{function}" in rest, (
+                    f"{function} is not called in the order that ARCHITECTURE.md lists"
+                )
 
 
 @pytest.mark.parametrize(
@@ -55,8 +57,8 @@ def test_architecture_tells_the_life_of_a_write() -> None:
         ("the leader, for that client", 2, 1),
     ],
 )
-def test_write_passes_through_few_functions(row: str, client_at: int, member: int) -> None:
-    """What a write costs is mostly their number. So whoever adds one has to say it in ARCHITECTURE.md."""
+def test_function_count_matches_architecture(row: str, client_at: int, member: int) -> None:
+    """The cost of a write depends mostly on this count, so a change must be documented."""
     functions = {call for call in trace_create(client_at)[member] if "<locals>" not in call}
     files = {call.partition(":")[0] for call in functions}
     assert f"| {row} | {len(functions)} | {len(files)} |" in ARCHITECTURE.read_text().splitlines()

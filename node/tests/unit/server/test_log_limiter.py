@@ -47,7 +47,7 @@ def test_varying_event_names_do_not_bypass_the_limit() -> None:
 
 
 def test_all_loggers_are_limited_truncated_and_reported() -> None:
-    """Runs in a subprocess, because the logging configuration is global."""
+    """This runs in a subprocess, because the logging configuration is global."""
     done = subprocess.run([sys.executable, "-c", FLOOD], capture_output=True, check=True)
     lines = done.stderr.splitlines()
     *flood, rare, report = map(json.loads, lines)

@@ -1,4 +1,4 @@
-"""The longest entry that an engine builds, against the bound that the log and the links are built for."""
+"""The largest entries that the engine can build must fit the size limits of the log and the peer links."""
 
 import struct
 
@@ -29,11 +29,11 @@ ID_BYTES = 4_000
 TIMEOUT_MS = 2_000
 TICK_US = 100_000
 EXPIRED_MAX = 4096
-"""As many sessions as end by one request of the log."""
-PIECE_BYTES, OWN_BYTES, ROOM_BYTES = 200, 22, 300
-"""A write of the batch, what the entry adds to its frame, and what the batch is short of its length."""
-DECIDED_BYTES = 64 * KIB
-"""From which on a leader decides nothing more."""
+"""The maximum number of sessions that one log request expires."""
+WRITE_BYTES, OVERHEAD_BYTES, SLACK_BYTES = 200, 22, 300
+"""The size of each filler write, the entry's overhead per write, and the space left free in the batch."""
+LEADER_REQUESTS_BYTES = 64 * KIB
+"""The size at which the leader stops adding its own requests to an entry."""
 
 SMALLEST = Config(client=Client(frame_bytes_max=4 * KIB), storage=Storage(batch_bytes_max=4 * KIB))
 
@@ -79,12 +79,12 @@ class Node:
         return self.engine.feed(conn, frame, self.now_us)
 
     def identify(self, conn: int, count: int) -> int:
-        """Gives a connection so many long ids; how many it took until it was refused."""
+        """Add up to `count` long identities to a connection, and return how many were accepted."""
         for number in range(count):
             credentials = f"{number:04}".ljust(ID_BYTES, "u").encode() + b":p"
             body = struct.pack(">i", 0) + string("digest") + buffer(credentials)
-            [answer] = parse_responses(self.feed(conn, request_frame(XID_AUTH, AUTH, body)))
-            if answer.error != OK:
+            [response] = parse_responses(self.feed(conn, request_frame(XID_AUTH, AUTH, body)))
+            if response.error != OK:
                 return number
         return count
 
@@ -95,7 +95,7 @@ class Node:
 
 
 def set_frame(frame_bytes: int) -> bytes:
-    """A setData of a frame this long."""
+    """Return a setData frame of exactly this size."""
     overhead = len(request_frame(1, SET_DATA, set_body("/a", b""))) - 4
     return request_frame(1, SET_DATA, set_body("/a", bytes(frame_bytes - overhead)))
 
@@ -105,17 +105,17 @@ def create_ttl_frame(path: str) -> bytes:
 
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
-def test_overfilled_batch_is_within_the_bound_of_an_entry(config: Config) -> None:
-    """An almost full batch, and then the longest write of a client with all ids that one may have."""
+def test_overfilled_batch_fits_record_limit(config: Config) -> None:
+    """A nearly full batch is followed by the largest write from a client with the most identities allowed."""
     node = Node(config)
-    trying, first, last = node.client(), node.client(), node.client()
+    probe, first, last = node.client(), node.client(), node.client()
     node.commit()
-    ids = node.identify(trying, 100)
+    ids = node.identify(probe, 100)
     assert ids
     assert node.identify(last, ids) == ids
     batch_bytes, frame_bytes = config.storage.batch_bytes_max, config.client.frame_bytes_max
-    for _ in range((batch_bytes - ROOM_BYTES) // PIECE_BYTES):
-        node.feed(first, set_frame(PIECE_BYTES - OWN_BYTES))
+    for _ in range((batch_bytes - SLACK_BYTES) // WRITE_BYTES):
+        node.feed(first, set_frame(WRITE_BYTES - OVERHEAD_BYTES))
     node.feed(last, set_frame(frame_bytes))
     length = len(node.engine.take_entry(1) or b"")
     assert length > batch_bytes + frame_bytes, "the batch was not overfilled"
@@ -136,22 +136,22 @@ def test_overfilled_batch_with_a_large_write_fits_into_a_segment() -> None:
     first, last = node.client(), node.client()
     node.commit()
     node.feed(last, read_request_frame(1, GET_DATA, "/keeper/feature_flags"))
-    for _ in range((batch_bytes - ROOM_BYTES) // PIECE_BYTES):
-        node.feed(first, set_frame(PIECE_BYTES - OWN_BYTES))
+    for _ in range((batch_bytes - SLACK_BYTES) // WRITE_BYTES):
+        node.feed(first, set_frame(WRITE_BYTES - OVERHEAD_BYTES))
     node.feed(last, set_frame(config.large_write_bytes_max))
     length = len(node.engine.take_entry(1) or b"")
     assert batch_bytes + config.large_write_bytes_max - KIB < length < segment_bytes - KIB
 
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
-def test_all_a_leader_decides_is_within_the_bound_of_an_entry(config: Config) -> None:
-    """Znodes that outlived their time, almost as many as it takes at once, and then a portion of sessions."""
+def test_leader_generated_requests_fit_record_limit(config: Config) -> None:
+    """The entry holds nearly the maximum of expired TTL znodes, and a full group of expired sessions."""
     node = Node(config)
-    maker = node.client()
+    creator = node.client()
     node.commit()
-    path_bytes, own_bytes = 1_000, 42
-    for number in range(DECIDED_BYTES // (path_bytes + own_bytes)):
-        node.feed(maker, create_ttl_frame(f"/{number:0{path_bytes - 1}}"))
+    path_bytes, overhead_bytes = 1_000, 42
+    for number in range(LEADER_REQUESTS_BYTES // (path_bytes + overhead_bytes)):
+        node.feed(creator, create_ttl_frame(f"/{number:0{path_bytes - 1}}"))
         node.commit()
     for _ in range(EXPIRED_MAX):
         node.engine.disconnect(node.client())
@@ -159,5 +159,5 @@ def test_all_a_leader_decides_is_within_the_bound_of_an_entry(config: Config) ->
     node.engine.collect(1_000_000)
     node.tick(TIMEOUT_MS * 1000 // TICK_US + 5)
     length = len(node.engine.take_entry(1) or b"")
-    assert length > DECIDED_BYTES + 24 * EXPIRED_MAX - 2 * path_bytes
+    assert length > LEADER_REQUESTS_BYTES + 24 * EXPIRED_MAX - 2 * path_bytes
     assert length <= config.record_bytes_max

@@ -1,4 +1,4 @@
-"""Claims about what the serving process, and each part of a node, is given of the configuration."""
+"""How the configuration reaches the serving process and its components."""
 
 import resource
 import subprocess
@@ -17,17 +17,25 @@ from raftkeeper.server.settings.recovery_setting import RecoverySetting, parse_r
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
 
-def make_certificate(folder: Path) -> tuple[Path, Path]:
-    """Signed by itself."""
-    certificate, key = folder / "tls.crt", folder / "tls.key"
-    words = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    words += ["-keyout", str(key), "-out", str(certificate), "-subj", "/CN=member", "-days", "1"]
-    subprocess.run(["openssl", *words], check=True, capture_output=True)
+def make_certificate(directory: Path) -> tuple[Path, Path]:
+    """Create a self-signed certificate and return its path and its key's."""
+    certificate, key = directory / "tls.crt", directory / "tls.key"
+    arguments = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+    arguments += [
+        "-keyout",
+        str(key),
+        "-out",
+        str(certificate),
+        "-subj",
+        "/CN=member",
+        "-days",
+        "1",
+    ]
+    subprocess.run(["openssl", *arguments], check=True, capture_output=True)
     return certificate, key
 
 
-def test_names_of_members_reach_the_links(tmp_path: Path) -> None:
-    """With commas in a flag; without the setting whoever the CA has signed is a member."""
+def test_tls_names_restrict_peer_certificates(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     flags = {
         "--peer-tls-certificate": str(certificate),
@@ -42,17 +50,16 @@ def test_names_of_members_reach_the_links(tmp_path: Path) -> None:
     assert tls is not None
     assert tls.wrong_name({"subjectAltName": (("DNS", "zoo-0.members.svc"),)}) == ""
     assert "printer" in tls.wrong_name({"subjectAltName": (("DNS", "printer"),)})
-    anybody = build_transport(
+    unrestricted = build_transport(
         load_config(None, {}, flags), SystemClock(), scheduler
     )._credentials.tls
-    assert anybody is not None
-    assert anybody.wrong_name({"subjectAltName": (("DNS", "printer"),)}) == ""
+    assert unrestricted is not None
+    assert unrestricted.wrong_name({"subjectAltName": (("DNS", "printer"),)}) == ""
 
 
-def test_clients_get_the_descriptors_that_the_node_can_spare(
+def test_client_connection_limit_leaves_spare_descriptors(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """What is kept back is for the log; a limit that leaves nobody a place is said at once."""
     monkeypatch.setattr(resource, "setrlimit", lambda _what, _limits: None)
     monkeypatch.setattr(resource, "getrlimit", lambda _what: (1024, 1024))
     assert raise_open_files(16_000) == 1024 - limits.SPARE_DESCRIPTORS
@@ -61,14 +68,12 @@ def test_clients_get_the_descriptors_that_the_node_can_spare(
         raise_open_files(16_000)
 
 
-def test_names_without_certificates_are_a_mistake() -> None:
-    """They would keep nobody out."""
+def test_tls_names_without_certificate_is_rejected() -> None:
     with pytest.raises(ConfigError, match="tls_names"):
         load_config(None, {}, {"--peer-tls-names": "*.members.svc"})
 
 
-def test_every_setting_arrives_with_its_value_and_type() -> None:
-    """The serving process reads the same attributes as the schema has."""
+def test_settings_keep_value_and_type_in_serving_process() -> None:
     config = Config.model_validate(
         {"storage": {"data_dir": "/d"}, "four_letter": {"whitelist": ["srvr"]}}
     )
@@ -81,8 +86,7 @@ def test_every_setting_arrives_with_its_value_and_type() -> None:
     assert arrived.record_bytes_max == config.record_bytes_max
 
 
-def test_order_names_an_epoch_and_a_survivor() -> None:
-    """Nothing is said by an empty one."""
+def test_recovery_setting_parses_epoch_and_survivor() -> None:
     assert parse_recovery("") is None
     assert parse_recovery("3@zoo-b-0.zoo.ns.svc:2888") == RecoverySetting(
         3, "zoo-b-0.zoo.ns.svc:2888"
@@ -92,7 +96,6 @@ def test_order_names_an_epoch_and_a_survivor() -> None:
 @pytest.mark.parametrize(
     "text", ["1", "@a:1", "1@", "1@a", "1@:2", "x@a:1", "0@a:1", "1@a:0", "1@a:70000", "-1@a:1"]
 )
-def test_anything_else_is_refused_with_the_right_form(text: str) -> None:
-    """Half an order must not be taken for none."""
+def test_malformed_recovery_setting_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"1@host:2888|between 1 and"):
         parse_recovery(text)

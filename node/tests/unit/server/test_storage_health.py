@@ -1,4 +1,4 @@
-"""A hung disk is detected, and a disk that is only slow is not blamed."""
+"""Detection of a hung disk, without false positives for a slow one."""
 
 from dataclasses import dataclass
 
@@ -9,7 +9,7 @@ from raftkeeper.server.write_path.storage_health import StorageHealth
 
 @dataclass
 class Log:
-    """Positions of a log."""
+    """A fake core with only the log indexes."""
 
     applied_index: int
     persisted_index: int
@@ -42,7 +42,7 @@ def test_liveness_needs_recent_proof_that_the_others_work() -> None:
         assert health.behind
 
 
-def test_slow_disk_is_not_blamed() -> None:
+def test_slow_disk_is_not_reported_as_hung() -> None:
     """All members take 2 s per write, and after the first one the others always finish earlier."""
     health = StorageHealth(EnsembleSettings())
     for done in range(10):

@@ -1,4 +1,4 @@
-"""Claims about certificates: whose are believed, and that the dates of the own ones are told and stop nobody."""
+"""Certificate trust, and warnings about validity dates, which never prevent startup."""
 
 import ssl
 import subprocess
@@ -24,8 +24,8 @@ from raftkeeper.server.tls import (
 SUBJECT = "/O=ZooKeeper/CN=zookeeper.apache.org"
 
 
-class Made:
-    """Certificates as the script that comes with ZooKeeper 3.9 makes them: one subject for all, no extension."""
+class Certificates:
+    """Certificates like those from ZooKeeper 3.9's script: one subject for all, and no extensions."""
 
     def __init__(self, directory: Path) -> None:
         self.root, root_key = directory / "root.pem", directory / "root.key"
@@ -43,8 +43,8 @@ class Made:
         self.trusted.write_bytes(self.root.read_bytes() + self.own.read_bytes())
 
 
-def shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
-    """Both sides in memory; raises ssl.SSLError when one does not believe the other."""
+def handshake(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
+    """Run a TLS handshake in memory. Raise ssl.SSLError if either side rejects the other."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [
         client.wrap_bio(to_client, to_server),
@@ -60,28 +60,28 @@ def shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
 
 
 @pytest.fixture(scope="module")
-def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
-    """They take a second."""
-    return Made(tmp_path_factory.mktemp("certificates"))
+def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
+    return Certificates(tmp_path_factory.mktemp("certificates"))
 
 
-def test_certificate_that_is_in_the_file_itself_is_believed(made: Made) -> None:
-    """By the admin port, and by members of each other. The client port has its own tests, in `node/crates/client-io`."""
-    members = PeerTls(PeerTlsSettings(made.own, made.key, made.trusted))
-    admin = AdminTls(str(made.own), str(made.key), str(made.trusted))
+def test_certificate_listed_in_ca_file_is_trusted(certificates: Certificates) -> None:
+    """This covers the peer and admin ports. The client port is tested in `node/crates/client-io`."""
+    members = PeerTls(PeerTlsSettings(certificates.own, certificates.key, certificates.trusted))
+    admin = AdminTls(str(certificates.own), str(certificates.key), str(certificates.trusted))
     for server in (members.server(), admin.context):
-        shake_hands(server, members.client())
+        handshake(server, members.client())
 
 
-def test_stranger_is_not_believed(made: Made, tmp_path: Path) -> None:
-    """Who is signed by somebody else has nothing that is in the file."""
-    members = PeerTls(PeerTlsSettings(made.own, made.key, made.trusted))
-    other = Made(tmp_path)
-    strangers = PeerTls(PeerTlsSettings(other.own, other.key, made.trusted))
+def test_certificate_from_another_ca_is_rejected(
+    certificates: Certificates, tmp_path: Path
+) -> None:
+    members = PeerTls(PeerTlsSettings(certificates.own, certificates.key, certificates.trusted))
+    other = Certificates(tmp_path)
+    untrusted = PeerTls(PeerTlsSettings(other.own, other.key, certificates.trusted))
     with pytest.raises(ssl.SSLError, match="verify failed"):
-        shake_hands(members.server(), strangers.client())
+        handshake(members.server(), untrusted.client())
     with pytest.raises(ssl.SSLError, match="verify failed"):
-        shake_hands(strangers.server(), members.client())
+        handshake(untrusted.server(), members.client())
 
 
 DAY_MS = 86_400_000
@@ -89,35 +89,42 @@ DAY_MS = 86_400_000
 
 @pytest.fixture(scope="module")
 def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
-    """Its certificates are good for two days from now."""
+    """Return a CA that issues certificates valid for two days."""
     return CertificateAuthority(tmp_path_factory.mktemp("ca"))
 
 
 @pytest.fixture
 def certificate(authority: CertificateAuthority, tmp_path: Path) -> Path:
-    """A leaf, and its key."""
+    """Return a file with a leaf certificate and its key."""
     return authority.issue("node", tmp_path / "node.pem")
 
 
 def now_ms() -> int:
-    """Since 1970."""
     return int(datetime.now(UTC).timestamp() * 1000)
 
 
-def said(certificate: Path, days_on: float) -> list[Any]:
-    """What is logged of it, so many days from now."""
+def date_warnings(certificate: Path, days_ahead: float) -> list[Any]:
+    """Return the warnings that would be logged `days_ahead` days from now."""
     with capture_logs() as lines:
-        check_certificate_dates(certificate, "client.tls", now_ms() + int(days_on * DAY_MS))
+        check_certificate_dates(certificate, "client.tls", now_ms() + int(days_ahead * DAY_MS))
     return lines
 
 
 @pytest.mark.parametrize("days", [30, 365 * 40, 365 * 2000])
-def test_dates_are_those_that_openssl_prints(tmp_path: Path, days: int) -> None:
-    """Up to 2049 they are written in one form, later in another."""
+def test_dates_match_openssl(tmp_path: Path, days: int) -> None:
+    """X.509 encodes dates up to 2049 as UTCTime, and later ones as GeneralizedTime."""
     file = tmp_path / "certificate.pem"
-    made = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+    command = [
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+    ]
     rest = ["-nodes", "-keyout", "/dev/null", "-out", str(file), "-subj", "/CN=a"]
-    subprocess.run([*made, *rest, "-days", str(days)], check=True, capture_output=True)
+    subprocess.run([*command, *rest, "-days", str(days)], check=True, capture_output=True)
     shown = subprocess.run(
         ["openssl", "x509", "-in", str(file), "-noout", "-startdate", "-enddate"],
         check=True,
@@ -130,8 +137,7 @@ def test_dates_are_those_that_openssl_prints(tmp_path: Path, days: int) -> None:
     assert list(found) == [datetime.strptime(text, form).replace(tzinfo=UTC) for text in printed]
 
 
-def test_bytes_cut_short_have_no_dates(certificate: Path) -> None:
-    """Wherever they end."""
+def test_truncated_certificate_raises_value_error(certificate: Path) -> None:
     end = "-----END CERTIFICATE-----\n"
     text = certificate.read_text(encoding="ascii").partition(end)[0] + end
     whole = ssl.PEM_cert_to_DER_cert(text)
@@ -140,78 +146,71 @@ def test_bytes_cut_short_have_no_dates(certificate: Path) -> None:
             dates_of(whole[:length])
 
 
-def test_expired_certificate_is_told_with_file_and_date(certificate: Path) -> None:
-    """And what to do, and that nothing has to be restarted."""
-    (line,) = said(certificate, 3)
+def test_expired_certificate_warning_has_file_and_date(certificate: Path) -> None:
+    (line,) = date_warnings(certificate, 3)
     assert (line["event"], line["log_level"]) == ("certificate.expired", "warning")
     assert (line["setting"], line["file"]) == ("client.tls", str(certificate))
     assert line["expired"][:10] == str((datetime.now(UTC) + timedelta(days=2)).date())
     assert "no restart" in line["hint"]
 
 
-def test_certificate_of_the_future_is_told(certificate: Path) -> None:
-    """Either it was made wrong, or this machine's clock is."""
-    (line,) = said(certificate, -1)
+def test_not_yet_valid_certificate_logs_warning(certificate: Path) -> None:
+    (line,) = date_warnings(certificate, -1)
     assert line["event"] == "certificate.not_yet_valid"
     assert line["valid_from"][:10] == str(datetime.now(UTC).date())
     assert "clock" in line["hint"]
 
 
-def test_certificate_that_expires_soon_is_told(certificate: Path) -> None:
-    """In time for somebody to look after it."""
-    (line,) = said(certificate, 0)
+def test_expiring_certificate_logs_warning(certificate: Path) -> None:
+    (line,) = date_warnings(certificate, 0)
     assert line["event"] == "certificate.expires_soon"
     assert line["expires"][:10] == str((datetime.now(UTC) + timedelta(days=2)).date())
 
 
-def test_certificate_that_is_good_for_long_is_not_mentioned(
+def test_long_lived_certificate_logs_nothing(
     certificate: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nobody reads what is always said."""
     monkeypatch.setattr(limits, "CERTIFICATE_EXPIRY_WARNING_DAYS", 1)
-    assert said(certificate, 0) == []
+    assert date_warnings(certificate, 0) == []
 
 
-def test_chain_behind_the_certificate_is_not_looked_at(
+def test_only_leaf_certificate_is_checked(
     authority: CertificateAuthority, certificate: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The node's own stands first; it has to be renewed, whatever a CA sends along."""
     monkeypatch.setattr(limits, "CERTIFICATE_EXPIRY_WARNING_DAYS", 1)
     chained = authority.issue("intermediate", certificate.with_name("chained.pem"))
-    stale = said(chained, 3)
+    stale = date_warnings(chained, 3)
     certificate.write_bytes(certificate.read_bytes() + chained.read_bytes())
-    assert (len(stale), said(certificate, 0)) == (1, [])
+    assert (len(stale), date_warnings(certificate, 0)) == (1, [])
 
 
-def test_certificate_without_readable_dates_is_told(tmp_path: Path) -> None:
-    """It may still be used: OpenSSL reads more forms than we do."""
+def test_unreadable_dates_log_warning(tmp_path: Path) -> None:
     file = tmp_path / "other.pem"
     file.write_text("-----BEGIN TRUSTED CERTIFICATE-----\n")
-    (line,) = said(file, 0)
+    (line,) = date_warnings(file, 0)
     assert line["event"] == "certificate.dates_unknown"
 
 
-@pytest.mark.parametrize("of", ["client.tls", "peer.tls", "admin.tls"])
-def test_dates_are_told_at_start_and_at_each_reload(
-    authority: CertificateAuthority, certificate: Path, of: str
+@pytest.mark.parametrize("setting", ["client.tls", "peer.tls", "admin.tls"])
+def test_dates_are_checked_at_startup_and_on_reload(
+    authority: CertificateAuthority, certificate: Path, setting: str
 ) -> None:
-    """Once each, for every port; a certificate that expires soon is used all the same."""
     with capture_logs() as lines:
-        look = port(of, authority, certificate)
-        look()
+        prepare = connection_hook(setting, authority, certificate)
+        prepare()
         first = [(line["event"], line["setting"]) for line in lines]
         authority.issue("node", certificate)
-        look()
-        look()
-    assert first == [("certificate.expires_soon", of)]
+        prepare()
+        prepare()
+    assert first == [("certificate.expires_soon", setting)]
     assert [line["event"] for line in lines][1:] == ["certificate.expires_soon", "files.reloaded"]
 
 
-def port(of: str, authority: CertificateAuthority, certificate: Path) -> Any:
-    """What a port does before each new connection."""
-    if of == "peer.tls":
+def connection_hook(setting: str, authority: CertificateAuthority, certificate: Path) -> Any:
+    """Return the function that a port calls before each new connection."""
+    if setting == "peer.tls":
         return PeerTls(PeerTlsSettings(certificate, certificate, authority.file)).server
-    if of == "admin.tls":
+    if setting == "admin.tls":
         context: Any = AdminTls(str(certificate), "", "").context
         connection = context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_side=True)
         return lambda: context.sni_callback(connection, None, context)

@@ -1,4 +1,4 @@
-"""Claims about the text of /zookeeper/config, which ZooKeeper's own library reads (tests/compat asks it)."""
+"""The contents of /zookeeper/config. tests/compat checks them with ZooKeeper's own parser."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from raftkeeper.server.ensemble.zookeeper_config import render_config
 
 
 def line_of(address: str, client_address: str = "") -> str:
-    """How the only member is written."""
+    """Return the config line of a sole member."""
     member = Member(1, address=address, client_address=client_address)
     text = render_config(Membership.initial([member]), 26).decode()
     line, version = text.splitlines()
@@ -15,8 +15,7 @@ def line_of(address: str, client_address: str = "") -> str:
     return line
 
 
-def test_learner_is_an_observer() -> None:
-    """And who votes a participant."""
+def test_learner_is_observer_and_voter_is_participant() -> None:
     details = [Member(1, address="a:2888"), Member(2, address="b:2888")]
     text = render_config(Membership.of([1], [2], details=details), 1).decode()
     assert [line.rpartition(":")[2] for line in text.splitlines()[:2]] == [
@@ -29,13 +28,12 @@ def test_learner_is_an_observer() -> None:
     ("address", "expected"),
     [("a:2888", "a:2888:3888"), ("a:64535", "a:64535:65535"), ("a:64536", "a:64536:63536")],
 )
-def test_a_member_has_two_ports_that_differ(address: str, expected: str) -> None:
-    """ZooKeeper's library refuses equal ones, and those that are none."""
+def test_member_has_two_distinct_valid_ports(address: str, expected: str) -> None:
+    """ZooKeeper's parser rejects equal or invalid ports."""
     assert line_of(address) == f"server.1={expected}:participant"
 
 
-def test_clients_are_told_where_they_reach_a_member() -> None:
-    """Behind a semicolon, as ZooKeeper writes it; IPv6 in brackets."""
+def test_client_address_follows_semicolon() -> None:
     assert line_of("a:2888", "b:2181") == "server.1=a:2888:3888:participant;b:2181"
     for address in ("fd00::1", "[fd00::1]"):
         line = line_of(f"{address}:2888", f"{address}:2181")

@@ -14,7 +14,7 @@ REJECTED = -1
 
 @pytest.fixture
 def nodes() -> Iterator[Nodes]:
-    """Member 1 leads, and member 3 is the smallest."""
+    """Run three members. Member 1 is the leader, and member 3 has the least capacity."""
     with running_nodes(3) as running:
         for node, capacity in zip(running.all, (900_000, 500_000, 100_000), strict=True):
             node.driver.memory_alarm.capacity_bytes = capacity
@@ -35,12 +35,12 @@ def write(nodes: Nodes, op: int, bodies: list[bytes]) -> list[int]:
     node = nodes.leader
     conn = node.connect()
     run(nodes, 3)
-    node.answers.clear()
+    node.responses.clear()
     node.feed(
         conn, b"".join(wire.request_frame(xid, op, body) for xid, body in enumerate(bodies, 1))
     )
     run(nodes)
-    return [reply.error for reply in wire.parse_responses(b"".join(node.answers))]
+    return [reply.error for reply in wire.parse_responses(b"".join(node.responses))]
 
 
 def create(nodes: Nodes, numbers: range) -> list[int]:
@@ -99,4 +99,4 @@ def test_writes_wait_for_a_snapshot_that_falls_behind(nodes: Nodes) -> None:
     while engine.snapshot_next(100_000):
         pass
     run(nodes)
-    assert len(wire.parse_responses(b"".join(nodes.leader.answers))) == 9
+    assert len(wire.parse_responses(b"".join(nodes.leader.responses))) == 9

@@ -1,4 +1,4 @@
-"""Tokens on their way between the engine and a mechanism."""
+"""The flow of SASL tokens between the engine and a mechanism."""
 
 import asyncio
 from typing import cast
@@ -11,7 +11,7 @@ from raftkeeper.server.scheduler import Scheduler
 
 
 class Echo:
-    """Logs a client in under the name that its second token has."""
+    """A fake mechanism that authenticates a client under the name in its second token."""
 
     def __init__(self) -> None:
         self.steps = 0
@@ -22,47 +22,47 @@ class Echo:
     def step(self, token: bytes) -> StepResult:
         self.steps += 1
         if token == b"wrong":
-            raise AuthenticationFailed("it is wrong")
+            raise AuthenticationFailed("invalid token")
         if token == b"broken":
             raise RuntimeError("a bug")
         return StepResult(b"more") if self.steps == 1 else StepResult(None, token.decode())
 
 
-class Tokens:
-    """The engine, as far as logins need it."""
+class FakeEngine:
+    """A fake engine with only the SASL methods."""
 
     def __init__(self) -> None:
         self.events: list[tuple[int, str | None]] = []
         self.tokens: dict[int, bytes] = {}
         self.taken_count = 0
-        self.answers: list[tuple[object, ...]] = []
+        self.responses: list[tuple[object, ...]] = []
 
     def take_sasl_events(self) -> list[tuple[int, str | None]]:
         events, self.events = self.events, []
         return events
 
     def take_sasl_token(self, conn: int) -> bytes | None:
-        assert self.taken_count == len(self.answers), "only one token may be outside the engine"
+        assert self.taken_count == len(self.responses), "only one token may be outside the engine"
         self.taken_count += 1
         return self.tokens.pop(conn)
 
     def send_sasl_response(
         self, conn: int, token: bytes | None, _now_us: int, *, name: str | None, is_super: bool
     ) -> None:
-        self.answers.append((conn, token, name, is_super))
+        self.responses.append((conn, token, name, is_super))
 
     def fail_sasl(self, conn: int, _now_us: int) -> None:
-        self.answers.append((conn, "refused"))
+        self.responses.append((conn, "rejected"))
 
 
 async def exchange(*tokens: tuple[int, bytes]) -> list[tuple[object, ...]]:
-    """The answers to these, one after the other."""
+    """Send the tokens one at a time and return the responses."""
     return await run_bursts(*([(conn, "a", token)] for conn, token in tokens))
 
 
 async def run_bursts(*bursts: list[tuple[int, str | None, bytes]]) -> list[tuple[object, ...]]:
     """Send bursts of (conn, address, token) and return the responses. Without an address, the connection closes."""
-    engine, done = Tokens(), asyncio.Event()
+    engine, done = FakeEngine(), asyncio.Event()
     logins = SaslAuthenticator(
         cast("Engine", engine),
         Mechanisms(password=Echo(), kerberos=None),
@@ -78,20 +78,19 @@ async def run_bursts(*bursts: list[tuple[int, str | None, bytes]]) -> list[tuple
                 engine.tokens[conn] = token
                 if address is None:
                     del engine.tokens[conn]
-            expected = len(engine.answers) + len(engine.tokens)
+            expected = len(engine.responses) + len(engine.tokens)
             logins.take_events()
-            while len(engine.answers) < expected:
+            while len(engine.responses) < expected:
                 await asyncio.wait_for(done.wait(), 10)
                 done.clear()
     finally:
         logins.close()
-    return engine.answers
+    return engine.responses
 
 
-async def test_each_connection_has_its_own_login() -> None:
-    """The last token names the client."""
-    answers = await exchange((1, b""), (2, b""), (2, b"root"), (1, b"bob"))
-    assert answers == [
+async def test_each_connection_has_its_own_exchange() -> None:
+    responses = await exchange((1, b""), (2, b""), (2, b"root"), (1, b"bob"))
+    assert responses == [
         (1, b"more", None, False),
         (2, b"more", None, False),
         (2, None, "root", True),
@@ -99,21 +98,23 @@ async def test_each_connection_has_its_own_login() -> None:
     ]
 
 
-async def test_failures_refuse_one_client() -> None:
-    """A bug in a mechanism too; and who begins by what is not configured."""
-    answers = await exchange((1, b""), (1, b"wrong"), (2, b""), (2, b"broken"), (3, b"a ticket"))
-    assert [answer for answer in answers if answer[1] == "refused"] == [
-        (number, "refused") for number in (1, 2, 3)
+async def test_failure_rejects_only_that_client() -> None:
+    """Covers an invalid token, a bug in the mechanism, and a mechanism that is not configured."""
+    responses = await exchange((1, b""), (1, b"wrong"), (2, b""), (2, b"broken"), (3, b"a ticket"))
+    assert [response for response in responses if response[1] == "rejected"] == [
+        (number, "rejected") for number in (1, 2, 3)
     ]
 
 
 async def test_closed_connection_loses_its_exchange_and_its_queued_step() -> None:
     """Reusing the connection ID shows that no state was kept."""
-    answers = await run_bursts([(1, "a", b"")], [(1, "a", b"bob"), (1, None, b"")], [(1, "a", b"")])
-    assert answers == [(1, b"more", None, False)] * 2
+    responses = await run_bursts(
+        [(1, "a", b"")], [(1, "a", b"bob"), (1, None, b"")], [(1, "a", b"")]
+    )
+    assert responses == [(1, b"more", None, False)] * 2
 
 
 async def test_addresses_share_the_thread() -> None:
     """A client does not wait for another address's backlog of tokens."""
-    answers = await run_bursts([(conn, address, b"") for conn, address in enumerate("aaaab")])
-    assert [answer[0] for answer in answers] == [0, 4, 1, 2, 3]
+    responses = await run_bursts([(conn, address, b"") for conn, address in enumerate("aaaab")])
+    assert [response[0] for response in responses] == [0, 4, 1, 2, 3]

@@ -1,4 +1,4 @@
-"""The server's half of DIGEST-MD5."""
+"""The server side of SASL DIGEST-MD5."""
 
 import re
 from pathlib import Path
@@ -11,8 +11,8 @@ from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 USERS = {"chris": "secret", "zoë": "œuf"}
 
 
-def answer(exchange: PasswordExchange, user: str, password: str, **changed: str) -> bytes:
-    """What an honest client sends, except for `changed`."""
+def client_response(exchange: PasswordExchange, user: str, password: str, **changed: str) -> bytes:
+    """Return a valid client response, with the fields in `changed` overridden."""
     nonce = re.search(rb'nonce="([^"]+)"', exchange.step(b"").token)
     assert nonce
     fields = {
@@ -33,12 +33,11 @@ def answer(exchange: PasswordExchange, user: str, password: str, **changed: str)
 
 
 def exchange() -> PasswordExchange:
-    """Of a client that has sent nothing yet."""
+    """Return a new server-side exchange."""
     return PasswordExchange(USERS.get, "once")
 
 
-def test_proofs_are_those_of_the_standard() -> None:
-    """The example of RFC 2831."""
+def test_proofs_match_rfc_2831_example() -> None:
     fields = {
         "realm": "elwood.innosoft.com",
         "nonce": "OA6MG9tEQGm2hh",
@@ -52,12 +51,11 @@ def test_proofs_are_those_of_the_standard() -> None:
 
 
 @pytest.mark.parametrize("user", USERS)
-def test_user_with_the_password_is_known(user: str) -> None:
-    """And is shown that the server has the password, too."""
-    login = exchange()
-    judged = login.step(answer(login, user, USERS[user]))
-    assert judged.name == user
-    assert judged.token.startswith(b"rspauth=")
+def test_correct_password_authenticates_user_and_server(user: str) -> None:
+    server = exchange()
+    result = server.step(client_response(server, user, USERS[user]))
+    assert result.name == user
+    assert result.token.startswith(b"rspauth=")
 
 
 @pytest.mark.parametrize(
@@ -67,31 +65,28 @@ def test_user_with_the_password_is_known(user: str) -> None:
         ("nobody", "", {}),
         ("nobody", "secret", {}),
         ("chris", "secret", {"response": ""}),
-        ("chris", "secret", {"nonce": "of another login"}),
+        ("chris", "secret", {"nonce": "from another exchange"}),
         ("chris", "secret", {"nc": "00000002"}),
         ("chris", "secret", {"qop": "auth-conf"}),
         ("chris", "secret", {"digest_uri": "imap/zk-sasl-md5"}),
         ("chris", "secret", {"username": "\xff"}),
     ],
 )
-def test_others_are_refused(user: str, password: str, changed: dict[str, str]) -> None:
-    """A proof that was made for another login, or for another service, too."""
-    login = exchange()
-    sent = answer(login, user, password, **changed)
+def test_invalid_response_is_rejected(user: str, password: str, changed: dict[str, str]) -> None:
+    server = exchange()
+    sent = client_response(server, user, password, **changed)
     with pytest.raises(AuthenticationFailed):
-        login.step(sent)
+        server.step(sent)
 
 
-def test_fields_are_read_with_and_without_quotes() -> None:
-    """Commas and quotes may be in a name; a field that stands twice is nobody's."""
+def test_field_parsing_handles_quotes_and_rejects_malformed_input() -> None:
     assert parse_fields(b'a="x, \\"y\\"", b=1,c=""') == {"a": 'x, "y"', "b": "1", "c": ""}
     for wrong in (b"a=1,a=2", b"a", b'a="x', b"=1", b"a=1;b=2 c"):
         with pytest.raises(AuthenticationFailed):
             parse_fields(wrong)
 
 
-def test_line_without_a_password_is_named(tmp_path: Path) -> None:
-    """Passwords may have colons."""
+def test_users_file_allows_colons_and_reports_invalid_line(tmp_path: Path) -> None:
     file = tmp_path / "users"
     file.write_text("a:b:c\n\nzoë:œuf\n")
     assert read_users(file) == {"a": "b:c", "zoë": "œuf"}

@@ -1,4 +1,4 @@
-"""Which ids principals get."""
+"""Mapping Kerberos principals to ACL IDs."""
 
 import pytest
 
@@ -14,8 +14,7 @@ from raftkeeper.server.sasl.name_rules import NameRules, parse_rules
         ("a/b/c@HERE", ["a/b/c@HERE"] * 4),
     ],
 )
-def test_names_are_shortened_in_their_own_realm_only(principal: str, ids: list[str]) -> None:
-    """Nobody elsewhere can be taken for somebody here."""
+def test_names_are_shortened_only_in_default_realm(principal: str, ids: list[str]) -> None:
     rules = [NameRules(), NameRules(True), NameRules(False, True), NameRules(True, True)]
     assert [rule.id_of(principal, "HERE") for rule in rules] == ids
 
@@ -34,8 +33,8 @@ def test_names_are_shortened_in_their_own_realm_only(principal: str, ids: list[s
         ("RULE:[2:$1]s/(.)b/$1$1/g", "- - hhase hhase"),
     ],
 )
-def test_rules_give_the_names_that_zookeeper_gives(rules: str, names: str) -> None:
-    """Recorded from KerberosName of ZooKeeper 3.9.4; where that refuses, the whole principal stays."""
+def test_rules_match_zookeeper(rules: str, names: str) -> None:
+    """Recorded from ZooKeeper 3.9.4's KerberosName. Where that rejects a name (-), we keep the whole principal."""
     found = NameRules(True, True, parse_rules(rules))
     principals = ("alice@HERE", "alice@OTHER", "hbase/w@HERE", "hbase/w@OTHER")
     ids = [found.id_of(principal, "HERE") for principal in principals]
@@ -49,7 +48,7 @@ def test_rules_give_the_names_that_zookeeper_gives(rules: str, names: str) -> No
     "rules",
     ["nonsense", "RULE:[1:$1$3]", "RULE:[1:$1]s/a//g/L", "RULE:[1:$1]((]", "RULE:[1:$1]s/a/$1/"],
 )
-def test_what_is_no_rule_is_refused(rules: str) -> None:
-    """ZooKeeper starts with such rules, and then refuses names."""
+def test_invalid_rule_is_rejected(rules: str) -> None:
+    """ZooKeeper accepts these rules at startup and fails only when it applies them."""
     with pytest.raises(ValueError, match=r".+"):
         parse_rules(rules)
