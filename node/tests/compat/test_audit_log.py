@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 
 import pytest
+from tests.compat.transcript.api import create_op, delete_op, set_data_op
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import Run
-from tests.compat.transcript.verbs import create_op, delete_op, set_data_op
 
 from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 import pytest
+from tests.compat.transcript.api import ApiClient
 from tests.compat.transcript.comparison import differences
 from tests.compat.transcript.recording import Recording, Step
 from tests.compat.transcript.run import Run
-from tests.compat.transcript.verbs import Verbs
 
 from harness.cluster import RaftKeeper, ServerProfile, ZooKeeper
 
@@ -45,11 +45,11 @@ def _name_ensembles(run: Run) -> None:
     client.get_acl("/")
     rejected = run.client("stranger")
     rejected.auth("ensemble", b"red")
-    rejected.await_hang_up()
+    rejected.await_disconnect()
 
 
 def _require_digest(run: Run) -> None:
-    requests: tuple[Callable[[Verbs], object], ...] = (
+    requests: tuple[Callable[[ApiClient], object], ...] = (
         lambda client: client.ping(),
         lambda client: client.get_data("/"),
         lambda client: client.create("/x", b""),
@@ -57,7 +57,7 @@ def _require_digest(run: Run) -> None:
     for number, request in enumerate(requests):
         rejected = run.client(f"stranger{number}")
         request(rejected)
-        rejected.await_hang_up()
+        rejected.await_disconnect()
     owner = run.client("owner")
     owner.auth("digest", b"roger:muscadet")
     owner.create("/mine", b"1", acl=[(31, "auth", "")])
@@ -74,7 +74,7 @@ def _try_digest(run: Run) -> None:
     client = run.client("a")
     client.create("/a", b"")
     client.auth("digest", b"roger:muscadet")
-    client.await_hang_up()
+    client.await_disconnect()
 
 
 def _compare(settings: ServerProfile, scenario: Callable[[Run], None]) -> Sequence[Step]:

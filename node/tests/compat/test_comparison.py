@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from tests.compat.transcript.comparison import Divergence, differences, judge
+from tests.compat.transcript.comparison import Divergence, check_divergences, differences
 from tests.compat.transcript.masks import Masks
 from tests.compat.transcript.recording import Recording, Step, parse_steps
 
 ZOOKEEPER = [Step(1, "a > create", ["a < OK"]), Step(2, "a > get", ["a < NONODE"])]
 NODE = [Step(1, "a > create", ["a < OK"]), Step(2, "a > get", ["a < OK data=x"])]
-LISTED = Divergence("why", "story", (2,), zookeeper="NONODE", node="data=x")
+LISTED = Divergence("why", "scenario", (2,), zookeeper="NONODE", node="data=x")
 
 STAT = {
     "czxid": 5,
@@ -26,52 +26,52 @@ STAT = {
 
 
 def test_equal_transcripts_have_no_differences() -> None:
-    assert differences("story", ZOOKEEPER, ZOOKEEPER) == []
-    assert judge("story", [], []) == []
+    assert differences("scenario", ZOOKEEPER, ZOOKEEPER) == []
+    assert check_divergences("scenario", [], []) == []
 
 
 def test_unlisted_difference_fails_with_both_responses() -> None:
-    (problem,) = judge("story", differences("story", ZOOKEEPER, NODE), [])
+    (problem,) = check_divergences("scenario", differences("scenario", ZOOKEEPER, NODE), [])
     assert "NONODE" in problem
     assert "data=x" in problem
 
 
 def test_listed_difference_passes() -> None:
-    assert judge("story", differences("story", ZOOKEEPER, NODE), [LISTED]) == []
+    assert check_divergences("scenario", differences("scenario", ZOOKEEPER, NODE), [LISTED]) == []
 
 
 def test_listed_difference_that_no_longer_occurs_fails() -> None:
-    (problem,) = judge("story", [], [LISTED])
-    assert "it does not" in problem
+    (problem,) = check_divergences("scenario", [], [LISTED])
+    assert "no longer differs" in problem
 
 
 def test_difference_other_than_the_listed_one_fails() -> None:
     other = [NODE[0], Step(2, "a > get", ["a < SYSTEMERROR"])]
-    (problem,) = judge("story", differences("story", ZOOKEEPER, other), [LISTED])
-    assert "otherwise" in problem
+    (problem,) = check_divergences("scenario", differences("scenario", ZOOKEEPER, other), [LISTED])
+    assert "does not match" in problem
 
 
 def test_listed_omission_does_not_allow_extra_output() -> None:
     zookeeper = [Step(1, "a > setWatches", ["a < event Created", "a < OK"])]
-    less = Divergence("why", "story", (1,), zookeeper="event Created", node=None)
+    less = Divergence("why", "scenario", (1,), zookeeper="event Created", node=None)
     for response, problem_count in ((["a < OK"], 0), (["a < event Deleted", "a < OK"], 1)):
-        found = differences("story", zookeeper, [Step(1, "a > setWatches", response)])
-        assert len(judge("story", found, [less])) == problem_count
+        found = differences("scenario", zookeeper, [Step(1, "a > setWatches", response)])
+        assert len(check_divergences("scenario", found, [less])) == problem_count
 
 
 def test_listed_difference_applies_only_to_its_scenario() -> None:
-    assert judge("other", differences("other", ZOOKEEPER, NODE), [LISTED])
+    assert check_divergences("other", differences("other", ZOOKEEPER, NODE), [LISTED])
 
 
 def test_missing_step_is_a_difference() -> None:
-    (difference,) = differences("story", ZOOKEEPER, ZOOKEEPER[:1])
+    (difference,) = differences("scenario", ZOOKEEPER, ZOOKEEPER[:1])
     assert difference.number == 2
 
 
 def test_transcript_round_trips_through_text() -> None:
-    recording = Recording("story", "about")
+    recording = Recording("scenario", "about")
     for step in ZOOKEEPER:
-        recording.begin(step.done).received.extend(step.received)
+        recording.begin(step.action).received.extend(step.received)
     assert parse_steps(recording.text()) == ZOOKEEPER
 
 

@@ -11,9 +11,9 @@ import re
 from collections.abc import Iterator
 
 import pytest
+from tests.compat.transcript.api import EPHEMERAL, WATCH_MODE_PERSISTENT
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SETTINGS, Run
-from tests.compat.transcript.verbs import EPHEMERAL, WATCH_MODE_PERSISTENT
 
 from harness.cluster import RaftKeeper, Server, ZooKeeper
 

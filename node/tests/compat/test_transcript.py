@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.compat.transcript.api import CONTAINER, EPHEMERAL, PERSISTENT, SEQUENTIAL
 from tests.compat.transcript.comparison import (
     ENSEMBLE_LIST,
+    check_divergences,
     differences,
-    judge,
     load_divergences,
 )
 from tests.compat.transcript.golden import read_coverage, read_golden
 from tests.compat.transcript.operations import ERRORS, OPERATIONS
 from tests.compat.transcript.recording import Recording, Step
 from tests.compat.transcript.run import SETTINGS, Run
-from tests.compat.transcript.runner import run_stories, story_names
-from tests.compat.transcript.verbs import CONTAINER, EPHEMERAL, PERSISTENT, SEQUENTIAL
+from tests.compat.transcript.runner import run_scenarios, scenario_names
 
 from harness.cluster import Ensemble, RaftKeeper, Server, ZooKeeper
 
@@ -64,52 +65,52 @@ def ensemble() -> Iterator[Ensemble]:
         yield server
 
 
-@pytest.mark.parametrize("story", story_names())
-def test_node_matches_golden_transcript(node: Server, story: str) -> None:
+@pytest.mark.parametrize("scenario", scenario_names())
+def test_node_matches_golden_transcript(node: Server, scenario: str) -> None:
     """Every difference must be listed as intentional, and every listed difference must still occur."""
-    problems = judge(story, _diff_against_golden(node, story), load_divergences())
+    problems = check_divergences(scenario, _diff_against_golden(node, scenario), load_divergences())
     assert not problems, "\n".join(problems)
 
 
 @pytest.mark.compat
-@pytest.mark.parametrize("story", story_names())
+@pytest.mark.parametrize("scenario", scenario_names())
 def test_node_and_live_zookeeper_match_golden_transcript(
-    node: Server, zookeeper: Server, story: str
+    node: Server, zookeeper: Server, scenario: str
 ) -> None:
-    theirs = _diff_against_golden(zookeeper, story)
+    theirs = _diff_against_golden(zookeeper, scenario)
     assert not theirs, "\n".join(difference.text() for difference in theirs)
-    problems = judge(story, _diff_against_golden(node, story), load_divergences())
+    problems = check_divergences(scenario, _diff_against_golden(node, scenario), load_divergences())
     assert not problems, "\n".join(problems)
 
 
 @pytest.mark.compat
-@pytest.mark.parametrize("story", story_names())
-def test_ensemble_matches_golden_transcript(ensemble: Ensemble, story: str) -> None:
+@pytest.mark.parametrize("scenario", scenario_names())
+def test_ensemble_matches_golden_transcript(ensemble: Ensemble, scenario: str) -> None:
     """Connections are distributed round-robin over the three members."""
     listed = load_divergences() + load_divergences(ENSEMBLE_LIST)
-    problems = judge(story, _diff_against_golden(ensemble, story), listed)
+    problems = check_divergences(scenario, _diff_against_golden(ensemble, scenario), listed)
     assert not problems, "\n".join(problems)
 
 
-def test_stories_cover_every_opcode() -> None:
-    sent = {name for story in read_coverage().values() for name in story["opcodes"]}
+def test_scenarios_cover_every_opcode() -> None:
+    sent = {name for scenario in read_coverage().values() for name in scenario["opcodes"]}
     assert set(OPERATIONS) <= sent
 
 
 def test_scenarios_cover_every_reachable_error_code() -> None:
-    seen = {code for story in read_coverage().values() for code in story["errors"]}
+    seen = {code for scenario in read_coverage().values() for code in scenario["errors"]}
     assert seen == set(ERRORS) - set(UNREACHABLE)
 
 
 def test_every_scenario_is_recorded_and_request_count_meets_minimum() -> None:
     coverage = read_coverage()
-    assert sorted(coverage) == sorted(story_names())
-    assert sum(story["requests"] for story in coverage.values()) >= REQUESTS_MIN
+    assert sorted(coverage) == sorted(scenario_names())
+    assert sum(scenario["requests"] for scenario in coverage.values()) >= REQUESTS_MIN
 
 
 def test_every_listed_divergence_refers_to_existing_steps() -> None:
     for entry in load_divergences():
-        numbers = {step.number for step in read_golden(entry.story)}
+        numbers = {step.number for step in read_golden(entry.scenario)}
         assert entry.steps, entry.id
         assert set(entry.steps) <= numbers, entry.id
 
@@ -118,7 +119,7 @@ def test_documented_and_listed_divergences_match() -> None:
     headings = {
         line.removeprefix("### ").partition(".")[0]
         for line in DOCUMENT.read_text().splitlines()
-        if line.startswith("### ")
+        if re.match(r"### D\d", line)
     }
     assert {entry.id for entry in load_divergences()} == headings
 
@@ -140,14 +141,14 @@ def test_create_session_opcode_is_unimplemented(node: Server) -> None:
     """ZooKeeper accepts opcode -10 (createSession) from any client."""
     run = Run(node, recording := Recording("alone", ""))
     client = run.client("a")
-    client.ask_raw("op-10", b"\0\0\x27\x10", code=-10)
+    client.request_raw("op-10", b"\0\0\x27\x10", code=-10)
     client.ping()
     run.finish()
     assert "err=UNIMPLEMENTED" in recording.steps[1].received[0]
     assert "err=OK" in recording.steps[2].received[0]
 
 
-def _diff_against_golden(server: Server | Ensemble, story: str) -> list:
-    (recording,) = run_stories(server, [story])
-    golden: list[Step] = read_golden(story)
-    return differences(story, golden, recording.steps)
+def _diff_against_golden(server: Server | Ensemble, scenario: str) -> list:
+    (recording,) = run_scenarios(server, [scenario])
+    golden: list[Step] = read_golden(scenario)
+    return differences(scenario, golden, recording.steps)

@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
+from tests.compat.transcript.api import ApiClient
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SUPER_DIGEST, SUPER_PASSWORD, Run
-from tests.compat.transcript.verbs import Verbs
 
 from harness.cluster import RaftKeeper, Server, ZooKeeper
 from harness.cluster.ports import HOST
@@ -53,7 +53,7 @@ CREDENTIALS = {
     "super": SUPER_PASSWORD,
 }
 
-REQUESTS: dict[str, Callable[[Verbs], None]] = {
+REQUESTS: dict[str, Callable[[ApiClient], None]] = {
     "create private": lambda client: client.create("/private", b"", acl=[(31, "auth", "")]),
     "read private": lambda client: client.get_data("/private"),
     "write private": lambda client: client.set_data("/private", b"x"),

@@ -20,11 +20,11 @@ from pathlib import Path
 
 from harness.cluster import SERVERS, make
 
-from .comparison import ENSEMBLE_LIST, differences, judge, load_divergences
+from .comparison import ENSEMBLE_LIST, check_divergences, differences, load_divergences
 from .golden import read_golden, write_golden
 from .recording import Recording
 from .run import SETTINGS
-from .runner import run_stories, story_names, walk_on
+from .runner import run_random_walk, run_scenarios, scenario_names
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -44,38 +44,38 @@ def main(arguments: Sequence[str] | None = None) -> int:
     for command in (show, compare):
         command.add_argument("--nodes", type=int, default=1, help="number of ensemble members")
     for command in (show, record, compare):
-        command.add_argument("stories", nargs="*", metavar="STORY")
+        command.add_argument("scenarios", nargs="*", metavar="SCENARIO")
     options = parser.parse_args(arguments)
     match options.command:
         case "show":
-            return _show(options.server, options.stories, options.nodes)
+            return _show(options.server, options.scenarios, options.nodes)
         case "record":
-            return _record(options.stories)
+            return _record(options.scenarios)
         case "explore":
             return _explore(options.seed, options.count)
         case _:
-            return _compare(options.stories, options.out, live=options.live, nodes=options.nodes)
+            return _compare(options.scenarios, options.out, live=options.live, nodes=options.nodes)
 
 
 def record_transcripts(
-    kind: str, stories: Sequence[str] = (), nodes: int = 1
+    kind: str, scenarios: Sequence[str] = (), nodes: int = 1
 ) -> dict[str, Recording]:
     """Run the scenarios on a new standalone server or ensemble."""
     with make(kind, SETTINGS, nodes) as peer:
-        return {recording.story: recording for recording in run_stories(peer, stories)}
+        return {recording.scenario: recording for recording in run_scenarios(peer, scenarios)}
 
 
-def _show(kind: str, stories: Sequence[str], nodes: int) -> int:
-    for recording in record_transcripts(kind, stories, nodes).values():
+def _show(kind: str, scenarios: Sequence[str], nodes: int) -> int:
+    for recording in record_transcripts(kind, scenarios, nodes).values():
         print(recording.text())
     return 0
 
 
-def _record(stories: Sequence[str]) -> int:
+def _record(scenarios: Sequence[str]) -> int:
     """Write the golden transcripts, provided that two ZooKeeper runs agree."""
     first, second = (
-        record_transcripts("zookeeper", stories),
-        record_transcripts("zookeeper", stories),
+        record_transcripts("zookeeper", scenarios),
+        record_transcripts("zookeeper", scenarios),
     )
     unstable = [
         difference.text()
@@ -88,13 +88,13 @@ def _record(stories: Sequence[str]) -> int:
     for recording in first.values():
         write_golden(recording)
     requests = sum(recording.requests for recording in first.values())
-    print(f"{len(first)} stories, {requests} requests recorded; both runs agree")
+    print(f"{len(first)} scenarios, {requests} requests recorded; both runs agree")
     return 0
 
 
-def _compare(stories: Sequence[str], out: Path, *, live: bool, nodes: int) -> int:
-    ours = record_transcripts("raftkeeper", stories, nodes)
-    theirs = record_transcripts("zookeeper", stories) if live else None
+def _compare(scenarios: Sequence[str], out: Path, *, live: bool, nodes: int) -> int:
+    ours = record_transcripts("raftkeeper", scenarios, nodes)
+    theirs = record_transcripts("zookeeper", scenarios) if live else None
     listed = load_divergences() + (load_divergences(ENSEMBLE_LIST) if nodes > 1 else [])
     problems: list[str] = []
     differing = 0
@@ -102,7 +102,7 @@ def _compare(stories: Sequence[str], out: Path, *, live: bool, nodes: int) -> in
         golden = theirs[name].steps if theirs else read_golden(name)
         found = differences(name, golden, ours[name].steps)
         differing += len(found)
-        problems += judge(name, found, listed)
+        problems += check_divergences(name, found, listed)
         _write(out / "raftkeeper" / f"{name}.txt", ours[name].text())
         _write(out / "differences" / f"{name}.txt", "\n".join(each.text() for each in found))
         if theirs:
@@ -110,7 +110,7 @@ def _compare(stories: Sequence[str], out: Path, *, live: bool, nodes: int) -> in
     print(*problems, sep="\n")
     requests = sum(recording.requests for recording in ours.values())
     print(
-        f"{len(ours)} of {len(story_names())} stories, {requests} requests: {differing} steps "
+        f"{len(ours)} of {len(scenario_names())} scenarios, {requests} requests: {differing} steps "
         f"differ, {len(problems)} problems; transcripts in {out}"
     )
     return 1 if problems else 0
@@ -121,8 +121,8 @@ def _explore(first: int, count: int) -> int:
     differing = 0
     with SERVERS["zookeeper"](SETTINGS) as zookeeper, SERVERS["raftkeeper"](SETTINGS) as node:
         for seed in range(first, first + count):
-            theirs, ours = walk_on(zookeeper, seed), walk_on(node, seed)
-            found = differences(theirs.story, theirs.steps, ours.steps)
+            theirs, ours = run_random_walk(zookeeper, seed), run_random_walk(node, seed)
+            found = differences(theirs.scenario, theirs.steps, ours.steps)
             differing += len(found)
             print(f"seed {seed}: {len(found)} of {len(theirs.steps)} steps differ")
             print(*(difference.text() for difference in found), sep="\n", end="")

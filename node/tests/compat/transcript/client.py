@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Self
 
-from .connection import REPLY_DEADLINE_S, Connection, Silence
+from .connection import REPLY_DEADLINE_S, Connection, ReceiveTimeoutError
 from .jute import Acl, Reader, Truncated, Writer
 from .masks import error_text, shortened, string_text
 from .operations import (
@@ -64,7 +64,7 @@ class Client:
         self.password = bytes(16)
         self.timeout_ms = 0
         self.last_zxid = 0
-        self.piped = False
+        self.pipelined = False
         """Whether requests return without waiting for a response. `drain` collects the responses."""
         self.connection = Connection(*address)
         self.address = address
@@ -124,7 +124,7 @@ class Client:
 
     # ---- requests
 
-    def ask(self, name: str, *, xid: int | None = None, **values: Any) -> None:
+    def request(self, name: str, *, xid: int | None = None, **values: Any) -> None:
         """Send a request and record all frames up to its response."""
         self.send(name, xid=xid, **values)
         self._drain_unless_pipelined()
@@ -138,7 +138,7 @@ class Client:
         )
         self._request(name, encode_request(name, values), text, xid)
 
-    def ask_multi(self, name: str, operations: Sequence[SubRequest]) -> None:
+    def request_multi(self, name: str, operations: Sequence[SubRequest]) -> None:
         self._recording.opcodes.update(operation for operation, _ in operations)
         text = [
             " ".join(
@@ -156,18 +156,18 @@ class Client:
         self._request(name, encode_multi(operations), f"[{listed}]", None)
         self._drain_unless_pipelined()
 
-    def ask_raw(self, name: str, body: bytes, *, code: int | None = None) -> None:
+    def request_raw(self, name: str, body: bytes, *, code: int | None = None) -> None:
         """Send an arbitrary body, such as a truncated or oversized one, or one for an unknown opcode."""
         text = f"raw {body.hex() or 'nothing'}" if len(body) <= 64 else f"raw {len(body)} bytes"
         self._request(name, body, text, None, code)
         self._drain_unless_pipelined()
 
-    def settle(self) -> None:
+    def drain(self) -> None:
         """Record frames until every pending request has a response."""
         while self._pending and not self._closed:
             self._receive_one(REPLY_DEADLINE_S)
 
-    def receive_unasked(self) -> None:
+    def receive_frame(self) -> None:
         """Record one frame, such as the response to a request sent with `send_bytes`."""
         if not self._closed:
             self._receive_one(REPLY_DEADLINE_S)
@@ -178,17 +178,17 @@ class Client:
         while not self._closed and self._receive_one(deadline_s) != XID_EVENT:
             pass
 
-    def await_hang_up(self, deadline_s: float = REPLY_DEADLINE_S) -> None:
-        self._begin("waits for the server to hang up")
+    def await_disconnect(self, deadline_s: float = REPLY_DEADLINE_S) -> None:
+        self._begin("waits for a disconnect")
         while not self._closed:
             self._receive_one(deadline_s)
 
-    def look_for_hang_up(self) -> None:
+    def probe_connection(self) -> None:
         """Wait briefly, then record whether the connection is still open."""
-        self._begin("looks whether it is still connected")
+        self._begin("probes the connection")
         if not self._closed:
             silent = self.connection.silent_for(DISCONNECT_WAIT_S)
-            self._add("(it is)" if silent else "(it is not, or something came)")
+            self._add("(still open)" if silent else "(closed, or data arrived)")
 
     def send_bytes(self, data: bytes, text: str) -> None:
         """Send raw bytes without framing them or waiting for a response."""
@@ -208,15 +208,15 @@ class Client:
             try:
                 while self.connection.receive() is not None:
                     pass
-            except Silence:
+            except ReceiveTimeoutError:
                 pass
         self.connection.close()
 
     # ---- internals
 
     def _drain_unless_pipelined(self) -> None:
-        if not self.piped:
-            self.settle()
+        if not self.pipelined:
+            self.drain()
 
     def _request(
         self, name: str, body: bytes, text: str, xid: int | None, code: int | None = None
@@ -249,7 +249,7 @@ class Client:
         xid, zxid, error = reader.i32(), reader.i64(), reader.i32()
         if zxid > 0:
             self.last_zxid = zxid
-        zxid_text = self._recording.masks.header_zxid(zxid, self._recording.place)
+        zxid_text = self._recording.masks.header_zxid(zxid, self._recording.position)
         if xid == XID_EVENT:
             self._event(reader, zxid_text, error)
         else:
@@ -262,7 +262,7 @@ class Client:
         self._add(f"{line} zxid={zxid_text} err={error_text(error)}{_leftover(reader)}")
 
     def _reply(self, reader: Reader, xid: int, zxid_text: str, error: int) -> None:
-        name, expected = self._pending.popleft() if self._pending else ("(unasked)", xid)
+        name, expected = self._pending.popleft() if self._pending else ("(unsolicited)", xid)
         if xid != expected:
             self._add(f"(out of order: the next reply should have xid={expected})")
         self._recording.errors.add(error)
@@ -281,13 +281,13 @@ class Client:
                 for field, kind, value in decode_reply(name, reader)
             )
         except Truncated:
-            return " (body cut short)"
+            return " (truncated body)"
 
     def _results(self, reader: Reader) -> None:
         try:
             results = decode_multi(reader)
         except (Truncated, KeyError):
-            self._add(f"  (no results that can be read){_leftover(reader)}")
+            self._add(f"  (unreadable results){_leftover(reader)}")
             return
         lines = []
         for name, error, values in results:
@@ -307,8 +307,8 @@ class Client:
             return None
         try:
             payload = self.connection.receive(deadline_s)
-        except Silence:
-            self._add("(no answer)")
+        except ReceiveTimeoutError:
+            self._add("(no response)")
             self._closed = True
             self.connection.close()
             return None
@@ -317,7 +317,7 @@ class Client:
         return payload
 
     def _record_disconnect(self) -> None:
-        self._add("(the server hung up)")
+        self._add("(disconnected by the server)")
         self._closed = True
         self._pending.clear()
 

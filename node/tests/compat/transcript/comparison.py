@@ -27,7 +27,7 @@ class Divergence:
     """
 
     id: str
-    story: str
+    scenario: str
     steps: tuple[int, ...]
     zookeeper: str
     node: str | None
@@ -37,7 +37,7 @@ class Divergence:
 class Difference:
     """A step in which the two servers responded differently."""
 
-    story: str
+    scenario: str
     number: int
     action: str
     zookeeper: tuple[str, ...]
@@ -46,7 +46,7 @@ class Difference:
     def text(self) -> str:
         return "\n".join(
             [
-                f"{self.story} step {self.number}: {self.action}",
+                f"{self.scenario} step {self.number}: {self.action}",
                 *(f"  - {line}" for line in self.zookeeper),
                 *(f"  + {line}" for line in self.node),
             ]
@@ -59,7 +59,7 @@ def load_divergences(path: Path = LIST) -> list[Divergence]:
     return [
         Divergence(
             id=entry["id"],
-            story=entry["story"],
+            scenario=entry["scenario"],
             steps=tuple(entry["steps"]),
             zookeeper=entry["zookeeper"],
             node=entry.get("node"),
@@ -68,7 +68,7 @@ def load_divergences(path: Path = LIST) -> list[Divergence]:
     ]
 
 
-def differences(story: str, zookeeper: Sequence[Step], node: Sequence[Step]) -> list[Difference]:
+def differences(scenario: str, zookeeper: Sequence[Step], node: Sequence[Step]) -> list[Difference]:
     """Return the steps that differ between two runs of the same scenario, in order."""
     found = []
     for number in range(1, max(len(zookeeper), len(node)) + 1):
@@ -80,18 +80,20 @@ def differences(story: str, zookeeper: Sequence[Step], node: Sequence[Step]) -> 
                 else f"{theirs.action} | {ours.action}"
             )
             found.append(
-                Difference(story, number, action, tuple(theirs.received), tuple(ours.received))
+                Difference(scenario, number, action, tuple(theirs.received), tuple(ours.received))
             )
     return found
 
 
-def judge(story: str, found: Iterable[Difference], listed: Iterable[Divergence]) -> list[str]:
+def check_divergences(
+    scenario: str, found: Iterable[Difference], listed: Iterable[Divergence]
+) -> list[str]:
     """Return a message for each mismatch between the observed and the listed differences."""
     problems = []
     expected = {
         (number, entry.id): entry
         for entry in listed
-        if entry.story == story
+        if entry.scenario == scenario
         for number in entry.steps
     }
     for difference in found:
@@ -103,7 +105,7 @@ def judge(story: str, found: Iterable[Difference], listed: Iterable[Divergence])
             if not _matches_entry(difference, entry):
                 problems.append(f"difference does not match {entry.id}:\n{difference.text()}")
     problems.extend(
-        f"{identity} lists {story} step {number}, which no longer differs"
+        f"{identity} lists {scenario} step {number}, which no longer differs"
         for number, identity in expected
     )
     return problems

@@ -15,7 +15,7 @@ FRAME_BYTES_MAX = 64 * 1024 * 1024
 """Larger than any response in the tests. A longer frame indicates a corrupt stream."""
 
 
-class Silence(Exception):
+class ReceiveTimeoutError(Exception):
     """No frame arrived before the deadline."""
 
 
@@ -51,7 +51,7 @@ class Connection:
         """Return whether the connection stays open and receives nothing for `seconds`."""
         try:
             self._received += self._recv(seconds)
-        except Silence:
+        except ReceiveTimeoutError:
             return True
         return False
 
@@ -73,6 +73,6 @@ class Connection:
         try:
             return self._socket.recv(65_536)
         except TimeoutError as error:
-            raise Silence from error
+            raise ReceiveTimeoutError from error
         except OSError:
             return b""

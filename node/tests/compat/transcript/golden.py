@@ -16,15 +16,15 @@ DIRECTORY = Path(__file__).with_name("golden")
 COVERAGE = DIRECTORY / "coverage.json"
 
 
-def read_golden(story: str) -> list[Step]:
-    return parse_steps((DIRECTORY / f"{story}.txt").read_text())
+def read_golden(scenario: str) -> list[Step]:
+    return parse_steps((DIRECTORY / f"{scenario}.txt").read_text())
 
 
 def write_golden(recording: Recording) -> None:
     DIRECTORY.mkdir(exist_ok=True)
-    (DIRECTORY / f"{recording.story}.txt").write_text(recording.text())
+    (DIRECTORY / f"{recording.scenario}.txt").write_text(recording.text())
     coverage = read_coverage() if COVERAGE.exists() else {}
-    coverage[recording.story] = {
+    coverage[recording.scenario] = {
         "requests": recording.requests,
         "opcodes": sorted(recording.opcodes),
         "errors": sorted(recording.errors, reverse=True),

@@ -28,7 +28,7 @@ class Step:
 class Recording:
     """The steps of one scenario run against one server."""
 
-    story: str
+    scenario: str
     summary: str
     steps: list[Step] = field(default_factory=list)
     masks: Masks = field(default_factory=Masks)
@@ -51,7 +51,7 @@ class Recording:
         self.steps[-1].received.append(line)
 
     def text(self) -> str:
-        head = f"# {self.story}: {self.summary}\n"
+        head = f"# {self.scenario}: {self.summary}\n"
         return head + "\n".join(step.text() for step in self.steps) + "\n"
 
 

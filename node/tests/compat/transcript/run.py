@@ -6,8 +6,8 @@ from typing import Any
 
 from harness.cluster import Ensemble, Server, ServerProfile
 
+from .api import ApiClient
 from .recording import Recording
-from .verbs import Verbs
 
 SUPER_PASSWORD = "super:secret"
 SUPER_DIGEST = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="
@@ -31,17 +31,17 @@ class Run:
         self.recording = recording
         self.is_ensemble = isinstance(server, Ensemble)
         self._server = server
-        self._clients: list[Verbs] = []
+        self._clients: list[ApiClient] = []
         self._opened_zxid = 0
         """The zxid of the most recently opened session, which no response reveals."""
 
-    def client(self, name: str, **handshake: Any) -> Verbs:
+    def client(self, name: str, **handshake: Any) -> ApiClient:
         """Connect and open a session, or resume one if `session` and `password` are given."""
         client = self.connection(name).handshake(**handshake)
         self._opened_zxid = max(self._opened_zxid, self._server.reached(client.address))
         return client
 
-    def connection(self, name: str) -> Verbs:
+    def connection(self, name: str) -> ApiClient:
         """Connect without sending a handshake."""
         endpoint = self._server.next_endpoint()
 
@@ -50,11 +50,11 @@ class Run:
             self._server.catch_up(endpoint, newest)
 
         catch_up()
-        client = Verbs(name, endpoint, self.recording, catch_up)
+        client = ApiClient(name, endpoint, self.recording, catch_up)
         self._clients.append(client)
         return client
 
-    def reconnect(self, name: str, previous: Verbs, **handshake: Any) -> Verbs:
+    def reconnect(self, name: str, previous: ApiClient, **handshake: Any) -> ApiClient:
         """Resume another client's session on a new connection."""
         options = {"session": previous.session, "password": previous.password, **handshake}
         return self.client(name, **options)

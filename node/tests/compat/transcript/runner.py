@@ -9,49 +9,49 @@ from harness.cluster import Ensemble, Server
 
 from .recording import Recording
 from .run import Run
-from .stories import STORIES, chance
+from .scenarios import SCENARIOS, random_walk
 
 EXPLORED_STEPS = 500
 """The length of one random walk, which takes about half a second on either server."""
 
 
-def story_names() -> list[str]:
-    return [name(story) for story in STORIES]
+def scenario_names() -> list[str]:
+    return [name(scenario) for scenario in SCENARIOS]
 
 
-def name(story: ModuleType) -> str:
-    return story.__name__.rpartition(".")[2]
+def name(scenario: ModuleType) -> str:
+    return scenario.__name__.rpartition(".")[2]
 
 
-def run_story(story: ModuleType, server: Server | Ensemble) -> Recording:
+def run_scenario(scenario: ModuleType, server: Server | Ensemble) -> Recording:
     """Run one scenario, and close its clients even if it fails."""
-    summary = (story.__doc__ or "").partition("\n")[0]
-    recording = Recording(name(story), summary)
+    summary = (scenario.__doc__ or "").partition("\n")[0]
+    recording = Recording(name(scenario), summary)
     run = Run(server, recording)
     try:
-        story.story(run)
+        scenario.scenario(run)
     finally:
         run.finish()
     run.close_abandoned_sessions()
     return recording
 
 
-def walk_on(server: Server | Ensemble, seed: int) -> Recording:
+def run_random_walk(server: Server | Ensemble, seed: int) -> Recording:
     """Run a random walk with the given seed."""
     recording = Recording(f"random walk {seed}", "")
     run = Run(server, recording)
     try:
-        chance.explore(run, seed, EXPLORED_STEPS)
+        random_walk.explore(run, seed, EXPLORED_STEPS)
     finally:
         run.finish()
     return recording
 
 
-def run_stories(server: Server | Ensemble, wanted: Iterable[str] = ()) -> Iterator[Recording]:
+def run_scenarios(server: Server | Ensemble, wanted: Iterable[str] = ()) -> Iterator[Recording]:
     """Run the selected scenarios (by default, all) in their fixed order."""
-    names = set(wanted) or set(story_names())
-    if unknown := names - set(story_names()):
+    names = set(wanted) or set(scenario_names())
+    if unknown := names - set(scenario_names()):
         raise ValueError(f"unknown scenario: {', '.join(sorted(unknown))}")
-    for story in STORIES:
-        if name(story) in names:
-            yield run_story(story, server)
+    for scenario in SCENARIOS:
+        if name(scenario) in names:
+            yield run_scenario(scenario, server)

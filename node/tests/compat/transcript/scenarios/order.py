@@ -1,0 +1,71 @@
+"""Pipelining: requests on one connection are processed in order, including reads after writes."""
+
+from __future__ import annotations
+
+from ..api import OPEN, ApiClient
+from ..run import Run
+
+
+def scenario(run: Run) -> None:
+    a = run.client("a")
+    _create(a, "/order", b"0")
+    _get(a, "/order")
+    _set(a, "/order", b"1")
+    _get(a, "/order")
+    _set(a, "/order", b"2", version=0)
+    _get(a, "/order")
+    a.send("delete", path="/order", version=-1)
+    _get(a, "/order")
+    _create(a, "/order", b"anew")
+    _get(a, "/order")
+    a.drain()
+    # A watch set between two writes sees the second and not the first.
+    _set(a, "/order", b"w1")
+    _get(a, "/order", watch=True)
+    _set(a, "/order", b"w2")
+    _set(a, "/order", b"w3")
+    _get(a, "/order")
+    a.drain()
+    # Operations that do not read or write the tree are ordered too.
+    _set(a, "/order", b"p1")
+    a.send("whoAmI")
+    a.send("sync", path="/order")
+    a.send("addWatch", path="/order", mode=0)
+    _set(a, "/order", b"p2")
+    a.send("checkWatches", path="/order", type=4)
+    a.send("removeWatches", path="/order", type=4)
+    _set(a, "/order", b"p3")
+    a.send("exists", path="/order", watch=False)
+    a.drain()
+    b = run.client("b")
+    for number in range(20):
+        _create(b, f"/order/n{number}", b"")
+        b.send("getChildren", path="/order", watch=number % 5 == 0)
+    b.drain()
+    # A failed write does not affect later requests.
+    _create(b, "/order/n0", b"")
+    _create(b, "/order/last", b"")
+    b.send("setACL", path="/order/last", acl=[], version=-1)
+    b.send("getACL", path="/order/last")
+    b.send("getEphemerals", prefix="/")
+    b.send("getAllChildrenNumber", path="/order")
+    b.drain()
+    # closeSession is the last request that gets a response.
+    c = run.client("c")
+    _set(c, "/order", b"before the end")
+    c.send("closeSession")
+    c.drain()
+    c.await_disconnect()
+    a.get_data("/order")
+
+
+def _create(client: ApiClient, path: str, data: bytes) -> None:
+    client.send("create", path=path, data=data, acl=OPEN, flags=0)
+
+
+def _get(client: ApiClient, path: str, *, watch: bool = False) -> None:
+    client.send("getData", path=path, watch=watch)
+
+
+def _set(client: ApiClient, path: str, data: bytes, version: int = -1) -> None:
+    client.send("setData", path=path, data=data, version=version)
