@@ -67,7 +67,7 @@ def test_lines_are_buffered_until_writable(tmp_path: Path, monkeypatch: pytest.M
 
 
 def test_unwritable_file_fails_startup(tmp_path: Path) -> None:
-    with pytest.raises(NodeError, match="cannot be written: No such file"):
+    with pytest.raises(NodeError, match=r"cannot write log.audit_file .*: No such file"):
         AuditLog(str(tmp_path / "none" / "audit.log"))
 
 

@@ -135,11 +135,11 @@ def test_pending_batches_are_resent_to_new_leader_in_order(fixture: Fixture) -> 
 
 def test_new_batches_wait_until_pending_ones_are_resent(fixture: Fixture) -> None:
     fixture.core.follow(2, term=5)
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     fixture.propose(b"a")
     fixture.core.follow(3, term=6)
     assert not fixture.propose(b"b")
-    fixture.peering.follow_role()
+    fixture.peering.sync_role()
     assert fixture.propose()
     assert fixture.links.batches[1:] == [
         (3, ForwardedBatch(6, 1, b"a")),

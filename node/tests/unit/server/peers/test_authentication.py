@@ -75,7 +75,7 @@ def test_too_many_proofs_are_rejected() -> None:
 def test_secret_file_has_one_secret_per_line() -> None:
     assert parse_secrets(OLD + b"\n\n " + NEW + b" \n") == (OLD, NEW)
     for text in (b"", b"short", b"\n".join([OLD] * 5)):
-        with pytest.raises(ValueError, match="in it"):
+        with pytest.raises(ValueError, match="secret"):
             parse_secrets(text)
 
 

@@ -124,7 +124,7 @@ def test_wrong_member_reason_covers_removal_and_wrong_address() -> None:
     rejection = check_dialer(hello(to_member=5), member(2), DISKS[1], 1)
     assert rejection is not None
     assert "correct the address" in rejection.reason
-    assert "if member 2 was removed, give its node an empty data folder" in rejection.reason
+    assert "if member 2 was removed, restart it with an empty data directory" in rejection.reason
     assert len(rejection.reason) < link_limits.REASON_BYTES_MAX
 
 
@@ -233,19 +233,19 @@ def test_rejection_is_logged_once_until_peer_connects() -> None:
     rejections = RejectionLog(metrics)
     decoded: list[str] = []
     rejection = Rejection(RejectionCause.CLUSTER, "another cluster")
-    before = len(rejections._said)
+    before = len(rejections._logged)
     for _ in range(3):
-        rejections.note("member 2 at host", rejection, by_us=True)
-        decoded.append(str(len(rejections._said)))
+        rejections.record("member 2 at host", rejection, by_us=True)
+        decoded.append(str(len(rejections._logged)))
     assert before == 0
     assert decoded == ["1", "1", "1"]
-    rejections.over("member 2 at host")
-    assert not rejections._said
+    rejections.clear("member 2 at host")
+    assert not rejections._logged
     assert metrics.rejections == {"cluster": 3}
 
 
 def test_rejection_log_is_bounded() -> None:
     rejections = RejectionLog(PeerMetrics())
     for number in range(1000):
-        rejections.note(str(number), Rejection(RejectionCause.MEMBER, ""), by_us=True)
-    assert len(rejections._said) <= link_limits.CAUSES_KEPT
+        rejections.record(str(number), Rejection(RejectionCause.MEMBER, ""), by_us=True)
+    assert len(rejections._logged) <= link_limits.CAUSES_KEPT

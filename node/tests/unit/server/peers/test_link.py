@@ -174,7 +174,7 @@ def test_loss_distinguishes_reset_from_timeout(
     fixture: Fixture, error: Exception | None, reset: bool
 ) -> None:
     fixture.link.connection_lost(error)
-    assert fixture.losses == [Loss(reset, str(error) if error else "closed by the other side")]
+    assert fixture.losses == [Loss(reset, str(error) if error else "closed by the peer")]
 
 
 def test_local_close_is_not_reported_as_reset(fixture: Fixture) -> None:

@@ -20,7 +20,7 @@ def test_address_splits_into_host_and_port(address: str, expected: tuple[str, in
 
 @pytest.mark.parametrize("address", ["", "host", "host:", ":2182", "host:0", "host:65536", "h:x"])
 def test_invalid_address_is_rejected(address: str) -> None:
-    with pytest.raises(ValueError, match=r"no address|no port"):
+    with pytest.raises(ValueError, match="invalid address"):
         split_address(address)
 
 

@@ -114,7 +114,7 @@ def test_diverged_survivor_is_rejected_until_marker_is_removed(
     directory: DataDirectory,
 ) -> None:
     directory.mark_diverged(DataFault("it differs from that of members 1 and 3", (1, 3)))
-    with pytest.raises(RecoveryRejected, match=r"known to be wrong: it differs.*/data/diverged"):
+    with pytest.raises(RecoveryRejected, match=r"has diverged: it differs.*/data/diverged"):
         recover(directory)
     directory.clear_diverged()
     assert recover(directory).index == 4
@@ -159,7 +159,7 @@ def test_recovery_is_due_only_for_later_epoch() -> None:
     assert is_due(OLD, 1)
     passed = Identity(OLD.cluster_id, 2, OLD.incarnation, recovery_epoch=2)
     assert not is_due(passed, 2)
-    with pytest.raises(RecoveryRejected, match="epoch 1 is none to come"):
+    with pytest.raises(RecoveryRejected, match="later than epoch 1"):
         is_due(passed, 1)
     for unbound in (None, Identity.waiting(b"w" * 16)):
         with pytest.raises(RecoveryRejected, match="nothing to recover"):

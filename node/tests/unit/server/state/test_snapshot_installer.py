@@ -146,7 +146,7 @@ def test_fetched_snapshot_is_loaded_only_after_cores_ready() -> None:
 
 def test_install_without_fetch_is_fatal() -> None:
     fixture = Fixture()
-    with pytest.raises(RuntimeError, match="nobody has fetched"):
+    with pytest.raises(RuntimeError, match="was not fetched"):
         fixture.installer.install(CoreMeta(50, 1, fixture.core.membership, 1))
 
 
