@@ -174,7 +174,7 @@ class World:
                     f"{pod.name} recovered an ensemble that was already replaced"
                 )
             self.replaced.append(old)
-            self.ensemble = old.succeed(claim.disk, order.survivor, order.epoch, incarnation)
+            self.ensemble = old.recover_from(claim.disk, order.survivor, order.epoch, incarnation)
 
     def _check_replaced(self) -> None:
         for ensemble in self.replaced:
