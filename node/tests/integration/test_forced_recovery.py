@@ -271,7 +271,7 @@ def _corrupt(ensemble: AdminEnsemble) -> list[object]:
     [
         (_unacknowledged, 2, "--acknowledge-data-loss"),
         (command, 1, "the data directory is locked by another process"),
-        (_missing_directory, 1, "is no node's data folder"),
+        (_missing_directory, 1, "is not a data directory"),
         (_no_epoch, 2, "the epoch must be between 1"),
         (_corrupt, 1, "recover the member that knows most of the others"),
     ],

@@ -204,7 +204,7 @@ def test_corrupt_snapshot_is_reported_and_the_log_is_still_listed(directory: Pat
     assert "checksum" in found["snapshots"][0]["error"]
     assert "create /after" in run_inspect(directory, "--log").stdout
     missing = run_inspect(directory, "--snapshot", "newest")
-    assert "there are: none" in missing.stderr
+    assert "available: none" in missing.stderr
 
 
 def test_corrupt_identity_and_hard_state_are_reported(directory: Path) -> None:
@@ -247,7 +247,7 @@ def test_snapshot_in_an_unknown_format_is_reported(directory: Path) -> None:
     job.finish()
     result = run_inspect(directory)
     assert result.returncode == 1
-    assert "do not make a state" in result.stderr
+    assert "cannot build the state" in result.stderr
     assert run_inspect(directory, "--log").returncode == 0
 
 

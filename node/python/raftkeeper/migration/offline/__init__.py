@@ -15,8 +15,7 @@ microseconds per znode.
 | `keeper_source.py` | Selects and orders the files of ClickHouse Keeper and RaftKeeper 2.x |
 | `clickhouse_*.py`, `raftkeeper_cpp_*.py` | Parse those files into the types of `records.py` |
 | `keeper_replay.py` | Applies those records to the state |
-| `detection.py` | Detects the source server, checks completeness, and picks the most recent member
-|
+| `detection.py` | Detects the source server, checks completeness, and picks the most recent member |
 | `targets.py` | Writes a RaftKeeper data directory or a ZooKeeper snapshot |
 
 To add a source format:

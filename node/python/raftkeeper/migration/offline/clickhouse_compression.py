@@ -1,7 +1,7 @@
 """Decompresses ClickHouse Keeper's files, which use either a standard zstd stream or ClickHouse's block format.
 
-    block = CityHash128 of the rest (16 bytes), method u8, length of the rest u32, length of the
-    content u32, data
+    block = CityHash128 of the rest (16 bytes), method u8, length of the rest u32,
+            length of the content u32, data
 
 Lengths are little-endian. A snapshot's format is detected from its first bytes, not from its name.
 """

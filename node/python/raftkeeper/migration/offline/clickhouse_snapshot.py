@@ -1,9 +1,8 @@
 """Parses ClickHouse Keeper snapshots, versions 0 to 9. Numbers are little-endian; strings have a varuint length prefix.
 
-    version u8, NuRaft metadata (with the last index and term), [5: zxid i64, digest version u8,
-    [digest u64]],
-    next session i64, [1: count u64 of ACL lists], count u64 of znodes, count u64 of sessions,
-    [cluster configuration]
+    version u8, NuRaft metadata (with the last index and term),
+    [5: zxid i64, digest version u8, [digest u64]], next session i64,
+    [1: count u64, ACL lists], count u64, znodes, count u64, sessions, [cluster configuration]
 
 Fields marked [n: ...] exist from version n on. Before version 5, the zxid is the last index. The
 digest is not verified, because older releases computed it differently.

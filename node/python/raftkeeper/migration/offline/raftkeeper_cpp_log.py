@@ -1,7 +1,6 @@
 """Parses the log of RaftKeeper 2.x (C++) into the committed requests that follow a snapshot.
 
-    segment = 00 "RaftLog", version u8, entry*                               version 0 has only the
-    entries
+    segment = 00 "RaftLog", version u8, entry*    (version 0 has only the entries)
     entry   = term u64, index u64, length u32, CRC u32, kind u8, content
     request = session i64, then in wire format: length i32, xid i32, op i32, body, time i64
 

@@ -1,12 +1,11 @@
 """Parses RaftKeeper 2.x (C++) snapshots, versions 0 to 3. A snapshot consists of several files, called objects.
 
-    object = "SnapHead", version u8, batch*, "SnapTail", checksum u32        version 0 has only the
-    batches
+    object = "SnapHead", version u8, batch*, "SnapTail", checksum u32
     batch  = length u32, CRC u32, body
-    body   = kind i32, count i32, count times (length i32, element)          versions 0 and 1: the
-    same in protobuf,
-                                                                             version 3: compressed
-                                                                             by zstd
+    body   = kind i32, count i32, count times (length i32, element)
+
+A version 0 object has only the batches. Versions 0 and 1 encode the body in protobuf, and version 3
+compresses it with zstd.
 
 These numbers are little-endian; those inside elements are big-endian. An object's checksum is
 chained: each step is the CRC of the previous value and the next batch's CRC. Version 3 comes from a
