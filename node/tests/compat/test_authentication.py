@@ -43,7 +43,7 @@ def _name_ensembles(run: Run) -> None:
     for name in (b"green", b""):
         client.auth("ensemble", name)
     client.get_acl("/")
-    rejected = run.client("stranger")
+    rejected = run.client("anonymous")
     rejected.auth("ensemble", b"red")
     rejected.await_disconnect()
 
@@ -55,7 +55,7 @@ def _require_digest(run: Run) -> None:
         lambda client: client.create("/x", b""),
     )
     for number, request in enumerate(requests):
-        rejected = run.client(f"stranger{number}")
+        rejected = run.client(f"anonymous{number}")
         request(rejected)
         rejected.await_disconnect()
     owner = run.client("owner")

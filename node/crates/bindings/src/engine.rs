@@ -285,8 +285,8 @@ impl Engine {
         data: &[u8],
         is_prompt: bool,
     ) -> PyResult<()> {
-        self.with(|front| front.queue_batch(member, number, data, is_prompt)).map_err(|refused| {
-            PyValueError::new_err(match refused {
+        self.with(|front| front.queue_batch(member, number, data, is_prompt)).map_err(|error| {
+            PyValueError::new_err(match error {
                 BatchError::Malformed => "malformed batch",
                 BatchError::Gap => "batch is out of order: an earlier batch is missing",
             })

@@ -8,6 +8,6 @@ use raftkeeper_engine::front::FatalError;
 create_exception!(raftkeeper._engine, EngineError, PyException);
 
 /// Converts an engine error to `EngineError`. The orphan rule prevents a `From` implementation.
-pub fn to_py(refusal: FatalError) -> PyErr {
-    EngineError::new_err(refusal.0.into_owned())
+pub fn to_py(error: FatalError) -> PyErr {
+    EngineError::new_err(error.0.into_owned())
 }

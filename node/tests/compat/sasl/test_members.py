@@ -82,10 +82,10 @@ def test_kerberos_ensemble_needs_no_secret_and_survives_kdc_outage(
 async def test_peer_without_ticket_is_rejected(kdc: Kdc, purpose: Purpose) -> None:
     one = await PeerNode(1, tickets=tickets(kdc, "keeper/a")).serve()
     for ticket in (b"", b"no ticket"):
-        _, refused = await write(one.port, hello(purpose), pack({"token": ticket}))
-        answer = decode_hello(refused)
-        assert isinstance(answer, Rejection)
-        assert answer.cause is RejectionCause.TICKET
+        _, frame = await write(one.port, hello(purpose), pack({"token": ticket}))
+        reply = decode_hello(frame)
+        assert isinstance(reply, Rejection)
+        assert reply.cause is RejectionCause.TICKET
     assert one.events == []
     await stop(one)
 
@@ -121,12 +121,12 @@ async def test_intercepted_ticket_is_rejected(kdc: Kdc) -> None:
     own = tickets(kdc, "keeper/a")
     one = await PeerNode(1, tickets=own).serve()
     ticket, _ = await tickets(kdc, "keeper/b").get_ticket(own.principal)
-    *_, refused = await write(
+    *_, frame = await write(
         one.port, hello(Purpose.MESSAGES), pack({"token": ticket}), pack({"token": b"x"})
     )
-    answer = decode_hello(refused)
-    assert isinstance(answer, Rejection)
-    assert answer.cause is RejectionCause.TICKET
+    reply = decode_hello(frame)
+    assert isinstance(reply, Rejection)
+    assert reply.cause is RejectionCause.TICKET
     await stop(one)
 
 

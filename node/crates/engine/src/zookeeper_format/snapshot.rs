@@ -9,7 +9,7 @@
 //! trailer = [zxid i64, digest version i32, digest i64, checksum], [last zxid i64, checksum]
 //! ```
 //!
-//! The trailer's parts depend on the release and its configuration, and can only be told from its length. A snapshot is
+//! The trailer's parts depend on the release and its configuration, and are identified by its length. A snapshot is
 //! *fuzzy*: transactions changed the tree while it was written, and replaying the log makes it consistent.
 
 use std::collections::BTreeMap;

@@ -36,7 +36,7 @@ fn export_reads_back_when_split_at_any_byte() {
     for at in 0..out.len() {
         let (head, tail) = out.split_at(at);
         assert_eq!(read("zookeeper snapshot", &[head, tail]), whole);
-        assert!(read("truncated at {at}", &[head]).is_err(), "cut off at {at}");
+        assert!(read("zookeeper snapshot", &[head]).is_err(), "truncated at {at}");
     }
 }
 

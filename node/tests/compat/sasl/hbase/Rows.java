@@ -68,12 +68,12 @@ public final class Rows {
         }
     }
 
-    private static Configuration settings(String quorum, String folder, String principal, String keytab) {
+    private static Configuration settings(String quorum, String directory, String principal, String keytab) {
         Configuration settings = HBaseConfiguration.create();
         settings.set("hbase.cluster.distributed", "true");
         settings.set("hbase.zookeeper.quorum", quorum);
-        settings.set("hbase.rootdir", "file://" + folder + "/root");
-        settings.set("hbase.tmp.dir", folder + "/tmp");
+        settings.set("hbase.rootdir", "file://" + directory + "/root");
+        settings.set("hbase.tmp.dir", directory + "/tmp");
         settings.set("hbase.unsafe.stream.capability.enforce", "false");
         settings.set("hbase.wal.provider", "filesystem");
         settings.set("hadoop.security.authentication", "kerberos");

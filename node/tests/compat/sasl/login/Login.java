@@ -21,7 +21,7 @@ public final class Login {
     private static final int DEADLINE_S = 30;
 
     private interface Request {
-        Object ask() throws KeeperException, InterruptedException;
+        Object run() throws KeeperException, InterruptedException;
     }
 
     private Login() {
@@ -41,25 +41,25 @@ public final class Login {
                 return;
             }
             List<ACL> own = Collections.singletonList(new ACL(ZooDefs.Perms.ALL, new Id("auth", "")));
-            tell("who", () -> client.whoAmI().stream().filter(who -> !who.getAuthScheme().equals("ip")).toList());
-            tell("mine", () -> client.create(arguments[1], new byte[0], own, CreateMode.PERSISTENT));
-            tell("acl", () -> client.getACL(arguments[1], null));
-            tell("read mine", () -> client.getData(arguments[1], false, null).length);
-            tell("read theirs", () -> client.getData(arguments[2], false, null).length);
+            report("who", () -> client.whoAmI().stream().filter(who -> !who.getAuthScheme().equals("ip")).toList());
+            report("mine", () -> client.create(arguments[1], new byte[0], own, CreateMode.PERSISTENT));
+            report("acl", () -> client.getACL(arguments[1], null));
+            report("read mine", () -> client.getData(arguments[1], false, null).length);
+            report("read theirs", () -> client.getData(arguments[2], false, null).length);
             Id somebody = new Id("sasl", "somebody/else@ELSEWHERE");
             List<ACL> theirs = Collections.singletonList(new ACL(ZooDefs.Perms.ALL, somebody));
-            tell("given", () -> client.create(arguments[1] + "-given", new byte[0], theirs, CreateMode.PERSISTENT));
-            tell("read given", () -> client.getData(arguments[1] + "-given", false, null).length);
+            report("given", () -> client.create(arguments[1] + "-given", new byte[0], theirs, CreateMode.PERSISTENT));
+            report("read given", () -> client.getData(arguments[1] + "-given", false, null).length);
         }
     }
 
-    private static void tell(String what, Request request) throws InterruptedException {
-        Object answer;
+    private static void report(String what, Request request) throws InterruptedException {
+        Object result;
         try {
-            answer = request.ask();
+            result = request.run();
         } catch (KeeperException error) {
-            answer = error.code();
+            result = error.code();
         }
-        System.out.println(what + ": " + String.valueOf(answer).strip().replaceAll("\\s+", " "));
+        System.out.println(what + ": " + String.valueOf(result).strip().replaceAll("\\s+", " "));
     }
 }

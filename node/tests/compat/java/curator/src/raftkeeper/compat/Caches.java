@@ -28,18 +28,18 @@ final class Caches {
                                     .forDeletes(node -> seen.add("deleted " + node.getPath()))
                                     .build());
             cache.start();
-            Expect.becomes(() -> cache.get(root + "/tree/old").isPresent(), "the cache fills");
+            Expect.becomes(() -> cache.get(root + "/tree/old").isPresent(), "the cache is populated");
             // Wait after each step: the cache reads a znode after its event, and would miss one that is already
             // deleted.
             second.create().forPath(root + "/tree/new", new byte[] {2});
             second.create().forPath(root + "/tree/new/leaf", new byte[] {3});
-            Expect.becomes(() -> seen.contains("created " + root + "/tree/new/leaf"), "a leaf");
+            Expect.becomes(() -> seen.contains("created " + root + "/tree/new/leaf"), "the leaf's creation is reported");
             second.setData().forPath(root + "/tree/new", new byte[] {4});
-            Expect.becomes(() -> seen.contains("changed " + root + "/tree/new"), "a change");
+            Expect.becomes(() -> seen.contains("changed " + root + "/tree/new"), "the change is reported");
             second.delete().forPath(root + "/tree/new/leaf");
             second.delete().forPath(root + "/tree/new");
-            Expect.becomes(() -> seen.contains("deleted " + root + "/tree/new"), "the last event");
-            Expect.becomes(() -> cache.size() == 2, "the branch and its old leaf are left");
+            Expect.becomes(() -> seen.contains("deleted " + root + "/tree/new"), "the deletion is reported");
+            Expect.becomes(() -> cache.size() == 2, "only the original znodes remain");
             Expect.that(seen.contains("created " + root + "/tree/new"), "creates are seen: " + seen);
         }
     }
@@ -49,13 +49,13 @@ final class Caches {
         String path = root + "/node";
         try (NodeCache cache = new NodeCache(first, path)) {
             cache.start(true);
-            Expect.that(cache.getCurrentData() == null, "nothing is there");
+            Expect.that(cache.getCurrentData() == null, "the cache is empty");
             second.create().forPath(path, new byte[] {1});
-            Expect.becomes(() -> first(cache.getCurrentData()) == 1, "its creation is seen");
+            Expect.becomes(() -> first(cache.getCurrentData()) == 1, "the creation is reported");
             second.setData().forPath(path, new byte[] {2});
-            Expect.becomes(() -> first(cache.getCurrentData()) == 2, "its change is seen");
+            Expect.becomes(() -> first(cache.getCurrentData()) == 2, "the change is reported");
             second.delete().forPath(path);
-            Expect.becomes(() -> cache.getCurrentData() == null, "its end is seen");
+            Expect.becomes(() -> cache.getCurrentData() == null, "the deletion is reported");
         }
     }
 
@@ -68,9 +68,9 @@ final class Caches {
             }
             Expect.becomes(() -> cache.getCurrentData().size() == 10, "ten children are seen");
             second.setData().forPath(root + "/list/c3", new byte[] {7});
-            Expect.becomes(() -> first(cache.getCurrentData(root + "/list/c3")) == 7, "a change");
+            Expect.becomes(() -> first(cache.getCurrentData(root + "/list/c3")) == 7, "the change is reported");
             second.delete().forPath(root + "/list/c0");
-            Expect.becomes(() -> cache.getCurrentData().size() == 9, "nine are left");
+            Expect.becomes(() -> cache.getCurrentData().size() == 9, "nine children remain");
         }
     }
 

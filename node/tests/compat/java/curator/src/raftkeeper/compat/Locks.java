@@ -59,17 +59,17 @@ final class Locks {
         };
     }
 
-    static void heldMutexIsRefusedAndReentrant(
+    static void mutexIsExclusiveAndReentrant(
             CuratorFramework first, CuratorFramework second, String root) throws Exception {
         InterProcessMutex mine = new InterProcessMutex(first, root + "/lock");
         InterProcessMutex theirs = new InterProcessMutex(second, root + "/lock");
         mine.acquire();
         mine.acquire();
-        Expect.that(!theirs.acquire(200, TimeUnit.MILLISECONDS), "a held lock is not given");
+        Expect.that(!theirs.acquire(200, TimeUnit.MILLISECONDS), "a held lock cannot be acquired");
         mine.release();
-        Expect.that(!theirs.acquire(200, TimeUnit.MILLISECONDS), "half a release frees nothing");
+        Expect.that(!theirs.acquire(200, TimeUnit.MILLISECONDS), "a reentrant lock stays held after one release");
         mine.release();
-        Expect.that(theirs.acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "a freed lock is given");
+        Expect.that(theirs.acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "a released lock can be acquired");
         theirs.release();
     }
 
@@ -83,7 +83,7 @@ final class Locks {
         } finally {
             third.close();
         }
-        Expect.that(mine.acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "the lock went with its session");
+        Expect.that(mine.acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "closing the session releases the lock");
         mine.release();
     }
 
@@ -92,15 +92,15 @@ final class Locks {
         InterProcessReadWriteLock mine = new InterProcessReadWriteLock(first, root + "/rw");
         InterProcessReadWriteLock theirs = new InterProcessReadWriteLock(second, root + "/rw");
         mine.readLock().acquire();
-        Expect.that(theirs.readLock().acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "two readers");
+        Expect.that(theirs.readLock().acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "two readers share the lock");
         theirs.readLock().release();
-        Expect.that(!theirs.writeLock().acquire(200, TimeUnit.MILLISECONDS), "no writer beside a reader");
+        Expect.that(!theirs.writeLock().acquire(200, TimeUnit.MILLISECONDS), "a reader blocks the writer");
         mine.readLock().release();
-        Expect.that(theirs.writeLock().acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "then a writer");
+        Expect.that(theirs.writeLock().acquire(Expect.DEADLINE_S, TimeUnit.SECONDS), "the writer acquires the released lock");
         theirs.writeLock().release();
     }
 
-    static void semaphoreGivesAsManyLeasesAsItHas(
+    static void semaphoreLimitsLeases(
             CuratorFramework first, CuratorFramework second, String root) throws Exception {
         InterProcessSemaphoreV2 mine = new InterProcessSemaphoreV2(first, root + "/semaphore", 2);
         InterProcessSemaphoreV2 theirs = new InterProcessSemaphoreV2(second, root + "/semaphore", 2);
@@ -109,7 +109,7 @@ final class Locks {
         Expect.that(theirs.acquire(200, TimeUnit.MILLISECONDS) == null, "there is no third lease");
         mine.returnLease(one);
         Lease three = theirs.acquire(Expect.DEADLINE_S, TimeUnit.SECONDS);
-        Expect.that(three != null, "a returned lease is given again");
+        Expect.that(three != null, "a returned lease can be acquired");
         theirs.returnLease(two);
         theirs.returnLease(three);
     }

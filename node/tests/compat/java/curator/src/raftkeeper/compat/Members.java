@@ -16,7 +16,7 @@ final class Members {
         Expect.becomes(
                 () -> first.getCurrentConfig().getAllMembers().size() == given.size(),
                 "ZooKeeper's library reads /zookeeper/config");
-        Expect.equal(given, addresses(first), "the addresses after reading it");
+        Expect.equal(given, addresses(first), "the addresses after reading the config");
     }
 
     private static Set<String> addresses(CuratorFramework client) {

@@ -13,16 +13,16 @@ public final class Recipes {
     static {
         CHECKS.put("client-knows-every-member", Members::clientKnowsEveryMember);
         CHECKS.put("mutex-excludes", Locks::mutexExcludes);
-        CHECKS.put("held-mutex-is-refused-and-reentrant", Locks::heldMutexIsRefusedAndReentrant);
+        CHECKS.put("mutex-is-exclusive-and-reentrant", Locks::mutexIsExclusiveAndReentrant);
         CHECKS.put("closing-a-session-frees-its-lock", Locks::closingASessionFreesItsLock);
         CHECKS.put("readers-share-and-writers-do-not", Locks::readersShareAndWritersDoNot);
-        CHECKS.put("semaphore-gives-as-many-leases-as-it-has", Locks::semaphoreGivesAsManyLeasesAsItHas);
-        CHECKS.put("one-leads-and-the-next-follows", Leaders::oneLeadsAndTheNextFollows);
+        CHECKS.put("semaphore-limits-leases", Locks::semaphoreLimitsLeases);
+        CHECKS.put("leader-latch-fails-over", Leaders::leaderLatchFailsOver);
         CHECKS.put(
                 "ephemeral-sequential-keeps-order-and-goes-with-its-session",
                 Znodes::ephemeralSequentialKeepsOrderAndGoesWithItsSession);
-        CHECKS.put("persistent-node-comes-back-when-deleted", Znodes::persistentNodeComesBackWhenDeleted);
-        CHECKS.put("transaction-takes-effect-whole", Znodes::transactionTakesEffectWhole);
+        CHECKS.put("persistent-node-is-recreated", Znodes::persistentNodeIsRecreated);
+        CHECKS.put("transaction-applies-all-operations", Znodes::transactionAppliesAllOperations);
         CHECKS.put("failed-transaction-leaves-nothing", Znodes::failedTransactionLeavesNothing);
         CHECKS.put("guaranteed-delete-and-parents", Znodes::guaranteedDeleteAndParents);
         CHECKS.put("atomic-long-counts-every-increment", Znodes::atomicLongCountsEveryIncrement);
@@ -30,7 +30,7 @@ public final class Recipes {
         CHECKS.put("node-cache-follows-one-znode", Caches::nodeCacheFollowsOneZnode);
         CHECKS.put("path-children-cache-follows-children", Caches::pathChildrenCacheFollowsChildren);
         CHECKS.put("tree-cache-follows-all-levels", Caches::treeCacheFollowsAllLevels);
-        CHECKS.put("everything-outlives-a-restart", Restart::everythingOutlivesARestart);
+        CHECKS.put("recipes-survive-a-restart", Restart::recipesSurviveARestart);
     }
 
     private Recipes() {}

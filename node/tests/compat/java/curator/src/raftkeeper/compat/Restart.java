@@ -26,7 +26,7 @@ final class Restart {
 
     private Restart() {}
 
-    static void everythingOutlivesARestart(
+    static void recipesSurviveARestart(
             CuratorFramework first, CuratorFramework second, String root) throws Exception {
         first.create().creatingParentsIfNeeded().forPath(root + "/watched", new byte[] {1});
         InterProcessMutex held = new InterProcessMutex(first, root + "/lock");
@@ -41,9 +41,9 @@ final class Restart {
             tree.start();
             watched.start(true);
             latch.start();
-            Expect.becomes(() -> first.checkExists().forPath(root + "/mine") != null, "it is there");
-            Expect.becomes(latch::hasLeadership, "it leads");
-            Expect.becomes(() -> tree.get(root + "/watched").isPresent(), "the cache fills");
+            Expect.becomes(() -> first.checkExists().forPath(root + "/mine") != null, "the ephemeral znode exists");
+            Expect.becomes(latch::hasLeadership, "the latch has leadership");
+            Expect.becomes(() -> tree.get(root + "/watched").isPresent(), "the cache is populated");
             long session = first.getZookeeperClient().getZooKeeper().getSessionId();
             long created = first.checkExists().forPath(root + "/mine").getCzxid();
 
@@ -53,7 +53,7 @@ final class Restart {
             Expect.becomes(() -> Caches.first(watched.getCurrentData()) == 2, "the old watch fires");
             Expect.becomes(
                     () -> tree.get(root + "/watched").map(Caches::first).orElse(-1) == 2,
-                    "and so does the recursive one");
+                    "the recursive watch fires");
             Expect.equal(
                     session,
                     first.getZookeeperClient().getZooKeeper().getSessionId(),
@@ -66,13 +66,13 @@ final class Restart {
                     !new InterProcessMutex(second, root + "/lock").acquire(200, TimeUnit.MILLISECONDS),
                     "the lock is still held");
             held.release();
-            Expect.becomes(latch::hasLeadership, "it leads again");
+            Expect.becomes(latch::hasLeadership, "the latch regains leadership");
         }
     }
 
     private static void askForRestart() throws IOException {
         System.out.println(ASK);
         System.out.flush();
-        Expect.equal(DONE, String.valueOf(STARTER.readLine()), "the starter's answer");
+        Expect.equal(DONE, String.valueOf(STARTER.readLine()), "the test driver's response");
     }
 }

@@ -44,16 +44,16 @@ final class Znodes {
         third.close();
         Expect.becomes(
                 () -> second.checkExists().forPath(made.get(4)) == null,
-                "ephemerals go with their session");
+                "ephemeral znodes are deleted with their session");
     }
 
-    static void persistentNodeComesBackWhenDeleted(
+    static void persistentNodeIsRecreated(
             CuratorFramework first, CuratorFramework second, String root) throws Exception {
         String path = root + "/mine";
         try (PersistentNode node =
                 new PersistentNode(first, CreateMode.EPHEMERAL, false, path, DATA)) {
             node.start();
-            Expect.becomes(() -> second.checkExists().forPath(path) != null, "it is created");
+            Expect.becomes(() -> second.checkExists().forPath(path) != null, "the znode is created");
             long before = second.checkExists().forPath(path).getCzxid();
             second.delete().forPath(path);
             Expect.becomes(
@@ -61,14 +61,14 @@ final class Znodes {
                         Stat stat = second.checkExists().forPath(path);
                         return stat != null && stat.getCzxid() > before;
                     },
-                    "it is created again");
+                    "the znode is recreated");
             node.setData(new byte[] {9});
-            Expect.becomes(() -> second.getData().forPath(path)[0] == 9, "its data follow");
+            Expect.becomes(() -> second.getData().forPath(path)[0] == 9, "the data is updated");
         }
         Expect.becomes(() -> second.checkExists().forPath(path) == null, "closing removes it");
     }
 
-    static void transactionTakesEffectWhole(
+    static void transactionAppliesAllOperations(
             CuratorFramework first, CuratorFramework second, String root) throws Exception {
         CuratorOp make = first.transactionOp().create().forPath(root + "/a", DATA);
         CuratorOp numbered =
@@ -82,10 +82,10 @@ final class Znodes {
                 first.transaction().forOperations(make, numbered, change, check);
         Expect.equal(4, results.size(), "results");
         Expect.equal(OperationType.CREATE, results.get(0).getType(), "the first result");
-        Expect.equal(root + "/s-0000000001", results.get(1).getResultPath(), "the numbered znode");
+        Expect.equal(root + "/s-0000000001", results.get(1).getResultPath(), "the sequential znode's path");
         Expect.equal(1, results.get(2).getResultStat().getVersion(), "the version after the change");
         Clients.sync(second);
-        Expect.equal((byte) 4, second.getData().forPath(root + "/a")[0], "the data after all");
+        Expect.equal((byte) 4, second.getData().forPath(root + "/a")[0], "the data after the transaction");
         CuratorOp remove = first.transactionOp().delete().forPath(root + "/a");
         first.transaction().forOperations(remove);
         Clients.sync(second);
@@ -104,7 +104,7 @@ final class Znodes {
         Expect.equal(3, error.getResults().size(), "results of the failed transaction");
         Clients.sync(second);
         Expect.that(second.checkExists().forPath(root + "/b") == null, "nothing was created");
-        Expect.that(second.checkExists().forPath(root + "/c") == null, "nothing behind it either");
+        Expect.that(second.checkExists().forPath(root + "/c") == null, "later operations had no effect");
     }
 
     static void guaranteedDeleteAndParents(
@@ -118,7 +118,7 @@ final class Znodes {
         Stat stat = new Stat();
         first.create().orSetData().storingStatIn(stat).forPath(root + "/v", DATA);
         first.create().orSetData().forPath(root + "/v", DATA);
-        Expect.equal(1, first.checkExists().forPath(root + "/v").getVersion(), "created or set");
+        Expect.equal(1, first.checkExists().forPath(root + "/v").getVersion(), "the version after orSetData");
     }
 
     static void atomicLongCountsEveryIncrement(
@@ -128,8 +128,8 @@ final class Znodes {
         DistributedAtomicLong theirs =
                 new DistributedAtomicLong(second, root + "/count", new RetryOneTime(10));
         for (int number = 0; number < 10; number++) {
-            Expect.that(mine.increment().succeeded(), "an increment alone succeeds");
-            Expect.that(theirs.add(2L).succeeded(), "and so does the other's");
+            Expect.that(mine.increment().succeeded(), "an uncontended increment succeeds");
+            Expect.that(theirs.add(2L).succeeded(), "the second client's add succeeds");
         }
         Clients.sync(first);
         AtomicValue<Long> value = mine.get();

@@ -77,9 +77,9 @@ public final class TestingZooKeeperServer implements Closeable {
             try {
                 new Socket(HOST, port).close();
                 return;
-            } catch (IOException refused) {
+            } catch (IOException error) {
                 if (System.nanoTime() > end) {
-                    throw refused;
+                    throw error;
                 }
                 Thread.sleep(POLL_MS);
             }
