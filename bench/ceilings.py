@@ -68,8 +68,8 @@ def main() -> None:
     build = REPOSITORY / "build"
     build.mkdir(exist_ok=True)
     locked_us = time_under_the_lock()
-    head = ["nodes", "request", "I/O thread", "lock", "loop, a batch", "requests in it"]
-    head += [f"{cpus} processors" for cpus in CPU_COUNTS]
+    head = ["nodes", "request", "I/O thread", "lock", "loop, per batch", "batch size"]
+    head += [f"{cpus} CPUs" for cpus in CPU_COUNTS]
     lines = [row(head), row(["---"] * len(head))]
     for nodes, operations in ((1, READS + WRITES), (3, WRITES)):
         with (

@@ -10,7 +10,6 @@ from tree import ROOT, files, lines_of, name_of, tracked
 UNTRACKED_PATHS = {
     "operator/__init__.py": "must not exist",
     "build/e2e/": "written by the end-to-end tests",
-    "build/e2e/life.json": "written by the end-to-end tests",
 }
 CODE_SUFFIXES = {
     ".py",
