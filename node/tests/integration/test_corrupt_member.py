@@ -84,7 +84,7 @@ def corrupt_last_block(data: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "hurt",
+    "corrupt",
     [corrupt_log, corrupt_identity, lose_hard_state, lose_log, lose_all_but_the_log],
 )
 def test_corrupt_member_is_live_but_not_ready_while_the_others_continue(
@@ -119,7 +119,7 @@ def zero_half_of_the_log(data: Path) -> None:
     segment.write_bytes(content[: end // 2].ljust(len(content), b"\0"))
 
 
-@pytest.mark.parametrize("hurt", [corrupt_last_block, zero_half_of_the_log])
+@pytest.mark.parametrize("corrupt", [corrupt_last_block, zero_half_of_the_log])
 def test_member_with_a_truncated_log_recovers_from_its_peers(
     ensemble: AdminEnsemble, corrupt: object
 ) -> None:

@@ -117,7 +117,9 @@ def test_release_below_the_level_in_use_is_rejected(tmp_path: Path) -> None:
         member.terminate()
         member.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
         assert member.launch().wait() != 0
-        assert member.events("node.failed")[-1]["reason"].startswith(in_use)
+        assert member.events("node.failed")[-1]["reason"].startswith(
+            f"the ensemble uses feature level {NEXT_LEVEL}"
+        )
 
         ensemble.options["ensemble_feature_level_max"] = CURRENT_LEVEL
         address = ensemble.start_waiting(4)

@@ -267,13 +267,13 @@ def _corrupt(ensemble: AdminEnsemble) -> list[object]:
 
 
 @pytest.mark.parametrize(
-    ("ask", "code", "words"),
+    ("make_command", "code", "message"),
     [
         (_unacknowledged, 2, "--acknowledge-data-loss"),
         (command, 1, "the data directory is locked by another process"),
         (_missing_directory, 1, "is not a data directory"),
         (_no_epoch, 2, "the epoch must be between 1"),
-        (_corrupt, 1, "recover the member that knows most of the others"),
+        (_corrupt, 1, "recover the most up-to-date of the other members"),
     ],
     ids=["unacknowledged", "in use", "no data", "no epoch", "corrupt"],
 )

@@ -227,7 +227,7 @@ async def test_discovery_returns_the_member_or_none_if_unreachable() -> None:
 
 
 @pytest.mark.parametrize(
-    "words",
+    "data",
     [
         b"GET / HTTP/1.1\r\n\r\n",
         b"\0\0\0\x2d" + bytes(45),

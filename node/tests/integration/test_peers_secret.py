@@ -127,12 +127,12 @@ async def test_idle_connections_do_not_block_members(
     ]
     listener = one.transport._listener
     assert listener is not None
-    await async_wait_until(lambda: len(listener._greetings) == link_limits.HANDSHAKES_MAX)
+    await async_wait_until(lambda: len(listener._handshakes) == link_limits.HANDSHAKES_MAX)
     two = await PeerNode(2, secret_file=file, tls=tls_settings[1]).serve()
     two.set_peers(one)
     await async_wait_until(lambda: one.is_up(two))
     assert one.transport.metrics.handshakes_overflowed > 0
     for sock in silent:
         sock.close()
-    await async_wait_until(lambda: not listener._greetings)
+    await async_wait_until(lambda: not listener._handshakes)
     await stop(one, two)

@@ -80,7 +80,7 @@ def test_invalid_key_fails_startup_but_is_ignored_on_reload(tmp_path: Path) -> N
     settings.key_file.write_text("no key")
     assert contexts.client() is before
     assert contexts.client() is before
-    with pytest.raises(NodeError, match="do not fit"):
+    with pytest.raises(NodeError, match="do not match"):
         PeerTls(settings)
     settings.key_file.unlink()
     assert contexts.client() is before

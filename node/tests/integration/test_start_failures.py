@@ -43,7 +43,7 @@ def test_data_directory_that_is_a_file_is_reported(tmp_path: Path) -> None:
 
 def test_non_local_listen_address_is_reported(tmp_path: Path) -> None:
     reason = fail(Node(tmp_path, client_listen="203.0.113.1"))
-    assert reason == "203.0.113.1 is no address of this host: correct client.listen"
+    assert reason == "203.0.113.1 is not an address of this host: correct client.listen"
 
 
 def test_unknown_flag_exits_with_code_2(tmp_path: Path) -> None:
