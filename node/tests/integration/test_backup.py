@@ -206,9 +206,9 @@ def test_subtree_backup_is_restored_into_a_running_ensemble(
     into = ("backup", "restore", backup["location"], "--into", address)
     assert backup["path"] == "/app"
     _, stderr = run(*into, code=1)
-    assert stderr.index("Name an ensemble without them") < stderr.index("add --replace")
+    assert stderr.index("Use an empty target") < stderr.index("add --replace")
     _, stderr = run(*into, "--path", "/kept", code=1)
-    assert "holds only /app and what is below it" in stderr
+    assert "contains only the subtree /app" in stderr
     client.delete("/app/member")
     client.delete("/app", recursive=True)
     restored, _ = run(*into, RAFTKEEPER_AUTH=":".join(AUTH))
@@ -222,7 +222,7 @@ def test_subtree_backup_is_restored_into_a_running_ensemble(
     _, stderr = run(
         "backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1
     )
-    assert "there is no backup" in stderr, "a subtree backup is not a full backup"
+    assert "no full backup found" in stderr, "a subtree backup is not a full backup"
     run("backup", "restore", backup["location"], "--data-dir", tmp_path / "alone" / "data")
     with Node(tmp_path / "alone") as alone:
         reader = client_of(f"127.0.0.1:{alone.port}")

@@ -105,7 +105,7 @@ def test_reports_identity_term_log_and_snapshots(directory: Path) -> None:
     result = run_inspect(directory)
     assert result.returncode == 0
     assert found["identity"]["cluster_id"] in result.stdout
-    assert "good" in result.stdout
+    assert result.stdout.split()[:2] == ["status", "ok"]
 
 
 def test_log_option_lists_requests_without_their_data(directory: Path) -> None:
