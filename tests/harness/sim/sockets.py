@@ -88,7 +88,7 @@ class SimConnection:
         if not self.open:
             return
         if not driver.serving.is_set():
-            self.reset("refused: not serving")
+            self.reset("rejected: not serving")
             return
         self.conn = driver.engine.connect("10.0.0.1", self._node.loop.now_us())
         self._sockets.by_conn[self.conn] = self

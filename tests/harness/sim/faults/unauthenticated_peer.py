@@ -58,7 +58,7 @@ class ScriptedConnection:
         self.sent: list[bytes] = []
         self._frames = deque(frames)
 
-    def say(self, body: bytes) -> None:
+    def write(self, body: bytes) -> None:
         self.sent.append(body)
 
     async def receive(self, _bytes_max: int, _timeout_s: float) -> bytes:
@@ -106,8 +106,8 @@ class Attacker:
             ]
         )
         connection = ScriptedConnection(lambda: hello, lambda: proof)
-        guest = _finish(accept_handshake(cast("PeerConnection", connection), CREDENTIALS))
-        return guest is not None and guest.refusal is None
+        peer = _finish(accept_handshake(cast("PeerConnection", connection), CREDENTIALS))
+        return peer is not None and peer.rejection is None
 
     def _impersonate(self, machine: "Machine", name: int) -> bool:
         """Impersonate a dialed peer, with no proof or a reflected one, and return whether the member accepts it."""

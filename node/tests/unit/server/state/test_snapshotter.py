@@ -145,7 +145,7 @@ async def test_snapshot_waits_for_entry_in_progress() -> None:
 async def test_take_returns_false_while_snapshots_are_blocked() -> None:
     fixture = Fixture()
     assert await fixture.snapshotter.take(DEADLINE_S)
-    fixture.held = "the state is wrong"
+    fixture.held = "the state has diverged"
     assert not await fixture.snapshotter.take(DEADLINE_S)
     assert fixture.snapshotter.start() is None
     assert len(fixture.jobs) == 1
