@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.unit.server.ensemble.fakes import HandLoop
+from tests.unit.server.ensemble.fakes import ManualLoop
 from tests.unit.server.fakes import FakeEngine
 
 from harness.memory_nodes import FakeClock
@@ -21,7 +21,7 @@ class Fixture:
 
     def __init__(self) -> None:
         self.engine = FakeEngine()
-        self.loop = HandLoop()
+        self.loop = ManualLoop()
         self.clock = FakeClock()
         self.slices = 0
         self.read_failures = 0

@@ -93,7 +93,7 @@ class BatchEngine:
         return self.state
 
 
-class StandInCore:
+class FakeCore:
     """A minimal fake core whose attributes the tests set directly."""
 
     def __init__(self, me: int = 1, voters: Sequence[int] = (1, 2, 3)) -> None:
@@ -149,7 +149,7 @@ class StandInCore:
         self.before, self.membership = self.membership, membership
         self.last_index = self.persisted_index = self.config_index = self.commit_index + 1
 
-    def take_back(self) -> None:
+    def truncate_change(self) -> None:
         """Truncate the last membership entry."""
         self.membership = self.before
         self.config_index = 1
@@ -161,7 +161,7 @@ class StandInCore:
         self.role, self.leader_id, self.term = Role.LEADER, self.config.member_id, term
 
     @property
-    def log(self) -> "StandInCore":
+    def log(self) -> "FakeCore":
         return self
 
     def release_notices(self) -> None:
@@ -275,7 +275,7 @@ class RecordingLinks:
         self.dropped.append(member)
 
 
-class StandInWriter:
+class FakeLogWriter:
     """A fake log writer whose free space and contents the tests set directly."""
 
     def __init__(self) -> None:
@@ -296,7 +296,7 @@ class StandInWriter:
         return {"log_first_index": self.first_index}
 
 
-class HandLoop:
+class ManualLoop:
     """A fake event loop that runs callbacks only on request."""
 
     def __init__(self) -> None:

@@ -1,14 +1,14 @@
 """Each read barrier completes exactly once, and the engine's barriers are retried until they pass."""
 
-from tests.unit.server.ensemble.fakes import BatchEngine, StandInCore
+from tests.unit.server.ensemble.fakes import BatchEngine, FakeCore
 
 from raftkeeper.raft import ReadGrant
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.barriers import Barriers
 
 
-def make() -> tuple[Barriers, BatchEngine, StandInCore]:
-    engine, core = BatchEngine(), StandInCore()
+def make() -> tuple[Barriers, BatchEngine, FakeCore]:
+    engine, core = BatchEngine(), FakeCore()
     return Barriers(engine, core), engine, core  # type: ignore[arg-type]
 
 

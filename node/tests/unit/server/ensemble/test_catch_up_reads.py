@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tests.unit.server.ensemble.fakes import StandInCore, StandInWriter
+from tests.unit.server.ensemble.fakes import FakeCore, FakeLogWriter
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import DiskRead
@@ -47,10 +47,10 @@ class Fixture:
     def __init__(self, bytes_per_s: int = RATE) -> None:
         self.clock = FakeClock()
         self.loop = TimedLoop(self.clock)
-        self.core: Any = StandInCore()
+        self.core: Any = FakeCore()
         self.core.lead(term=4)
         self.core.config.append_bytes_max = ENTRY_BYTES
-        self.writer: Any = StandInWriter()
+        self.writer: Any = FakeLogWriter()
         self.writer.records = [(index, 1, 2, b"x" * ENTRY_BYTES) for index in range(1, 21)]
         self.scheduled = 0
         self.set_rate(bytes_per_s)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.unit.server.ensemble.fakes import RecordingLinks, StandInWriter
+from tests.unit.server.ensemble.fakes import FakeLogWriter, RecordingLinks
 from tests.unit.server.ensemble.test_level_in_use import ChangingCore
 
 from raftkeeper.raft import UpdateClientAddresses
@@ -17,7 +17,7 @@ class Fixture:
         self.core.lead(term=2)
         self.links = RecordingLinks()
         self.links.client_addresses = {2: "b:2181"}
-        self.writer = StandInWriter()
+        self.writer = FakeLogWriter()
         parts: dict[str, Any] = {"core": self.core, "writer": self.writer}
         self.addresses = ClientAddresses(**parts, links=self.links, own="a:2181")
 

@@ -1,6 +1,6 @@
 """Members compare state digests at checkpoint indexes, after catching up, and when idle."""
 
-from tests.unit.server.ensemble.fakes import BatchEngine, RecordingLinks, StandInCore
+from tests.unit.server.ensemble.fakes import BatchEngine, FakeCore, RecordingLinks
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
@@ -15,7 +15,7 @@ class Fixture:
 
     def __init__(self, me: int = 1) -> None:
         self.engine = BatchEngine()
-        self.core = StandInCore(me)
+        self.core = FakeCore(me)
         self.clock = FakeClock()
         self.links = RecordingLinks()
         self.mismatches: list[frozenset[int]] = []
@@ -125,7 +125,7 @@ def test_stopped_check_sends_no_digests() -> None:
 def test_sole_member_compares_only_once_it_has_peers() -> None:
     fixture = Fixture()
     three = fixture.core.membership
-    fixture.core.membership = StandInCore(1, voters=(1,)).membership
+    fixture.core.membership = FakeCore(1, voters=(1,)).membership
     fixture.set_state(990)
     fixture.consistency.start()
     assert (fixture.take_sent(), fixture.consistency.at) == ([], 0)

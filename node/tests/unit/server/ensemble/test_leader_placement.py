@@ -2,7 +2,7 @@
 
 from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
-from tests.unit.server.ensemble.fakes import StandInCore
+from tests.unit.server.ensemble.fakes import FakeCore
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import NO_MEMBER, RaftCore
@@ -12,8 +12,8 @@ from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
 PAUSE_US = int(limits.TRANSFER_PAUSE_S * 1_000_000)
 
 
-def make() -> tuple[LeaderPlacement, StandInCore, FakeClock]:
-    core, clock = StandInCore(), FakeClock()
+def make() -> tuple[LeaderPlacement, FakeCore, FakeClock]:
+    core, clock = FakeCore(), FakeClock()
     return LeaderPlacement(core, clock), core, clock  # type: ignore[arg-type]
 
 

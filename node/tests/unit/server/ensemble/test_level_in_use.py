@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from tests.unit.server.ensemble.fakes import (
+    FakeCore,
+    FakeLogWriter,
     RecordingLinks,
-    StandInCore,
-    StandInWriter,
 )
 
 from raftkeeper.raft import Change, ChangeRejected, ChangeRejection, RaiseLevel
@@ -14,7 +14,7 @@ from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.server.ensemble.level_in_use import LevelInUse
 
 
-class ChangingCore(StandInCore):
+class ChangingCore(FakeCore):
     """A fake core that applies membership changes immediately."""
 
     def __init__(self, voters: Sequence[int]) -> None:
@@ -38,7 +38,7 @@ class Fixture:
     def __init__(self, voters: Sequence[int] = (1, 2, 3)) -> None:
         self.core = ChangingCore(voters)
         self.links = RecordingLinks()
-        self.writer = StandInWriter()
+        self.writer = FakeLogWriter()
         parts: dict[str, Any] = {"core": self.core, "writer": self.writer}
         self.levels = LevelInUse(**parts, links=self.links)
         self.levels.follow(self.core.membership)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from tests.unit.server.ensemble.fakes import StandInCore
+from tests.unit.server.ensemble.fakes import FakeCore
 
 from raftkeeper.raft import Membership, NotLeader
 from raftkeeper.server.ensemble.operations import Operations
@@ -17,7 +17,7 @@ class FakeDriver:
     """A minimal fake driver."""
 
     def __init__(self) -> None:
-        self.core: Any = StandInCore()
+        self.core: Any = FakeCore()
         self.waiters = ConditionWaiters()
         self.barriers = self
         self.engine = self

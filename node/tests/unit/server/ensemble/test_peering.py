@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 from tests.unit.server.ensemble.fakes import (
     BatchEngine,
-    HandLoop,
+    FakeCore,
+    FakeLogWriter,
+    ManualLoop,
     RecordingLinks,
-    StandInCore,
-    StandInWriter,
 )
 
 from harness.memory_nodes import FakeClock
@@ -37,16 +37,14 @@ from raftkeeper.server.write_path.interfaces import (
 class Fixture:
     """Member 1 of a three-member ensemble."""
 
-    def __init__(
-        self, voters: tuple[int, ...] = (1, 2, 3), core: StandInCore | None = None
-    ) -> None:
+    def __init__(self, voters: tuple[int, ...] = (1, 2, 3), core: FakeCore | None = None) -> None:
         self.engine = BatchEngine()
-        self.core = core or StandInCore(voters=voters)
+        self.core = core or FakeCore(voters=voters)
         self.links = RecordingLinks()
-        self.writer = StandInWriter()
+        self.writer = FakeLogWriter()
         self.clock = FakeClock()
         self.clock.us = 1_000_000
-        self.loop = HandLoop()
+        self.loop = ManualLoop()
         self.readys = 0
         self.peering = Peering(
             engine=self.engine,  # type: ignore[arg-type]
@@ -69,9 +67,9 @@ class Fixture:
         self.core.change(membership)
         self._follow()
 
-    def take_back(self) -> None:
+    def truncate_change(self) -> None:
         """Truncate the last membership entry."""
-        self.core.take_back()
+        self.core.truncate_change()
         self._follow()
 
     def receive(self, message: Message) -> None:
@@ -385,7 +383,7 @@ def test_link_to_removed_member_stays_until_removal_commits(fixture: Fixture) ->
 
 def test_link_stays_if_removal_is_truncated(fixture: Fixture) -> None:
     fixture.change(Membership.of(voters=[1, 2]))
-    fixture.take_back()
+    fixture.truncate_change()
     fixture.core.commit_index = 11
     fixture.clock.us += int(limits.DEPARTED_LINK_S * 1_000_000)
     fixture.peering.drop_removed_links()
@@ -404,7 +402,7 @@ def test_new_member_is_dialed_only_after_commit(fixture: Fixture) -> None:
 
 def test_member_whose_addition_is_truncated_is_never_dialed(fixture: Fixture) -> None:
     fixture.change(Membership.of(voters=[1, 2, 3], learners=[4]))
-    fixture.take_back()
+    fixture.truncate_change()
     fixture.peering.connect_new_members()
     fixture.peering.drop_removed_links()
     assert set(fixture.links.members) == {2, 3}
@@ -412,7 +410,7 @@ def test_member_whose_addition_is_truncated_is_never_dialed(fixture: Fixture) ->
 
 def test_bootstrap_member_dials_only_after_first_entry_is_durable() -> None:
     """If it crashed earlier, it would bootstrap again and strand any member that had already joined."""
-    core = StandInCore()
+    core = FakeCore()
     core.before = Membership.of(())
     core.config_index, core.persisted_index, core.commit_index = 1, 0, 0
     fixture = Fixture(core=core)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 import pytest
-from tests.unit.server.ensemble.fakes import RecordingLinks, StandInCore
+from tests.unit.server.ensemble.fakes import FakeCore, RecordingLinks
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.server import limits
@@ -35,7 +35,7 @@ class Fixture:
 
     def __init__(self) -> None:
         self.engine = ReconfigEngine()
-        self.core = StandInCore()
+        self.core = FakeCore()
         self.core.follow(2, term=5)
         self.core.config_index = 3
         self.links = RecordingLinks()

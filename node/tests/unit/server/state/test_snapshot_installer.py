@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 from tests.unit.server.ensemble.fakes import (
-    HandLoop,
+    FakeCore,
+    FakeLogWriter,
+    ManualLoop,
     RecordingLinks,
-    StandInCore,
-    StandInWriter,
 )
 
 from harness.memory_nodes import FakeClock
@@ -24,7 +24,7 @@ MAJORITY = frozenset({2, 3})
 
 
 def meta_of(index: int) -> SnapshotMeta:
-    core = StandInCore()
+    core = FakeCore()
     return SnapshotMeta(index, 1, 5, core.membership.encode(), b"c" * 16, installed=True)
 
 
@@ -32,11 +32,11 @@ class Fixture:
     """An installer. This class also acts as its fake driver, apply queue, clients, snapshot store and engine."""
 
     def __init__(self) -> None:
-        self.core = StandInCore()
-        self.writer = StandInWriter()
+        self.core = FakeCore()
+        self.writer = FakeLogWriter()
         self.clock = FakeClock()
         self.links = RecordingLinks()
-        self.loop = HandLoop()
+        self.loop = ManualLoop()
         self.on_kept: Callable[[BaseException | None], None]
         self.suspended: list[str] = []
         self.loaded: list[SnapshotMeta] = []
