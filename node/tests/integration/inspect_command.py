@@ -7,9 +7,9 @@ from pathlib import Path
 INSPECT_DEADLINE_S = 30
 
 
-def run_inspect(folder: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+def run_inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(
-        [sys.executable, "-m", "raftkeeper", "data", "inspect", str(folder), *options],
+        [sys.executable, "-m", "raftkeeper", "data", "inspect", str(directory), *options],
         capture_output=True,
         text=True,
         check=False,

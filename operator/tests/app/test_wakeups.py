@@ -33,8 +33,8 @@ async def test_owned_object_change_wakes_its_cluster_across_watch_restarts(
         api.put(pod("mine", "c"))
         await asyncio.wait_for(event.wait(), 20)
         event.clear()
-        refusal = ApiError(410, "Expired", "too old")
-        api.faults.append(lambda method, path: refusal)
+        expired = ApiError(410, "Expired", "too old")
+        api.faults.append(lambda method, path: expired)
         api.drop_watches()
         for _ in range(500):
             if b"watch_restarts_total{" in metrics.page():

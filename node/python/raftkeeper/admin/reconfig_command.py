@@ -257,19 +257,19 @@ class ReconfigCommand:
         """Add or update a member to match `server`, and return the resulting config index."""
         if known is None:
             new = NewMember(server.address, priority=server.priority)
-            answer = await self._changes.add_learner(
+            result = await self._changes.add_learner(
                 new, index, cluster_id=self._cluster_id, timeout_s=TIMEOUT_S
             )
-            if answer["member_id"] != server.id:
-                raise ReconfigError(f"this node is already member {answer['member_id']}")
+            if result["member_id"] != server.id:
+                raise ReconfigError(f"this node is already member {result['member_id']}")
         elif known.address != server.address or server.priority not in {None, known.priority}:
             details: dict[str, Any] = {"address": server.address}
             if server.priority is not None:
                 details["priority"] = server.priority
-            answer = await self._changes.update(server.id, index, details, timeout_s=TIMEOUT_S)
+            result = await self._changes.update(server.id, index, details, timeout_s=TIMEOUT_S)
         else:
             return index
-        return int(answer["config_index"])
+        return int(result["config_index"])
 
     async def _wait_for_catch_up(self, voters: set[int]) -> None:
         """Wait for the future voters to catch up. On timeout they remain learners for a retry."""

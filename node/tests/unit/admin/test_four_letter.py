@@ -28,9 +28,9 @@ COMMAND_CONNECTION = " /10.0.0.9:4000[0](queued=0,recved=1,sent=0)\n"
 
 def run_command(word: str) -> str:
     """Return the output of a command on a node with fixed metrics."""
-    answer = FourLetter(build_view()).execute(word.encode(), "10.0.0.9:4000")
-    assert answer is not None
-    return "".join(answer)
+    output = FourLetter(build_view()).execute(word.encode(), "10.0.0.9:4000")
+    assert output is not None
+    return "".join(output)
 
 
 def test_whitelist_setting_lists_exactly_the_implemented_commands() -> None:
@@ -139,8 +139,8 @@ def test_conf_of_a_member_ends_with_the_membership() -> None:
     view = build_view()
     config = b"server.1=a:2888:3888:participant;a:2181\nversion=7"
     cast("Any", view.parts).driver.reconfigs.config = config
-    answer = FourLetter(view).execute(b"conf") or ""
-    assert answer.endswith(f"\nmembership: \n{config.decode()}")
+    output = FourLetter(view).execute(b"conf") or ""
+    assert output.endswith(f"\nmembership: \n{config.decode()}")
 
 
 @pytest.mark.parametrize(
@@ -159,8 +159,8 @@ def test_crst_and_srst_reset_statistics(word: str, output: str, scope: str) -> N
 
 @pytest.mark.parametrize("word", ["wchc", "stmk"])
 def test_disabled_or_unsupported_command_gets_the_whitelist_message(word: str) -> None:
-    answer = FourLetter(build_view(whitelist="srvr")).execute(word.encode())
-    assert answer == f"{word} is not executed because it is not in the whitelist.\n"
+    output = FourLetter(build_view(whitelist="srvr")).execute(word.encode())
+    assert output == f"{word} is not executed because it is not in the whitelist.\n"
 
 
 def test_unknown_bytes_are_not_treated_as_a_command() -> None:

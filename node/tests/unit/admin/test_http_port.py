@@ -40,7 +40,7 @@ class Served:
         self.clients: list[socket.socket] = []
 
     async def _respond(self, _request: web.Request) -> web.Response:
-        return web.Response(text="answer")
+        return web.Response(text="ok")
 
     async def _wait(self, _request: web.Request) -> web.Response:
         self.waiting.put_nowait(None)
@@ -86,7 +86,7 @@ async def test_oldest_idle_connection_is_evicted_before_busy_ones(served: Served
     busy = await served.connect(SLOW)
     await served.waiting.get()
     idle = [await served.connect() for _ in range(2)]
-    assert await receive(await served.connect(QUICK)) == b"answer"
+    assert await receive(await served.connect(QUICK)) == b"ok"
     assert await receive(idle[0]) == b""
     assert served.view.http_connections_evicted == 1
     served.may_respond.set()
@@ -114,7 +114,7 @@ async def test_unauthenticated_requests_cannot_lock_out_a_probe(
     for _ in range(3):
         busy.append(await served.connect(SLOW))
         await served.waiting.get()
-    assert await receive(await served.connect(QUICK)) == b"answer"
+    assert await receive(await served.connect(QUICK)) == b"ok"
     assert await receive(busy[0]) == b""
     served.may_respond.set()
     assert [await receive(client) for client in busy[1:]] == [b"late"] * 2
@@ -144,7 +144,7 @@ async def test_connection_limit_includes_pending_tls_handshakes(
     client.check_hostname = False
     reader, writer = await asyncio.open_connection(*served.address, ssl=client)
     writer.write(QUICK)
-    assert (await reader.read(4096)).endswith(b"answer")
+    assert (await reader.read(4096)).endswith(b"ok")
     writer.close()
     await served.stop()
 
@@ -158,13 +158,13 @@ async def test_flood_evicts_only_its_own_connections_and_their_work(served: Serv
     assert {await receive(client) for client in flood[:-2]} == {b""}
     assert scheduler.waiting_count <= 2 * limits.HTTP_CONNECTIONS_MAX
     scheduler.resume(Lane.ADMIN)
-    assert await receive(other) == b"answer"
+    assert await receive(other) == b"ok"
 
 
 async def test_half_closed_client_receives_its_response(served: Served) -> None:
     client = await served.connect(QUICK)
     client.shutdown(socket.SHUT_WR)
-    assert [await receive(client), await receive(client)] == [b"answer", b""]
+    assert [await receive(client), await receive(client)] == [b"ok", b""]
 
 
 async def test_input_is_parsed_in_bounded_steps() -> None:
@@ -215,9 +215,7 @@ async def test_wildcard_listener_accepts_any_host() -> None:
     served.sock.close()
     served.address = ("127.0.0.1", sock.getsockname()[1])
     await served.port.start(sock)
-    assert (
-        await receive(await served.connect(QUICK.replace(b"localhost", b"keeper.svc"))) == b"answer"
-    )
+    assert await receive(await served.connect(QUICK.replace(b"localhost", b"keeper.svc"))) == b"ok"
     await served.stop()
 
 
@@ -225,7 +223,7 @@ async def test_short_request_overtakes_long_input(served: Served) -> None:
     """This holds even if both come from the same address."""
     served.view.scheduler.pause(Lane.HTTP_BULK_INPUT)
     await served.connect(SLOW * 100)
-    assert await receive(await served.connect(QUICK)) == b"answer"
+    assert await receive(await served.connect(QUICK)) == b"ok"
     assert served.waiting.empty()
     served.view.scheduler.resume(Lane.HTTP_BULK_INPUT)
     await served.waiting.get()

@@ -222,7 +222,7 @@ class RecordingLinks:
         self.eligibility: list[tuple[int, int, str]] = []
         self.digests: list[tuple[int, int, int, int]] = []
         self.asks: list[tuple[int, int, bytes]] = []
-        self.answers: list[tuple[int, int, int, int]] = []
+        self.responses: list[tuple[int, int, int, int]] = []
         self.dropped: list[int] = []
         self.fetches: list[int] = []
         self.covered: list[int] = []
@@ -262,7 +262,7 @@ class RecordingLinks:
         self.asks.append((to, number, body))
 
     def send_reconfig_result(self, to: int, number: int, error: int, config_index: int) -> None:
-        self.answers.append((to, number, error, config_index))
+        self.responses.append((to, number, error, config_index))
 
     def fetch_snapshot(self, sender: int, covers_index: int) -> None:
         self.fetches.append(sender)

@@ -16,7 +16,7 @@ class ReconfigEngine:
 
     def __init__(self) -> None:
         self.requests: list[tuple[int, bytes]] = []
-        self.answers: list[tuple[int, int]] = []
+        self.responses: list[tuple[int, int]] = []
         self.configs: list[bytes] = []
 
     def take_reconfigs(self) -> list[tuple[int, bytes]]:
@@ -24,7 +24,7 @@ class ReconfigEngine:
         return taken
 
     def complete_reconfig(self, conn: int, code: int, now_us: int) -> None:
-        self.answers.append((conn, code))
+        self.responses.append((conn, code))
 
     def set_config(self, data: bytes) -> None:
         self.configs.append(data)
@@ -67,41 +67,41 @@ def test_follower_responds_only_after_new_membership_arrives(fixture: Fixture) -
     assert fixture.links.asks == [(2, 1, b"join")]
     fixture.reconfigs.on_reconfig_result(2, 1, 0, 7)
     fixture.waiters.check()
-    assert fixture.engine.answers == []
+    assert fixture.engine.responses == []
     fixture.core.config_index = 7
     fixture.reconfigs.publish()
     fixture.waiters.check()
-    assert fixture.engine.answers == [(100, 0)]
+    assert fixture.engine.responses == [(100, 0)]
     assert fixture.executed == []
 
 
 def test_leader_rejection_is_returned_once(fixture: Fixture) -> None:
     fixture.request(b"join")
     fixture.reconfigs.on_reconfig_result(3, 1, 8, 0)
-    assert fixture.engine.answers == []
+    assert fixture.engine.responses == []
     fixture.reconfigs.on_reconfig_result(2, 1, 13, 0)
     fixture.reconfigs.on_reconfig_result(2, 1, 13, 0)
-    assert fixture.engine.answers == [(100, -13)]
+    assert fixture.engine.responses == [(100, -13)]
 
 
 def test_lost_link_or_timeout_reports_unknown_outcome(fixture: Fixture) -> None:
     fixture.request(b"a")
     fixture.reconfigs.link_lost(3)
-    assert fixture.engine.answers == []
+    assert fixture.engine.responses == []
     fixture.reconfigs.link_lost(2)
-    assert fixture.engine.answers == [(100, -14)]
+    assert fixture.engine.responses == [(100, -14)]
     fixture.request(b"b")
     fixture.reconfigs.tick()
-    assert len(fixture.engine.answers) == 1
+    assert len(fixture.engine.responses) == 1
     fixture.clock.us += int(limits.RECONFIG_TIMEOUT_S * 1_000_000)
     fixture.reconfigs.tick()
-    assert fixture.engine.answers[1:] == [(100, -14)]
+    assert fixture.engine.responses[1:] == [(100, -14)]
 
 
 def test_forwarded_requests_are_bounded(fixture: Fixture) -> None:
     fixture.request(*[b"x"] * (limits.RECONFIGS_FORWARDED_MAX + 1))
     assert len(fixture.links.asks) == limits.RECONFIGS_FORWARDED_MAX
-    assert [code for _, code in fixture.engine.answers] == [-14]
+    assert [code for _, code in fixture.engine.responses] == [-14]
 
 
 def test_leader_executes_forwarded_and_local_requests(fixture: Fixture) -> None:
@@ -110,13 +110,13 @@ def test_leader_executes_forwarded_and_local_requests(fixture: Fixture) -> None:
     (body, reply) = fixture.executed[0]
     fixture.core.config_index = 8
     reply(0)
-    assert (body, fixture.links.answers) == (b"join", [(3, 9, 0, 8)])
+    assert (body, fixture.links.responses) == (b"join", [(3, 9, 0, 8)])
     fixture.request(b"own")
     fixture.executed[1][1](-8)
-    assert fixture.engine.answers == [(100, -8)]
+    assert fixture.engine.responses == [(100, -8)]
 
 
 def test_follower_does_not_forward_a_forwarded_request(fixture: Fixture) -> None:
     fixture.reconfigs.on_reconfig_request(3, 9, b"join")
-    assert fixture.links.answers == [(3, 9, 14, 3)]
+    assert fixture.links.responses == [(3, 9, 14, 3)]
     assert fixture.executed == []
