@@ -128,7 +128,9 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
     node.kill()
     assert callable(corrupt)
     corrupt(node.directory / "data")
-    assert "the other members bring back" in run_inspect(node.directory / "data").stdout
+    assert (
+        "will be replicated from the other members" in run_inspect(node.directory / "data").stdout
+    )
     node.launch()
     wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
     (event,) = node.events("log.tail_lost")
