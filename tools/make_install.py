@@ -4,6 +4,7 @@ A test checks that the committed file is current, if Helm is installed.
 """
 
 import argparse
+import re
 import subprocess
 from pathlib import Path
 
@@ -11,7 +12,7 @@ ROOT = Path(__file__).parent.parent
 TARGET = ROOT / "install.yaml"
 NAMESPACE = "raftkeeper-system"
 HEADER = f"""\
-# Made by `make install-yaml` from charts/; do not edit. Everything that RaftKeeper's operator needs:
+# Generated from charts/ by `make install-yaml`. Do not edit. To install the RaftKeeper operator:
 #   kubectl apply --server-side -f install.yaml
 apiVersion: v1
 kind: Namespace
@@ -32,10 +33,10 @@ def render(helm: str) -> str:
         command = [helm, "template", release, f"charts/{chart}", "--namespace", NAMESPACE]
         made = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
         lines = [line.rstrip() for line in made.splitlines() if not line.startswith("# Source:")]
+        # Helm versions differ in the blank lines that they print between documents.
+        text = re.sub(r"\n+---\n", "\n---\n", "\n".join(lines))
         # kubectl applies these objects, so they must not be labeled as managed by Helm.
-        parts.append(
-            "\n".join(lines).replace("managed-by: Helm", "managed-by: kubectl").rstrip() + "\n"
-        )
+        parts.append(text.replace("managed-by: Helm", "managed-by: kubectl").rstrip() + "\n")
     return "".join(parts)
 
 
