@@ -1,7 +1,7 @@
-"""`make run NODES=3`: several nodes on this machine as one ensemble, until Ctrl-C.
+"""Run a local ensemble until Ctrl-C (`make run NODES=3`).
 
-For trying things out: kill one by its process id, which is printed, and start all again to bring it
-back. Their lines go to standard error with the member's number before them.
+Prints each node's PID, so that you can kill one to try out a failover. The nodes' logs go to
+standard error, prefixed with the member ID.
 """
 
 import argparse
@@ -12,24 +12,24 @@ import threading
 from pathlib import Path
 from typing import IO
 
-# From the first client port on: two ensembles with different ports have nothing in common.
-PEER_PORT_BEYOND = 2888 - 2181
-HTTP_PORT_BEYOND = 8080 - 2181
-ADMIN_PORT_BEYOND = 8090 - 2181
+# Offsets from the first client port, so that ensembles on different ports do not collide.
+PEER_PORT_OFFSET = 2888 - 2181
+HTTP_PORT_OFFSET = 8080 - 2181
+ADMIN_PORT_OFFSET = 8090 - 2181
 NODES_MAX = 9
 
 
 def main() -> int:
-    """Starts the nodes and waits for them; the highest of their exit codes."""
+    """Start the nodes, wait for them, and return the highest exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=3, choices=range(1, NODES_MAX + 1))
-    parser.add_argument("--port", type=int, default=2181, help="client port of the first")
+    parser.add_argument("--port", type=int, default=2181, help="client port of the first node")
     parser.add_argument("--data", type=Path, default=Path("data"))
-    arguments, more = parser.parse_known_args()
+    arguments, server_flags = parser.parse_known_args()
     first = arguments.port
     numbers = range(1, arguments.nodes + 1)
-    peer_port, http_port = first + PEER_PORT_BEYOND, first + HTTP_PORT_BEYOND
-    admin_port = first + ADMIN_PORT_BEYOND
+    peer_port, http_port = first + PEER_PORT_OFFSET, first + HTTP_PORT_OFFSET
+    admin_port = first + ADMIN_PORT_OFFSET
     members = ",".join(f"{number}=127.0.0.1:{peer_port + number - 1}" for number in numbers)
     token_file = make_secret(arguments.data / "admin.token")
     secret_file = make_secret(arguments.data / "peer.secret")
@@ -44,7 +44,7 @@ def main() -> int:
         command += ["--admin-token-file", str(token_file)]
         command += ["--peer-secret-file", str(secret_file)]
         command += ["--ensemble-members", members, "--ensemble-member", str(number)]
-        command += ["--ensemble-bootstrap", "true", "--log-format", "console", *more]
+        command += ["--ensemble-bootstrap", "true", "--log-format", "console", *server_flags]
         process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
         print(f"node {number}: 127.0.0.1:{first + number - 1}, process {process.pid}")
         threading.Thread(target=relay, args=(number, process.stderr), daemon=True).start()
@@ -52,7 +52,7 @@ def main() -> int:
     print("clients: " + ",".join(f"127.0.0.1:{first + number - 1}" for number in numbers))
     endpoints = ",".join(f"127.0.0.1:{admin_port + number - 1}" for number in numbers)
     tool = Path(sys.executable).with_name("raftkeeper")
-    print(f"{tool} admin --endpoints {endpoints} --token-file {token_file} status", flush=True)
+    print(f"{tool} member list --endpoints {endpoints} --token-file {token_file}", flush=True)
 
     def stop(*_: object) -> None:
         for process in processes:
@@ -65,7 +65,7 @@ def main() -> int:
 
 
 def make_secret(file: Path) -> Path:
-    """One for all nodes, the same at the next start."""
+    """Create a secret file unless it exists, and return its absolute path."""
     file.parent.mkdir(parents=True, exist_ok=True)
     if not file.exists():
         command = [sys.executable, "-m", "raftkeeper", "secret", "create", str(file)]
@@ -74,7 +74,7 @@ def make_secret(file: Path) -> Path:
 
 
 def relay(number: int, lines: IO[str] | None) -> None:
-    """A node's lines, told apart."""
+    """Copy a node's log lines to standard error, prefixed with its member ID."""
     for line in lines or ():
         sys.stderr.write(f"{number} | {line}")
 

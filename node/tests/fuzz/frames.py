@@ -7,7 +7,7 @@ from itertools import product
 
 from tests.unit.server.peers.test_codec import ON_THE_WIRE, read
 from tests.unit.server.peers.test_handshake import DISKS, hello, member
-from tests.unit.server.sasl.test_digest_md5 import USERS, answer
+from tests.unit.server.sasl.test_digest_md5 import USERS, client_response
 from tests.unit.test_engine_bindings import Node
 
 from raftkeeper._engine import frame_body
@@ -96,7 +96,7 @@ def run_sasl(data: bytes) -> None:
 
 def sasl_seeds() -> Iterator[bytes]:
     for user, password in USERS.items():
-        yield answer(PasswordExchange(USERS.get, "nonce"), user, password)
+        yield client_response(PasswordExchange(USERS.get, "nonce"), user, password)
 
 
 def run_handshake(data: bytes) -> None:

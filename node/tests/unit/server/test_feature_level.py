@@ -12,7 +12,7 @@ from raftkeeper.server.ensemble.feature_level import (
 
 def test_levels_are_consecutive() -> None:
     assert sorted(LEVELS) == list(range(1, FEATURE_LEVEL + 1))
-    assert LOWEST_LEVEL == max(FEATURE_LEVEL - 1, 1)
+    assert max(FEATURE_LEVEL - 1, 1) == LOWEST_LEVEL
 
 
 def test_only_adjacent_releases_are_compatible() -> None:
