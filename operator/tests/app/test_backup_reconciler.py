@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tests.decide.states import leaderless, well
+from tests.decide.states import healthy_cluster, leaderless
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
@@ -32,7 +32,7 @@ def observation(
     change: Callable[[ClusterContext], ClusterContext] = lambda it: it,
 ) -> Observation:
     cluster = change(make_cluster())
-    observed = state or well()
+    observed = state or healthy_cluster()
     # Use a fixed time that is consistent with the objects' timestamps.
     observed = replace(observed, now_ms=1_900_000_000_000)
     return Observation(observed, {"metadata": {}}, cluster, build_pod_template(cluster), Objects())
@@ -141,7 +141,7 @@ async def test_existing_job_is_adopted_after_a_crash(api: FakeApi, kube: Kube) -
 
 async def test_backup_stays_pending_without_a_leader(api: FakeApi, kube: Kube) -> None:
     put_backup(api)
-    await reconcile_backups(kube, observation(leaderless(well())))
+    await reconcile_backups(kube, observation(leaderless(healthy_cluster())))
     found = await status(kube)
     assert found["phase"] == "Pending"
     assert "no leader" in found["message"]

@@ -140,7 +140,7 @@ def empty(**desired: Any) -> ObservedState:
     return ObservedState(NOW, "uid-x", "x", "ns", 1, make_desired(**desired))
 
 
-def well(**desired: Any) -> ObservedState:
+def healthy_cluster(**desired: Any) -> ObservedState:
     """Return a healthy, reconciled cluster named x, led by member 1."""
     state = empty(**desired)
     sizes = stateful_set_sizes("x", state.desired)
@@ -285,6 +285,6 @@ def leaderless(state: ObservedState, since_ms: int = LONG_AGO) -> ObservedState:
 
 def unreachable(**volume: object) -> ObservedState:
     """Return a cluster in which x-1 cannot run because the node that holds its volume was deleted."""
-    state = break_pod(well(), "x-1")
+    state = break_pod(healthy_cluster(), "x-1")
     state = change_pod(state, "x-1", unschedulable="no node", problem="")
     return change_volume(state, "data-x-1", **{"lost": True, "lost_since_ms": LONG_AGO, **volume})

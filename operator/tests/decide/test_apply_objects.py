@@ -9,9 +9,9 @@ from tests.decide.states import (
     change_member,
     change_stateful_set,
     drop_member,
+    healthy_cluster,
     leaderless,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.apply_objects import reconcile_budget
@@ -27,7 +27,9 @@ from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBu
 
 
 def test_unwanted_object_is_deleted() -> None:
-    state = replace(well(), drifted=(DriftedObject("ServiceMonitor", "x", unwanted=True),))
+    state = replace(
+        healthy_cluster(), drifted=(DriftedObject("ServiceMonitor", "x", unwanted=True),)
+    )
     plan = decide(state)
     assert plan.action == ApplyObject("ServiceMonitor", "x", unwanted=True)
     assert "no longer needed" in plan.message
@@ -38,17 +40,17 @@ def test_message_distinguishes_missing_from_modified_objects() -> None:
         (DriftedObject("Service", "x", missing=True), "Service x is missing"),
         (DriftedObject("Service", "x"), "Service x differs from the spec"),
     ):
-        assert decide(replace(well(), drifted=(resource,))).message == words
+        assert decide(replace(healthy_cluster(), drifted=(resource,))).message == words
     unmade = Certificate("x-tls", 0, 0, covers_all=False)
-    message = decide(replace(well(), certificates=(unmade,))).message
+    message = decide(replace(healthy_cluster(), certificates=(unmade,))).message
     assert "is missing or invalid" in message
     assert "DNS names" not in message
 
 
 def test_outdated_stateful_set_is_updated() -> None:
-    assert decide(change_stateful_set(well(), "x", current=False)).action == UpdateStatefulSet(
-        "x", "rv-x"
-    )
+    assert decide(
+        change_stateful_set(healthy_cluster(), "x", current=False)
+    ).action == UpdateStatefulSet("x", "rv-x")
 
 
 @pytest.mark.parametrize(("renew_ms", "covers"), [(NOW, True), (NOW + 1, False)])
@@ -57,13 +59,13 @@ def test_certificate_is_renewed_when_due_or_missing_a_name(renew_ms: int, covers
         Certificate("x-ca", NOW + 1, NOW + 9),
         Certificate("x-tls", renew_ms, NOW + 9, covers_all=covers),
     )
-    plan = decide(replace(well(), certificates=certificates))
+    plan = decide(replace(healthy_cluster(), certificates=certificates))
     assert plan.action == RenewCertificate("x-tls")
 
 
 @pytest.mark.parametrize(("voters", "stay"), [(1, 0), (2, 2), (3, 2), (5, 4), (9, 8)])
 def test_budget_allows_at_most_one_eviction(voters: int, stay: int) -> None:
-    state = replace(well(replicas=9), budget=None)
+    state = replace(healthy_cluster(replicas=9), budget=None)
     for member_id in range(voters + 1, 10):
         state = drop_member(state, member_id)
     plan = reconcile_budget(Facts(state))
@@ -72,31 +74,31 @@ def test_budget_allows_at_most_one_eviction(voters: int, stay: int) -> None:
 
 
 def test_budget_blocks_drain_of_a_single_member_if_configured() -> None:
-    state = want(well(replicas=1), allow_single_node_drain=False)
+    state = want(healthy_cluster(replicas=1), allow_single_node_drain=False)
     assert decide(state).action == SetDisruptionBudget(1, "rv-budget")
 
 
 def test_learners_do_not_count_in_the_budget() -> None:
-    state = change_member(well(replicas=5), 3, role="learner")
+    state = change_member(healthy_cluster(replicas=5), 3, role="learner")
     plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(3, "rv-budget")
 
 
 def test_budget_is_unchanged_without_a_leader() -> None:
-    state = replace(leaderless(well()), budget=DisruptionBudget(1, 0))
+    state = replace(leaderless(healthy_cluster()), budget=DisruptionBudget(1, 0))
     assert decide(state).action is None
 
 
 def test_budget_is_deleted_when_disabled() -> None:
-    state = want(well(), pod_disruption_budget=False)
+    state = want(healthy_cluster(), pod_disruption_budget=False)
     assert decide(state).action == SetDisruptionBudget(None, "rv-budget")
     assert decide(replace(state, budget=None)).reason == "Reconciled"
 
 
 def test_budget_is_lowered_only_when_the_change_is_committed() -> None:
     """The outgoing voters are needed to commit the change."""
-    state = replace(drop_member(well(), 3), budget=DisruptionBudget(3, 0, "1"))
+    state = replace(drop_member(healthy_cluster(), 3), budget=DisruptionBudget(3, 0, "1"))
     plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(2, "1")

@@ -8,8 +8,8 @@ from tests.decide.states import (
     NOW,
     change_node,
     change_stateful_set,
+    healthy_cluster,
     want,
-    well,
 )
 from tests.decide.test_repair import lost
 
@@ -38,7 +38,7 @@ POLICY, MONITOR = (
     DriftedObject("ServiceMonitor", "x", missing=True),
 )
 OLD = Certificate("x-tls", NOW - 1, NOW + 1)
-ZONES = well(zones=("a", "b", "c"))
+ZONES = healthy_cluster(zones=("a", "b", "c"))
 
 
 def with_backoff(state: ObservedState, *actions: Action) -> ObservedState:
@@ -48,13 +48,13 @@ def with_backoff(state: ObservedState, *actions: Action) -> ObservedState:
 
 def test_certificates_are_renewed_before_objects_are_applied() -> None:
     """Otherwise an object that is always rejected would let the certificates expire."""
-    state = replace(well(), drifted=(POLICY,), certificates=(OLD,))
+    state = replace(healthy_cluster(), drifted=(POLICY,), certificates=(OLD,))
     assert decide(state).action == RenewCertificate("x-tls")
 
 
 def test_object_in_backoff_does_not_block_other_actions() -> None:
     state = with_backoff(
-        replace(well(), drifted=(POLICY, MONITOR)), ApplyObject("NetworkPolicy", "x")
+        replace(healthy_cluster(), drifted=(POLICY, MONITOR)), ApplyObject("NetworkPolicy", "x")
     )
     assert decide(state).action == ApplyObject("ServiceMonitor", "x")
     state = replace(state, drifted=(POLICY,))
@@ -70,14 +70,16 @@ def test_object_in_backoff_does_not_block_other_actions() -> None:
 
 def test_waiting_plan_takes_precedence_over_backoff() -> None:
     """The drain timeout is measured from the plan's reason, so that reason must stay stable."""
-    state = want(well(replicas=5), replicas=3)
+    state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
     plan = decide(with_backoff(state, SetDisruptionBudget(4)))
     assert (plan.action, plan.reason) == (None, "DrainingClients")
 
 
 def test_certificate_in_backoff_does_not_block_other_actions() -> None:
-    state = replace(well(), drifted=(POLICY,), certificates=(replace(OLD, name="x-ca"), OLD))
+    state = replace(
+        healthy_cluster(), drifted=(POLICY,), certificates=(replace(OLD, name="x-ca"), OLD)
+    )
     state = with_backoff(state, RenewCertificate("x-ca"))
     assert decide(state).action == RenewCertificate("x-tls")
     state = with_backoff(state, RenewCertificate("x-ca"), RenewCertificate("x-tls"))
@@ -97,7 +99,7 @@ def test_lost_volume_is_repaired_despite_a_name_conflict(
 ) -> None:
     result = decide(with_backoff(state, action))
     assert result.name == "AddLearner"
-    repaired = replace(state, pods=well().pods, ensemble=well().ensemble)
+    repaired = replace(state, pods=healthy_cluster().pods, ensemble=healthy_cluster().ensemble)
     assert decide(repaired).action == action
 
 
@@ -111,7 +113,7 @@ def test_stateful_set_in_backoff_does_not_block_scaling_other_zones() -> None:
 
 def test_rollout_waits_for_missing_but_not_for_modified_objects() -> None:
     configuration = DriftedObject("ConfigMap", "x-config-v2", missing=True)
-    state = want(replace(well(), drifted=(configuration,)), revision="v2")
+    state = want(replace(healthy_cluster(), drifted=(configuration,)), revision="v2")
     state = with_backoff(state, ApplyObject("ConfigMap", "x-config-v2"))
     assert decide(state).action is None
     half = change_stateful_set(state, "x", revision="v2")
@@ -122,18 +124,20 @@ def test_rollout_waits_for_missing_but_not_for_modified_objects() -> None:
 
 
 def test_first_pods_wait_for_network_policy_but_not_for_monitoring() -> None:
-    bare = replace(well(), stateful_sets=(), pods=(), volumes=(), ensemble=None, drifted=(MONITOR,))
+    bare = replace(
+        healthy_cluster(), stateful_sets=(), pods=(), volumes=(), ensemble=None, drifted=(MONITOR,)
+    )
     assert decide(bare).name == "CreateStatefulSet"
     closed = with_backoff(replace(bare, drifted=(POLICY,)), ApplyObject("NetworkPolicy", "x"))
     assert decide(closed).name != "CreateStatefulSet"
 
 
 def test_exclusive_rules_ignore_backoff() -> None:
-    bare = replace(well(), bootstrap=None)
+    bare = replace(healthy_cluster(), bootstrap=None)
     plan = decide(bare)
     assert isinstance(plan.action, CreateBootstrapConfig)
     assert decide(with_backoff(bare, plan.action)) == plan
-    kept = change_stateful_set(well(), "x", deletes_volumes=True)
+    kept = change_stateful_set(healthy_cluster(), "x", deletes_volumes=True)
     keep = RetainVolumes("x", "rv-x")
     assert decide(kept).action == keep
     assert decide(with_backoff(kept, keep)).reason == "Reconciled"
@@ -141,6 +145,6 @@ def test_exclusive_rules_ignore_backoff() -> None:
 
 
 def test_stateful_set_in_backoff_does_not_block_hibernation() -> None:
-    state = want(well(zones=("a", "b", "c")), hibernate=True)
+    state = want(healthy_cluster(zones=("a", "b", "c")), hibernate=True)
     result = with_backoff(state, ScaleStatefulSet("x-a", 0, ""))
     assert decide(result).action == ScaleStatefulSet("x-b", 0, "rv-x-b")

@@ -13,6 +13,7 @@ from tests.decide.states import (
     change_stateful_set,
     drop_pod,
     empty,
+    healthy_cluster,
     leaderless,
     make_node,
     make_pod,
@@ -20,7 +21,6 @@ from tests.decide.states import (
     make_volume,
     make_waiting,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.bootstrap import (
@@ -111,7 +111,7 @@ def test_adopted_cluster_starts_a_pod_for_every_volume() -> None:
 
 
 def test_stateful_set_for_a_new_zone_starts_empty_on_the_current_revision() -> None:
-    state = want(well(zones=("a", "b", "c")), zones=("a", "b", "d"), revision="v2")
+    state = want(healthy_cluster(zones=("a", "b", "c")), zones=("a", "b", "d"), revision="v2")
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
         "x-d", "d", 0, "v1", GIB
     )
@@ -119,36 +119,40 @@ def test_stateful_set_for_a_new_zone_starts_empty_on_the_current_revision() -> N
 
 def test_orphaned_pods_get_their_stateful_set_back() -> None:
     """This applies even if the spec no longer requires it, so that its members can be removed safely."""
-    state = want(replace(well(), stateful_sets=(make_stateful_set("x-a", 0),)), zones=("a",))
+    state = want(
+        replace(healthy_cluster(), stateful_sets=(make_stateful_set("x-a", 0),)), zones=("a",)
+    )
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
         "x", "", 3, "v1", GIB
     )
 
 
 def test_terminating_stateful_set_is_awaited() -> None:
-    plan = plan_of(create_stateful_sets(Facts(change_stateful_set(well(), "x", deleting=True))))
+    plan = plan_of(
+        create_stateful_sets(Facts(change_stateful_set(healthy_cluster(), "x", deleting=True)))
+    )
     assert (plan.action, plan.reason) == (None, "StatefulSetTerminating")
 
 
 def test_bootstrap_closes_once_a_leader_is_elected() -> None:
-    plan = plan_of(bootstrap_ensemble(Facts(replace(well(), bootstrap=OPEN))))
+    plan = plan_of(bootstrap_ensemble(Facts(replace(healthy_cluster(), bootstrap=OPEN))))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv")
 
 
 def test_adopted_ensemble_id_is_recorded() -> None:
-    plan = plan_of(bootstrap_ensemble(Facts(replace(well(), bootstrap=CLOSED))))
+    plan = plan_of(bootstrap_ensemble(Facts(replace(healthy_cluster(), bootstrap=CLOSED))))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv")
 
 
 def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
     """The order was deleted with the previous cluster, but older disks must still be fenced."""
-    state = change_ensemble(replace(well(), bootstrap=CLOSED), recovery_epoch=2)
+    state = change_ensemble(replace(healthy_cluster(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")
 
 
 def test_bootstrap_stays_open_without_a_leader() -> None:
-    assert bootstrap_ensemble(Facts(replace(leaderless(well()), bootstrap=OPEN))) is None
+    assert bootstrap_ensemble(Facts(replace(leaderless(healthy_cluster()), bootstrap=OPEN))) is None
 
 
 def test_retained_volume_is_adopted() -> None:
@@ -195,5 +199,5 @@ def test_pods_created_before_the_bootstrap_opened_are_restarted() -> None:
 
 
 def test_adoption_does_nothing_for_a_bootstrapped_or_new_cluster() -> None:
-    assert adopt_volumes(Facts(leaderless(well()))) is None
+    assert adopt_volumes(Facts(leaderless(healthy_cluster()))) is None
     assert adopt_volumes(Facts(empty())) is None

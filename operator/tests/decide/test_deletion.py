@@ -8,10 +8,10 @@ from tests.decide.states import (
     add_volume,
     change_stateful_set,
     change_volume,
+    healthy_cluster,
     leaderless,
     make_volume,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.plan import (
@@ -35,27 +35,29 @@ def owned_for_deletion(state: ObservedState) -> ObservedState:
 
 
 CASES = {
-    "deleted": replace(owned_for_deletion(leaderless(well())), deleting=True),
-    "paused": want(owned_for_deletion(well()), paused=True),
-    "hibernated": replace(want(owned_for_deletion(leaderless(well())), hibernate=True), pods=()),
-    "running": owned_for_deletion(well()),
+    "deleted": replace(owned_for_deletion(leaderless(healthy_cluster())), deleting=True),
+    "paused": want(owned_for_deletion(healthy_cluster()), paused=True),
+    "hibernated": replace(
+        want(owned_for_deletion(leaderless(healthy_cluster())), hibernate=True), pods=()
+    ),
+    "running": owned_for_deletion(healthy_cluster()),
     "no StatefulSet": replace(
-        owned_for_deletion(leaderless(well())), deleting=True, stateful_sets=()
+        owned_for_deletion(leaderless(healthy_cluster())), deleting=True, stateful_sets=()
     ),
 }
 
 
 def test_deletion_needs_no_leader() -> None:
-    assert decide(replace(leaderless(well()), deleting=True)).action == FinishDeletion()
+    assert decide(replace(leaderless(healthy_cluster()), deleting=True)).action == FinishDeletion()
 
 
 def test_retired_volumes_are_retained_by_default() -> None:
-    state = add_volume(well(), make_volume("x-3", 4, retired_ms=LONG_AGO))
+    state = add_volume(healthy_cluster(), make_volume("x-3", 4, retired_ms=LONG_AGO))
     assert decide(replace(state, deleting=True)).action == FinishDeletion()
 
 
 def test_delete_policy_deletes_retired_volumes() -> None:
-    state = with_owner_references(well(delete_volumes=True))
+    state = with_owner_references(healthy_cluster(delete_volumes=True))
     state = add_volume(state, make_volume("x-3", 4, retired_ms=LONG_AGO))
     state = replace(state, deleting=True)
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
@@ -65,7 +67,9 @@ def test_delete_policy_deletes_retired_volumes() -> None:
 
 def test_delete_policy_deletes_volumes_without_an_owner() -> None:
     """A StatefulSet does not own its volumes if Delete was set during hibernation."""
-    state = replace(want(leaderless(well()), delete_volumes=True, hibernate=True), deleting=True)
+    state = replace(
+        want(leaderless(healthy_cluster()), delete_volumes=True, hibernate=True), deleting=True
+    )
     assert decide(state).action == DeleteVolume("data-x-0", "uid-data-x-0")
     assert decide(with_owner_references(state)).action == FinishDeletion()
 
@@ -99,7 +103,11 @@ def test_retain_policy_updates_stateful_set_then_removes_owners(state: ObservedS
 def test_owners_are_removed_only_after_the_new_policy_is_observed() -> None:
     """Until then, the StatefulSet controller may add the owner reference again."""
     early = change_stateful_set(
-        owned_for_deletion(well()), "x", deletes_volumes=False, observed=False, resource_version="2"
+        owned_for_deletion(healthy_cluster()),
+        "x",
+        deletes_volumes=False,
+        observed=False,
+        resource_version="2",
     )
     assert decide(early).action == UpdateStatefulSet("x", "2")
     plan = decide(replace(early, deleting=True))
@@ -111,7 +119,7 @@ def test_owners_are_removed_only_after_the_new_policy_is_observed() -> None:
 
 
 def test_foreign_and_terminating_volumes_are_not_modified() -> None:
-    state = well()
+    state = healthy_cluster()
     former = frozenset({"uid-of-a-former-StatefulSet"})
     state = change_volume(state, "data-x-0", owner_uids=former, owned=False)
     state = change_volume(state, "data-x-1", owner_uids=former, terminating=True)
@@ -123,6 +131,6 @@ def test_foreign_and_terminating_volumes_are_not_modified() -> None:
 
 
 def test_delete_policy_keeps_owner_references() -> None:
-    state = want(owned_for_deletion(well()), delete_volumes=True, paused=True)
+    state = want(owned_for_deletion(healthy_cluster()), delete_volumes=True, paused=True)
     assert decide(state).reason == "Paused"
     assert decide(replace(state, deleting=True)).action == FinishDeletion()

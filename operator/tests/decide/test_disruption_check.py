@@ -6,8 +6,8 @@ from tests.decide.states import (
     change_node,
     change_pod,
     drop_member,
+    healthy_cluster,
     make_member,
-    well,
 )
 
 from raftkeeper_operator.decide.disruption_check import (
@@ -36,50 +36,52 @@ def removal(state: ObservedState, member_id: int) -> str:
 
 
 def test_healthy_ensemble_allows_a_disruption() -> None:
-    assert disruption(well()) == ""
+    assert disruption(healthy_cluster()) == ""
 
 
 def test_second_disruption_is_blocked_even_with_five_voters() -> None:
-    assert disruption(break_pod(well(replicas=5), "x-4")) == "not healthy: x-4 (member 5)"
+    assert (
+        disruption(break_pod(healthy_cluster(replicas=5), "x-4")) == "not healthy: x-4 (member 5)"
+    )
 
 
 def test_two_voters_allow_no_disruption() -> None:
-    assert "with two voters, both are required" in disruption(drop_member(well(), 3))
+    assert "with two voters, both are required" in disruption(drop_member(healthy_cluster(), 3))
 
 
 def test_terminating_pod_or_learner_blocks_disruption() -> None:
-    assert "x-2 is stopping" in disruption(change_pod(well(), "x-2", terminating=True))
+    assert "x-2 is stopping" in disruption(change_pod(healthy_cluster(), "x-2", terminating=True))
     learner = make_member(4, "x-3", "learner")
-    assert "learners are catching up: x-3" in disruption(add_member(well(), learner))
+    assert "learners are catching up: x-3" in disruption(add_member(healthy_cluster(), learner))
 
 
 def test_draining_voter_counts_as_healthy() -> None:
-    drained = change_node(change_pod(well(), "x-2", ready=False), "x-2", draining=True)
+    drained = change_node(change_pod(healthy_cluster(), "x-2", ready=False), "x-2", draining=True)
     assert disruption(drained) == ""
 
 
 def test_last_voter_is_never_removed() -> None:
-    assert removal(well(replicas=1), 1) == "it is the last voter"
+    assert removal(healthy_cluster(replicas=1), 1) == "it is the last voter"
 
 
 def test_removal_requires_a_healthy_majority() -> None:
-    assert removal(well(), 3) == ""
-    assert "not healthy: x-1" in removal(break_pod(well(replicas=5), "x-1"), 3)
-    two_down = break_pod(break_pod(well(replicas=5), "x-3"), "x-4")
+    assert removal(healthy_cluster(), 3) == ""
+    assert "not healthy: x-1" in removal(break_pod(healthy_cluster(replicas=5), "x-1"), 3)
+    two_down = break_pod(break_pod(healthy_cluster(replicas=5), "x-3"), "x-4")
     assert removal(two_down, 5) == ""
-    assert "too few healthy voters would remain" in removal(break_pod(well(), "x-2"), 2)
+    assert "too few healthy voters would remain" in removal(break_pod(healthy_cluster(), "x-2"), 2)
 
 
 def test_active_voter_is_not_removed_while_another_is_down() -> None:
-    unready = change_pod(break_pod(well(replicas=5), "x-3"), "x-4", ready=False)
+    unready = change_pod(break_pod(healthy_cluster(replicas=5), "x-3"), "x-4", ready=False)
     assert "not healthy: x-3" in removal(unready, 5)
 
 
 def test_promotion_requires_a_healthy_majority() -> None:
-    ensemble = well().ensemble
+    ensemble = healthy_cluster().ensemble
     assert ensemble is not None
-    assert allows_promotion(Facts(well()), ensemble)
-    two_down = break_pod(break_pod(well(), "x-1"), "x-2")
+    assert allows_promotion(Facts(healthy_cluster()), ensemble)
+    two_down = break_pod(break_pod(healthy_cluster(), "x-1"), "x-2")
     assert two_down.ensemble is not None
     assert not allows_promotion(Facts(two_down), two_down.ensemble)
     assert allows_promotion(Facts(two_down), two_down.ensemble, leaving=2)

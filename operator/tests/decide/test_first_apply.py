@@ -13,13 +13,13 @@ from tests.decide.states import (
     change_stateful_set,
     change_volume,
     empty,
+    healthy_cluster,
     make_node,
     make_pod,
     make_stateful_set,
     make_volume,
     make_waiting,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.plan import (
@@ -138,9 +138,9 @@ def test_empty_volume_of_the_wrong_class_is_replaced() -> None:
     [
         change_pod(stuck_pending(), "x-0", node=make_node(1)),
         change_volume(stuck_pending(), "data-x-0", member_id=1),
-        replace(stuck_pending(), ensemble=well().ensemble),
+        replace(stuck_pending(), ensemble=healthy_cluster().ensemble),
         replace(stuck_pending(), bootstrap=replace(CLOSED, cluster_id="c1")),
-        replace(stuck_pending(), previous=well().previous),
+        replace(stuck_pending(), previous=healthy_cluster().previous),
     ],
 )
 def test_nothing_is_recreated_after_any_sign_of_an_ensemble(bootstrapped: ObservedState) -> None:
@@ -169,7 +169,9 @@ def test_unbound_claims_with_pending_pods_are_kept() -> None:
 
 def test_bound_volume_is_adopted_regardless_of_its_class() -> None:
     state = replace(
-        change_node(well(), "x-0"),
-        volumes=tuple(replace(v, owned=False, storage_class="old") for v in well().volumes),
+        change_node(healthy_cluster(), "x-0"),
+        volumes=tuple(
+            replace(v, owned=False, storage_class="old") for v in healthy_cluster().volumes
+        ),
     )
     assert decide(want(state, data_class="new")).action == AdoptVolume("data-x-0", "uid-data-x-0")

@@ -7,28 +7,30 @@ from tests.decide.states import (
     LONG_AGO,
     add_volume,
     change_stateful_set,
+    healthy_cluster,
     leaderless,
     make_volume,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.plan import ScaleStatefulSet
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import PreviousStatus
 
-HIBERNATED = replace(change_stateful_set(leaderless(well(replicas=5)), "x", replicas=0), pods=())
+HIBERNATED = replace(
+    change_stateful_set(leaderless(healthy_cluster(replicas=5)), "x", replicas=0), pods=()
+)
 
 
 def test_hibernation_scales_all_stateful_sets_to_zero() -> None:
-    state = want(well(zones=("a", "b", "c")), hibernate=True)
+    state = want(healthy_cluster(zones=("a", "b", "c")), hibernate=True)
     stopped = change_stateful_set(state, "x-a", replicas=0)
     assert decide(state).action == ScaleStatefulSet("x-a", 0, "rv-x-a")
     assert decide(stopped).action == ScaleStatefulSet("x-b", 0, "rv-x-b")
 
 
 def test_cluster_is_hibernated_once_all_pods_are_gone() -> None:
-    state = want(change_stateful_set(well(), "x", replicas=0), hibernate=True)
+    state = want(change_stateful_set(healthy_cluster(), "x", replicas=0), hibernate=True)
     assert decide(state).reason == "Hibernating"
     assert decide(replace(state, pods=())).reason == "Hibernated"
 
@@ -44,5 +46,5 @@ def test_waking_without_a_status_counts_unretired_volumes() -> None:
 
 
 def test_manually_scaled_down_stateful_set_is_restored() -> None:
-    state = change_stateful_set(well(), "x", replicas=1)
+    state = change_stateful_set(healthy_cluster(), "x", replicas=1)
     assert decide(state).action == ScaleStatefulSet("x", 3, "rv-x")

@@ -9,9 +9,9 @@ from tests.decide.states import (
     change_member,
     change_node,
     change_pod,
+    healthy_cluster,
     leaderless,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -20,11 +20,11 @@ from raftkeeper_operator.decide.plan import TransferLeadership, UpdateMember
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState, TransferRequest
 
-ZONED = want(well(zones=("a", "b", "c")), leader_zones=("b",))
+ZONED = want(healthy_cluster(zones=("a", "b", "c")), leader_zones=("b",))
 
 
 def with_request(pod: str, state: ObservedState | None = None) -> ObservedState:
-    return replace(state or well(), transfer_request=TransferRequest("t1", pod))
+    return replace(state or healthy_cluster(), transfer_request=TransferRequest("t1", pod))
 
 
 def test_requested_transfer_targets_the_named_pod() -> None:
@@ -32,7 +32,7 @@ def test_requested_transfer_targets_the_named_pod() -> None:
 
 
 def test_request_without_a_target_picks_the_longest_log() -> None:
-    state = change_member(well(), 3, match_index=101)
+    state = change_member(healthy_cluster(), 3, match_index=101)
     assert decide(with_request("", state)).action == TransferLeadership(1, 3, 2, "t1")
 
 
@@ -41,21 +41,21 @@ def test_request_for_the_current_leader_is_acknowledged() -> None:
 
 
 def test_request_for_a_member_that_is_down_waits() -> None:
-    plan = decide(with_request("x-2", break_pod(well(), "x-2")))
+    plan = decide(with_request("x-2", break_pod(healthy_cluster(), "x-2")))
     assert (plan.action, plan.reason) == (None, "NoEligibleLeader")
 
 
 def test_request_waits_for_a_change_in_progress() -> None:
-    plan = decide(with_request("x-2", change_ensemble(well(), transferring=True)))
+    plan = decide(with_request("x-2", change_ensemble(healthy_cluster(), transferring=True)))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
 
 def test_request_without_a_leader_waits() -> None:
-    assert decide(with_request("x-2", leaderless(well()))).action is None
+    assert decide(with_request("x-2", leaderless(healthy_cluster()))).action is None
 
 
 def test_best_successor_prefers_zone_then_priority_then_log() -> None:
-    state = change_member(well(zones=("a", "b", "c")), 3, match_index=200)
+    state = change_member(healthy_cluster(zones=("a", "b", "c")), 3, match_index=200)
 
     def best(state: ObservedState) -> int:
         assert state.ensemble is not None
@@ -87,9 +87,9 @@ def test_leader_is_not_moved_unless_safe_and_useful() -> None:
 
 
 def test_member_zone_is_updated_from_its_pod() -> None:
-    state = change_member(well(zones=("a", "b", "c")), 2, zone="")
+    state = change_member(healthy_cluster(zones=("a", "b", "c")), 2, zone="")
     assert decide(state).action == UpdateMember(2, "b", 7)
-    assert decide(change_pod(well(), "x-1", zone="n")).action == UpdateMember(2, "n", 7)
+    assert decide(change_pod(healthy_cluster(), "x-1", zone="n")).action == UpdateMember(2, "n", 7)
 
 
 def test_leader_is_not_moved_to_an_outgoing_or_draining_member() -> None:

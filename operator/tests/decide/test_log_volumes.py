@@ -18,13 +18,13 @@ from tests.decide.states import (
     drop_pod,
     drop_volume,
     empty,
+    healthy_cluster,
     leaderless,
     make_log,
     make_node,
     make_stateful_set,
     make_volume,
     want,
-    well,
     with_logs,
     without_budget,
 )
@@ -49,7 +49,7 @@ UNREADY = {"ready": False, "ready_since_ms": 0, "unready_since_ms": NOW - 5_000}
 
 def half_lost(new: str) -> ObservedState:
     """Return a cluster in which one of x-1's two volumes was replaced, so its node reports corruption."""
-    state = change_pod(with_logs(well()), "x-1", **UNREADY)
+    state = change_pod(with_logs(healthy_cluster()), "x-1", **UNREADY)
     state = change_volume(state, f"{new}-x-1", member_id=0, cluster_id="")
     state = change_member(state, 2, active=False, caught_up=False)
     if new == "log":
@@ -94,7 +94,7 @@ def test_corrupt_volume_without_a_member_is_deleted() -> None:
 
 
 def test_slot_reports_its_least_healthy_volume() -> None:
-    state = with_logs(well())
+    state = with_logs(healthy_cluster())
     volume = Facts(state).volume_at(SLOT)
     assert volume is not None
     assert volume.name == "data-x-1"
@@ -107,7 +107,7 @@ def test_slot_reports_its_least_healthy_volume() -> None:
 
 
 def test_member_without_its_log_volume_is_lost() -> None:
-    state = leaderless(drop_pod(with_logs(well()), "x-1"))
+    state = leaderless(drop_pod(with_logs(healthy_cluster()), "x-1"))
     member = state.previous.members[1]
     assert why_lost(Facts(state), member) == ""
     assert why_lost(Facts(drop_volume(state, "log-x-1")), member) == "its volume is missing"
@@ -116,14 +116,14 @@ def test_member_without_its_log_volume_is_lost() -> None:
 
 
 def test_member_with_a_lost_log_volume_is_removed() -> None:
-    state = change_pod(with_logs(well()), "x-1", running=False, node=None, **UNREADY)
+    state = change_pod(with_logs(healthy_cluster()), "x-1", running=False, node=None, **UNREADY)
     state = change_member(state, 2, active=False, caught_up=False)
     state = change_pod(state, "x-1", unready_since_ms=LONG_AGO)
     assert decide(change_volume(state, "log-x-1", lost=True)).action == RemoveMember(2, 7)
 
 
 def with_leftover_volumes() -> ObservedState:
-    state = add_volume(with_logs(well()), make_volume("x-3", 4))
+    state = add_volume(with_logs(healthy_cluster()), make_volume("x-3", 4))
     return add_volume(state, make_log("x-3", 4))
 
 
@@ -143,7 +143,7 @@ def test_reusing_a_slot_deletes_both_old_volumes() -> None:
 
 
 def test_each_volume_is_expanded_to_its_own_size() -> None:
-    state = want(with_logs(well()), log_bytes=2 * GIB)
+    state = want(with_logs(healthy_cluster()), log_bytes=2 * GIB)
     assert decide(state).action == ExpandVolume("log-x-0", "uid-log-x-0", 2 * GIB)
     stuck = change_volume(state, "log-x-0", expandable=False)
     assert "storage.log.size" in decide(stuck).message
@@ -156,4 +156,4 @@ def test_each_volume_is_expanded_to_its_own_size() -> None:
 
 def test_cluster_without_log_volumes_is_reconciled() -> None:
     assert make_stateful_set("x", 3).log_bytes == 0
-    assert decide(well()).reason == "Reconciled"
+    assert decide(healthy_cluster()).reason == "Reconciled"

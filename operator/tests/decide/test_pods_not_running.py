@@ -11,10 +11,10 @@ from tests.decide.states import (
     change_stateful_set,
     change_volume,
     drop_member,
+    healthy_cluster,
     make_pod,
     make_volume,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -43,7 +43,7 @@ def crowded(**pod: object) -> ObservedState:
         unschedulable=SCHEDULER_MESSAGE,
         **pod,
     )
-    state = add_volume(add_pod(want(well(), replicas=5), waiting), make_volume("x-3", 0))
+    state = add_volume(add_pod(want(healthy_cluster(), replicas=5), waiting), make_volume("x-3", 0))
     state = change_stateful_set(state, "x", replicas=4)
     for name in ("x-0", "x-1", "x-2"):
         state = change_pod(state, name, scheduled_ms=LONG_AGO - 1_000)
@@ -80,7 +80,7 @@ def test_scale_up_resumes_after_the_storage_class_is_corrected() -> None:
 
 
 def test_unneeded_unschedulable_pod_is_ignored() -> None:
-    extra = change_pod(well(), "x-2", unschedulable="no", ready=False, ready_since_ms=0)
+    extra = change_pod(healthy_cluster(), "x-2", unschedulable="no", ready=False, ready_since_ms=0)
     unwanted = want(drop_member(extra, 3), replicas=1)
     assert pod_not_running(Facts(unwanted)) is None
     assert pod_not_running(Facts(extra)) is not None

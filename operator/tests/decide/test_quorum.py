@@ -12,11 +12,11 @@ from tests.decide.states import (
     drop_pod,
     drop_volume,
     empty,
+    healthy_cluster,
     leaderless,
     make_pod,
     make_waiting,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -25,7 +25,7 @@ from raftkeeper_operator.decide.quorum import evidence, majority_is_lost, why_un
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, ObservedState
 
-LEADERLESS = leaderless(well(), NOW - 1)
+LEADERLESS = leaderless(healthy_cluster(), NOW - 1)
 
 
 def test_recent_leader_loss_is_reported_as_an_election() -> None:
@@ -34,7 +34,7 @@ def test_recent_leader_loss_is_reported_as_an_election() -> None:
 
 
 def test_prolonged_election_suggests_checking_the_peer_port() -> None:
-    plan = decide(leaderless(well()))
+    plan = decide(leaderless(healthy_cluster()))
     assert plan.reason == "NoLeader"
     assert "peer port" in plan.message
 
@@ -84,18 +84,20 @@ def test_losing_two_of_three_disks_is_a_permanent_quorum_loss() -> None:
 
 def test_membership_never_changes_without_a_leader() -> None:
     for changes in ({"replicas": 5}, {"replicas": 1}, {"zones": ("a", "b")}, {"revision": "v2"}):
-        assert not isinstance(decide(want(leaderless(well()), **changes)).action, MembershipAction)
+        assert not isinstance(
+            decide(want(leaderless(healthy_cluster()), **changes)).action, MembershipAction
+        )
 
 
 def test_cluster_id_mismatch_blocks_all_actions() -> None:
-    plan = decide(change_ensemble(want(well(), replicas=5), cluster_id="other"))
+    plan = decide(change_ensemble(want(healthy_cluster(), replicas=5), cluster_id="other"))
     assert (plan.action, plan.reason) == (None, "ClusterIdMismatch")
 
 
 def test_bootstrap_plan_lists_what_each_pod_is_waiting_for() -> None:
     pods = (make_pod("x-0", make_waiting("l")), make_pod("x-1", None, problem="ErrImagePull"))
     members = "1=x-0.s,2=x-1.s,3=x-2.s"
-    stateful_sets = well().stateful_sets
+    stateful_sets = healthy_cluster().stateful_sets
     state = replace(
         empty(),
         bootstrap=BootstrapConfig(True, "rv", members),
@@ -111,5 +113,5 @@ def test_bootstrap_plan_lists_what_each_pod_is_waiting_for() -> None:
 
 
 def test_available_voter_is_not_listed_as_evidence() -> None:
-    assert why_unavailable(Facts(well()), well().pods[0]) == ""
+    assert why_unavailable(Facts(healthy_cluster()), healthy_cluster().pods[0]) == ""
     assert evidence(Facts(LEADERLESS)) == ()

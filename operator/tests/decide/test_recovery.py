@@ -13,12 +13,12 @@ from tests.decide.states import (
     drop_pod,
     drop_volume,
     empty,
+    healthy_cluster,
     leaderless,
     make_member,
     make_node,
     make_waiting,
     want,
-    well,
     without_budget,
 )
 
@@ -42,7 +42,7 @@ NEW = "c2"
 
 def lost() -> ObservedState:
     """Return a cluster in which three of five voters lost their disks. x-3 has a newer log than x-4."""
-    state = leaderless(well(replicas=5))
+    state = leaderless(healthy_cluster(replicas=5))
     state = drop_volume(drop_pod(state, "x-0"), "data-x-0")
     for name in ("x-1", "x-2"):
         state = change_pod(state, name, node=make_waiting(f"new-{name}"), ready=False)
@@ -105,14 +105,14 @@ def test_survivor_with_a_higher_term_beats_a_longer_log() -> None:
 
 
 def test_no_survivor_is_proposed_unless_majority_is_lost_and_a_voter_responds() -> None:
-    assert propose_survivor(Facts(well())) == ""
-    assert propose_survivor(Facts(leaderless(well()))) == ""
+    assert propose_survivor(Facts(healthy_cluster())) == ""
+    assert propose_survivor(Facts(leaderless(healthy_cluster()))) == ""
     alone = replace(lost(), pods=())
     assert propose_survivor(Facts(alone)) == ""
 
 
 def test_recovery_is_rejected_while_a_majority_can_return() -> None:
-    plan = decide(with_request(leaderless(well())))
+    plan = decide(with_request(leaderless(healthy_cluster())))
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
 
 
@@ -178,7 +178,7 @@ def test_each_epoch_triggers_at_most_one_recovery() -> None:
     done = with_request(lost())
     done = replace(done, previous=replace(done.previous, recovery_epoch=1))
     assert decide(done).reason == "PermanentQuorumLoss"
-    assert decide(with_request(well())).reason == "Reconciled"
+    assert decide(with_request(healthy_cluster())).reason == "Reconciled"
     assert decide(with_request(empty())).reason == "Bootstrapping"
     assert (
         decide(with_request(replace(empty(), bootstrap=lost().bootstrap))).name
@@ -187,13 +187,13 @@ def test_each_epoch_triggers_at_most_one_recovery() -> None:
 
 
 def test_epoch_set_while_there_is_a_leader_counts_as_completed() -> None:
-    facts = Facts(with_request(well(), epoch=3))
+    facts = Facts(with_request(healthy_cluster(), epoch=3))
     assert facts.recovered_epoch == 3
     later = with_request(lost(), epoch=3)
     later = replace(later, previous=replace(later.previous, recovery_epoch=3))
     assert decide(later).reason == "PermanentQuorumLoss"
     assert isinstance(decide(with_request(later, epoch=4)).action, StartRecovery)
-    in_progress = ordered(with_request(well(replicas=5), epoch=3))
+    in_progress = ordered(with_request(healthy_cluster(replicas=5), epoch=3))
     assert Facts(in_progress).recovered_epoch == 0
 
 

@@ -14,12 +14,12 @@ from tests.decide.states import (
     change_pod,
     change_volume,
     drop_volume,
+    healthy_cluster,
     make_member,
     make_node,
     make_waiting,
     unreachable,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.plan import (
@@ -36,7 +36,7 @@ UNREADY = {"ready": False, "ready_since_ms": 0, "unready_since_ms": LONG_AGO}
 
 def lost(state: ObservedState | None = None, pod: str = "x-1") -> ObservedState:
     """Replace member 2's disk with an empty one."""
-    state = change_pod(state or well(), pod, node=make_waiting("life-9"), **UNREADY)
+    state = change_pod(state or healthy_cluster(), pod, node=make_waiting("life-9"), **UNREADY)
     state = change_volume(state, f"data-{pod}", member_id=0, cluster_id="")
     return change_member(state, 2, active=False, caught_up=False)
 
@@ -53,7 +53,7 @@ def test_caught_up_learner_replaces_the_lost_voter_atomically() -> None:
 
 
 def test_only_one_disk_is_replaced_at_a_time() -> None:
-    state = lost(well(replicas=5))
+    state = lost(healthy_cluster(replicas=5))
     state = change_pod(state, "x-3", node=make_waiting("life-6"), **UNREADY)
     state = add_member(state, make_member(6, "x-3", "learner", caught_up=False))
     assert (decide(state).action, decide(state).target) == (None, "x-3")
@@ -70,7 +70,7 @@ def test_member_in_contact_with_the_leader_is_not_replaced() -> None:
 
 def test_lost_member_beyond_spec_replicas_is_removed_without_replacement() -> None:
     state = change_pod(
-        want(well(replicas=5), replicas=3), "x-4", node=make_waiting("life-9"), **UNREADY
+        want(healthy_cluster(replicas=5), replicas=3), "x-4", node=make_waiting("life-9"), **UNREADY
     )
     state = change_member(state, 5, active=False, caught_up=False)
     assert decide(state).action == RemoveMember(5, 7)
@@ -115,7 +115,9 @@ def test_member_is_kept_while_its_whole_zone_is_down() -> None:
 
 
 def test_member_with_a_corrupt_disk_is_removed() -> None:
-    corrupt = change_node(change_pod(well(), "x-1", **UNREADY), "x-1", corruption="bad CRC")
+    corrupt = change_node(
+        change_pod(healthy_cluster(), "x-1", **UNREADY), "x-1", corruption="bad CRC"
+    )
     corrupt = change_member(corrupt, 2, active=False, caught_up=False)
     assert decide(corrupt).action == RemoveMember(2, 7)
 
@@ -126,7 +128,7 @@ def test_member_is_kept_without_a_healthy_majority() -> None:
 
 
 def test_member_with_a_ready_pod_is_never_removed() -> None:
-    assert decide(change_volume(well(), "data-x-1", lost=True)).action is None
+    assert decide(change_volume(healthy_cluster(), "data-x-1", lost=True)).action is None
 
 
 def test_unknown_incarnation_is_not_treated_as_a_loss() -> None:

@@ -16,13 +16,13 @@ from tests.decide.states import (
     change_stateful_set,
     drop_member,
     drop_pod,
+    healthy_cluster,
     leaderless,
     make_member,
     make_node,
     make_pod,
     make_waiting,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -39,7 +39,7 @@ from raftkeeper_operator.observe.observed_state import (
 
 def rolling(*updated: str, base: ObservedState | None = None) -> ObservedState:
     """Return a healthy cluster whose StatefulSets and the given pods are on revision v2."""
-    state = want(base or well(), revision="v2")
+    state = want(base or healthy_cluster(), revision="v2")
     for stateful_set in state.stateful_sets:
         state = change_stateful_set(state, stateful_set.name, revision="v2")
     for name in updated:
@@ -60,7 +60,7 @@ def test_memory_alarm_does_not_block_a_rollout() -> None:
 
 
 def test_zones_are_rolled_one_at_a_time() -> None:
-    base = well(replicas=5, zones=("a", "b", "c"))
+    base = healthy_cluster(replicas=5, zones=("a", "b", "c"))
     assert decide(rolling(base=base)).action == EvictPod("x-a-1", "uid-x-a-1")
     assert decide(rolling("x-a-1", base=base)).action == EvictPod("x-b-1", "uid-x-b-1")
 
@@ -81,14 +81,14 @@ def test_rollout_waits_for_the_restarted_member_to_catch_up() -> None:
 
 
 def test_unready_draining_pod_does_not_block_the_rollout() -> None:
-    state = want(rolling("x-1", "x-2", "x-3", "x-4", base=well(replicas=5)), replicas=3)
+    state = want(rolling("x-1", "x-2", "x-3", "x-4", base=healthy_cluster(replicas=5)), replicas=3)
     state = change_node(state, "x-4", draining=True)
     state = change_pod(state, "x-4", ready=False, ready_since_ms=0)
     assert decide(break_pod(state, "x-0")).action == DeletePod("x-0", "uid-x-0")
 
 
 def test_recently_ready_draining_pod_blocks_the_rollout() -> None:
-    state = want(rolling("x-3", "x-4", base=well(replicas=5)), replicas=3)
+    state = want(rolling("x-3", "x-4", base=healthy_cluster(replicas=5)), replicas=3)
     state = change_node(state, "x-4", draining=True)
     state = change_pod(state, "x-4", ready_since_ms=NOW - 1_000)
     plan = roll_out(Facts(state))
@@ -121,7 +121,9 @@ def test_leadership_is_not_transferred_to_a_drained_member() -> None:
 
 
 def test_single_voter_is_restarted_despite_the_budget() -> None:
-    base = replace(well(replicas=1, allow_single_node_drain=False), budget=DisruptionBudget(1, 0))
+    base = replace(
+        healthy_cluster(replicas=1, allow_single_node_drain=False), budget=DisruptionBudget(1, 0)
+    )
     assert decide(rolling(base=base)).action == DeletePod("x-0", "uid-x-0")
 
 
@@ -237,13 +239,13 @@ def test_starting_pod_is_matched_to_its_member_by_name() -> None:
 
 
 def test_broken_pods_are_replaced_without_a_leader() -> None:
-    base = replace(leaderless(well()), bootstrap=BootstrapConfig(True, "rv", "1=x-0.s"))
+    base = replace(leaderless(healthy_cluster()), bootstrap=BootstrapConfig(True, "rv", "1=x-0.s"))
     state = break_pod(rolling(base=base), "x-1", "ImagePullBackOff")
     assert decide(state).action == DeletePod("x-1", "uid-x-1")
 
 
 def test_broken_pods_are_replaced_one_at_a_time() -> None:
-    state = break_pod(break_pod(rolling(base=leaderless(well())), "x-1"), "x-2")
+    state = break_pod(break_pod(rolling(base=leaderless(healthy_cluster())), "x-1"), "x-2")
     started = change_pod(state, "x-2", revision="v2", created_ms=NOW - 1_000)
     assert decide(started).action is None
     failed = change_pod(state, "x-2", revision="v2", created_ms=LONG_AGO)
@@ -252,12 +254,12 @@ def test_broken_pods_are_replaced_one_at_a_time() -> None:
 
 def test_running_pods_are_kept_while_they_may_be_serving() -> None:
     """A pod may be ready although the operator cannot reach it, or an election may be in progress."""
-    assert decide(rolling(base=leaderless(well()))).name != "DeletePod"
-    none_ready = rolling(base=leaderless(well(), NOW - 1_000))
+    assert decide(rolling(base=leaderless(healthy_cluster()))).name != "DeletePod"
+    none_ready = rolling(base=leaderless(healthy_cluster(), NOW - 1_000))
     for name in ("x-0", "x-1", "x-2"):
         none_ready = change_pod(none_ready, name, ready=False, ready_since_ms=0)
     assert decide(none_ready).name != "DeletePod"
-    timed_out = replace(none_ready, previous=leaderless(well()).previous)
+    timed_out = replace(none_ready, previous=leaderless(healthy_cluster()).previous)
     assert decide(timed_out).action == DeletePod("x-0", "uid-x-0")
 
 

@@ -2,7 +2,15 @@
 
 from dataclasses import replace
 
-from tests.decide.states import OPEN, break_pod, change_pod, empty, leaderless, want, well
+from tests.decide.states import (
+    OPEN,
+    break_pod,
+    change_pod,
+    empty,
+    healthy_cluster,
+    leaderless,
+    want,
+)
 from tests.decide.test_rollout import rolling
 
 from raftkeeper_operator.decide.plan import (
@@ -16,16 +24,16 @@ from raftkeeper_operator.observe.observed_state import Certificate, DriftedObjec
 
 
 def test_healthy_cluster_is_reconciled() -> None:
-    plan = decide(well())
+    plan = decide(healthy_cluster())
     assert (plan.action, plan.reason, plan.idle) == (None, "Reconciled", True)
 
 
 def test_healthy_multi_zone_cluster_is_reconciled() -> None:
-    assert decide(well(replicas=5, zones=("a", "b", "c"))).reason == "Reconciled"
+    assert decide(healthy_cluster(replicas=5, zones=("a", "b", "c"))).reason == "Reconciled"
 
 
 def test_shared_storage_stall_restarts_no_pod() -> None:
-    state = well()
+    state = healthy_cluster()
     for pod in state.pods:
         state = change_pod(state, pod.name, ready=False, unready_since_ms=1)
     for stalled in (state, leaderless(state), rolling(base=state)):
@@ -33,12 +41,12 @@ def test_shared_storage_stall_restarts_no_pod() -> None:
 
 
 def test_paused_cluster_is_not_modified() -> None:
-    plan = decide(want(well(), paused=True, replicas=5, revision="v2"))
+    plan = decide(want(healthy_cluster(), paused=True, replicas=5, revision="v2"))
     assert (plan.action, plan.reason) == (None, "Paused")
 
 
 def test_paused_cluster_can_be_deleted() -> None:
-    plan = decide(replace(want(well(), paused=True), deleting=True))
+    plan = decide(replace(want(healthy_cluster(), paused=True), deleting=True))
     assert plan.action == FinishDeletion()
 
 
@@ -51,27 +59,31 @@ def test_supporting_objects_are_created_before_pods() -> None:
     assert decide(unmade).action == RenewCertificate("x-tls")
     unwanted = replace(service, unwanted=True)
     assert decide(replace(state, drifted=(unwanted,))).name == "CreateStatefulSet"
-    orphans = replace(well(), stateful_sets=(), drifted=(service,))
+    orphans = replace(healthy_cluster(), stateful_sets=(), drifted=(service,))
     assert decide(orphans).name == "CreateStatefulSet"
 
 
 def test_drifted_objects_are_applied_after_scaling_and_before_rollout() -> None:
-    state = replace(want(well(), replicas=5), drifted=(DriftedObject("ServiceMonitor", "x"),))
+    state = replace(
+        want(healthy_cluster(), replicas=5), drifted=(DriftedObject("ServiceMonitor", "x"),)
+    )
     assert decide(state).name == "ScaleStatefulSet"
-    rolling = replace(want(well(), revision="v2"), drifted=(DriftedObject("ConfigMap", "x-v2"),))
+    rolling = replace(
+        want(healthy_cluster(), revision="v2"), drifted=(DriftedObject("ConfigMap", "x-v2"),)
+    )
     assert decide(rolling).name == "ApplyObject"
 
 
 def test_waiting_rule_does_not_block_later_rules() -> None:
-    state = want(break_pod(well(replicas=5), "x-4", "ImagePullBackOff"), revision="v2")
+    state = want(break_pod(healthy_cluster(replicas=5), "x-4", "ImagePullBackOff"), revision="v2")
     assert decide(state).name == "SetPodTemplate"
 
 
 def test_first_waiting_plan_is_reported() -> None:
-    state = want(leaderless(well()), revision="v1")
+    state = want(leaderless(healthy_cluster()), revision="v1")
     assert decide(change_pod(state, "x-1", ready=False)).reason == "NoLeader"
 
 
 def test_hibernation_is_exclusive() -> None:
-    plan = decide(want(well(), hibernate=True, replicas=5))
+    plan = decide(want(healthy_cluster(), hibernate=True, replicas=5))
     assert plan.action == ScaleStatefulSet("x", 0, "rv-x")

@@ -20,6 +20,7 @@ from tests.decide.states import (
     drop_member,
     drop_pod,
     drop_volume,
+    healthy_cluster,
     leaderless,
     make_member,
     make_node,
@@ -28,7 +29,6 @@ from tests.decide.states import (
     make_volume,
     make_waiting,
     want,
-    well,
     without_budget,
 )
 
@@ -57,8 +57,8 @@ from raftkeeper_operator.observe.observed_state import (
     PreviousStatus,
 )
 
-GROWING = want(well(), replicas=5)
-SHRINKING = want(well(replicas=5), replicas=3)
+GROWING = want(healthy_cluster(), replicas=5)
+SHRINKING = want(healthy_cluster(replicas=5), replicas=3)
 
 
 def newcomer(**changes: object) -> ObservedState:
@@ -83,10 +83,10 @@ def test_one_pod_is_added_at_a_time() -> None:
 
 
 def test_smallest_zone_gets_the_next_member() -> None:
-    state = want(well(zones=("a", "b", "c")), replicas=7)
+    state = want(healthy_cluster(zones=("a", "b", "c")), replicas=7)
     assert decide(state).action == ScaleStatefulSet("x-a", 2, "rv-x-a")
     state = change_stateful_set(
-        want(well(replicas=5, zones=("a", "b", "c")), replicas=7), "x", replicas=0
+        want(healthy_cluster(replicas=5, zones=("a", "b", "c")), replicas=7), "x", replicas=0
     )
     assert decide(state).action == ScaleStatefulSet("x-c", 2, "rv-x-c")
 
@@ -109,7 +109,7 @@ def test_retained_volume_blocks_only_its_own_stateful_set() -> None:
     assert decide(drop_volume(state, "data-x-3")).action == ScaleStatefulSet("x", 4, "rv-x")
     both = add_volume(state, make_volume("x-4", 5, retired_ms=LONG_AGO))
     assert decide(both).target == "data-x-3"
-    zones = want(well(zones=("a", "b", "c")), replicas=5, when_scaled=WhenScaled.RETAIN)
+    zones = want(healthy_cluster(zones=("a", "b", "c")), replicas=5, when_scaled=WhenScaled.RETAIN)
     zones = add_volume(zones, make_volume("x-a-1", 4, retired_ms=LONG_AGO))
     assert decide(zones).action == ScaleStatefulSet("x-b", 2, "rv-x-b")
 
@@ -166,7 +166,7 @@ def test_learner_is_promoted_once_caught_up_and_ready() -> None:
 
 def test_budget_is_raised_before_promotion() -> None:
     """Otherwise a node drain could evict one of two voters and break quorum."""
-    state = want(well(replicas=1), replicas=3)
+    state = want(healthy_cluster(replicas=1), replicas=3)
     state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
     state = add_member(state, make_member(2, "x-1", "learner"))
     state = add_volume(state, make_volume("x-1", 2))
@@ -274,11 +274,11 @@ def test_leader_transfers_to_a_remaining_member_before_removal() -> None:
 
 def test_leader_transfers_to_an_outgoing_member_if_none_remains() -> None:
     """This happens when all members move to other zones."""
-    state = want(well(replicas=5), zones=("a", "b", "c"), replicas=1)
+    state = want(healthy_cluster(replicas=5), zones=("a", "b", "c"), replicas=1)
     state = change_ensemble(state, leader_id=5)
     state = change_member(change_member(state, 5, role="leader"), 1, role="voter")
     stateful_sets = tuple(
-        change_stateful_set(well(zones=("a", "b", "c")), "x", replicas=0).stateful_sets
+        change_stateful_set(healthy_cluster(zones=("a", "b", "c")), "x", replicas=0).stateful_sets
     )
     empty_stateful_sets = tuple(replace(stateful_set, replicas=0) for stateful_set in stateful_sets)
     state = replace(state, stateful_sets=(*state.stateful_sets, *empty_stateful_sets))
@@ -286,7 +286,7 @@ def test_leader_transfers_to_an_outgoing_member_if_none_remains() -> None:
 
 
 def test_leader_without_a_successor_is_not_removed() -> None:
-    state = want(well(), replicas=1)
+    state = want(healthy_cluster(), replicas=1)
     state = change_ensemble(state, leader_id=3)
     state = change_member(change_member(state, 3, role="leader"), 1, role="voter")
     facts = Facts(state)
@@ -302,12 +302,12 @@ def test_incarnation_already_in_the_membership_is_not_added_again() -> None:
 
 
 def test_largest_zone_is_scaled_down_first() -> None:
-    state = want(well(replicas=5, zones=("a", "b", "c")), replicas=3)
+    state = want(healthy_cluster(replicas=5, zones=("a", "b", "c")), replicas=3)
     assert decide(state).action == DrainMember("x-a-1", "uid-x-a-1", 4)
 
 
 def test_unhealthy_member_is_removed_first() -> None:
-    state = want(well(replicas=5, zones=("a", "b", "c")), replicas=3)
+    state = want(healthy_cluster(replicas=5, zones=("a", "b", "c")), replicas=3)
     state = break_pod(state, "x-b-1")
     assert decide(state).action == RemoveMember(5, 7)
 
@@ -318,7 +318,7 @@ def test_healthy_member_is_not_removed_while_another_is_down() -> None:
 
 
 def test_moving_to_another_zone_adds_before_it_removes() -> None:
-    state = want(well(zones=("a", "b", "c")), zones=("a", "b", "d"))
+    state = want(healthy_cluster(zones=("a", "b", "c")), zones=("a", "b", "d"))
     assert decide(state).name == "CreateStatefulSet"
     stateful_set = replace(
         state.stateful_sets[0], name="x-d", zone="d", replicas=0, resource_version="rv-d"
@@ -333,7 +333,7 @@ def test_moving_to_another_zone_adds_before_it_removes() -> None:
 
 
 def test_canceled_scale_down_undrains_the_member() -> None:
-    state = change_node(well(), "x-2", draining=True)
+    state = change_node(healthy_cluster(), "x-2", draining=True)
     assert decide(state).action == UndrainMember("x-2", "uid-x-2", 3)
     assert decide(change_pod(state, "x-2", terminating=True)).name != "UndrainMember"
 
@@ -346,12 +346,15 @@ def test_canceled_scale_up_deletes_the_extra_pod() -> None:
 
 def test_externally_added_member_is_ignored() -> None:
     external = make_member(9, "elsewhere-0")
-    state = add_member(well(), replace(external, address="elsewhere-0.example.org:2888"))
+    state = add_member(healthy_cluster(), replace(external, address="elsewhere-0.example.org:2888"))
     assert decide(without_budget(state)).reason == "Reconciled"
 
 
 def test_empty_stateful_set_of_a_removed_zone_is_deleted() -> None:
-    state = replace(well(), stateful_sets=(*well().stateful_sets, make_stateful_set("x-d", 0)))
+    state = replace(
+        healthy_cluster(),
+        stateful_sets=(*healthy_cluster().stateful_sets, make_stateful_set("x-d", 0)),
+    )
     assert decide(state).action == DeleteStatefulSet("x-d", "uid-x-d", "rv-x-d")
     assert decide(leaderless(state, NOW - 1)).name != "DeleteStatefulSet"
     stopping = replace(state.pods[0], name="x-d-0", stateful_set="x-d", terminating=True)

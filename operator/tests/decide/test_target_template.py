@@ -13,12 +13,12 @@ from tests.decide.states import (
     change_pod,
     change_stateful_set,
     drop_member,
+    healthy_cluster,
     leaderless,
     make_member,
     make_node,
     make_waiting,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -36,7 +36,9 @@ from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 def stalled(**desired: object) -> ObservedState:
     """Return a cluster in which the first pod on revision v2 never becomes ready."""
-    state = change_stateful_set(want(well(), revision="v2", **desired), "x", revision="v2")
+    state = change_stateful_set(
+        want(healthy_cluster(), revision="v2", **desired), "x", revision="v2"
+    )
     state = replace(state, revisions=Revisions("v1", "", ("v1", "v2")))
     return break_pod(change_pod(state, "x-2", revision="v2"), "x-2", "ImagePullBackOff")
 
@@ -45,7 +47,7 @@ REJECTED = replace(stalled(), revisions=Revisions("v1", "v2", ("v1", "v2")))
 
 
 def test_all_stateful_sets_get_the_template_before_any_restart() -> None:
-    state = want(well(zones=("a", "b", "c")), revision="v2")
+    state = want(healthy_cluster(zones=("a", "b", "c")), revision="v2")
     assert decide(state).action == SetPodTemplate("x-a", "v2", "rv-x-a")
     state = change_stateful_set(state, "x-a", revision="v2")
     assert decide(state).action == SetPodTemplate("x-b", "v2", "rv-x-b")
@@ -53,12 +55,12 @@ def test_all_stateful_sets_get_the_template_before_any_restart() -> None:
 
 def test_paused_upgrade_changes_no_template() -> None:
     """Otherwise a pod that crashed would restart on the new template."""
-    plan = decide(want(well(), revision="v2", strategy=Strategy.PAUSED))
+    plan = decide(want(healthy_cluster(), revision="v2", strategy=Strategy.PAUSED))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")
 
 
 def test_revision_is_recorded_as_good_once_all_pods_are_healthy() -> None:
-    state = replace(well(), revisions=Revisions())
+    state = replace(healthy_cluster(), revisions=Revisions())
     assert decide(state).action == RecordGoodRevision("v1", "")
     for other in (
         change_pod(state, "x-1", ready_since_ms=NOW - 1_000),
@@ -71,15 +73,15 @@ def test_revision_is_recorded_as_good_once_all_pods_are_healthy() -> None:
 
 
 def test_missing_template_of_the_good_revision_is_recorded() -> None:
-    lost = replace(well(), revisions=Revisions("v1", resource_version="7"))
+    lost = replace(healthy_cluster(), revisions=Revisions("v1", resource_version="7"))
     assert decide(lost).action == RecordGoodRevision("v1", "", resource_version="7")
     assert decide(want(lost, revision="v2")).name == "SetPodTemplate"
 
 
 def test_obsolete_revisions_are_pruned() -> None:
-    state = replace(well(), revisions=Revisions("v1", "v0", ("v0", "v1")))
+    state = replace(healthy_cluster(), revisions=Revisions("v1", "v0", ("v0", "v1")))
     assert decide(state).action == RecordGoodRevision("v1", "")
-    superfluous = replace(well(), revisions=Revisions("v1", "", ("v0", "v1")))
+    superfluous = replace(healthy_cluster(), revisions=Revisions("v1", "", ("v0", "v1")))
     assert decide(superfluous).action == RecordGoodRevision("v1", "")
 
 
@@ -92,7 +94,9 @@ def test_stalled_revision_is_rejected_after_the_deadline() -> None:
 
 
 def test_running_but_unready_pod_stalls_the_rollout() -> None:
-    state = change_pod(stalled(), "x-2", running=True, problem="", node=well().pods[2].node)
+    state = change_pod(
+        stalled(), "x-2", running=True, problem="", node=healthy_cluster().pods[2].node
+    )
     state = change_node(state, "x-2", reason="it cannot read its configuration")
     plan = decide(state)
     assert plan.action == RejectRevision("v2")
@@ -107,7 +111,9 @@ def test_rollback_restarts_only_the_updated_pod() -> None:
 
 
 def test_rollback_holds_until_the_spec_changes() -> None:
-    state = replace(want(well(), revision="v2"), revisions=Revisions("v1", "v2", ("v1", "v2")))
+    state = replace(
+        want(healthy_cluster(), revision="v2"), revisions=Revisions("v1", "v2", ("v1", "v2"))
+    )
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "RolledBack")
     moved = want(state, revision="v3")
@@ -214,7 +220,7 @@ def test_learner_without_a_leader_does_not_stall_the_rollout() -> None:
 
 def test_single_voter_that_stays_unready_is_rolled_back() -> None:
     state = change_stateful_set(
-        want(leaderless(well(replicas=1)), revision="v2"), "x", revision="v2"
+        want(leaderless(healthy_cluster(replicas=1)), revision="v2"), "x", revision="v2"
     )
     state = replace(state, revisions=Revisions("v1", "", ("v1", "v2")))
     state = change_pod(

@@ -10,11 +10,11 @@ from tests.decide.states import (
     change_node,
     change_pod,
     change_stateful_set,
+    healthy_cluster,
     leaderless,
     make_pod,
     make_waiting,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -33,7 +33,7 @@ from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 def running(version: str, level: int = 1) -> ObservedState:
     """Return three members on this version, with revision v2 desired."""
     revisions = Revisions("v1", "", ("v1", "v2"), good_level=level)
-    state = replace(want(well(), revision="v2"), revisions=revisions)
+    state = replace(want(healthy_cluster(), revision="v2"), revisions=revisions)
     for pod in state.pods:
         state = change_node(
             state, pod.name, version=version, feature_level=level, ensemble_feature_level=level

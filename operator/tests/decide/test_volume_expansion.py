@@ -5,8 +5,8 @@ from tests.decide.states import (
     change_pod,
     change_stateful_set,
     change_volume,
+    healthy_cluster,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.plan import (
@@ -18,14 +18,14 @@ from raftkeeper_operator.observe.observed_state import ObservedState
 
 
 def test_volumes_are_expanded_one_at_a_time() -> None:
-    state = want(well(), storage_bytes=2 * GIB)
+    state = want(healthy_cluster(), storage_bytes=2 * GIB)
     assert decide(state).action == ExpandVolume("data-x-0", "uid-data-x-0", 2 * GIB)
     state = change_volume(state, "data-x-0", requested_bytes=2 * GIB)
     assert decide(state).action == ExpandVolume("data-x-1", "uid-data-x-1", 2 * GIB)
 
 
 def grown() -> ObservedState:
-    state = want(well(), storage_bytes=2 * GIB)
+    state = want(healthy_cluster(), storage_bytes=2 * GIB)
     for name in ("data-x-0", "data-x-1", "data-x-2"):
         changes = {"requested_bytes": 2 * GIB, "capacity_bytes": 2 * GIB}
         state = change_volume(state, name, **changes)
@@ -40,7 +40,7 @@ def test_pending_expansion_reports_the_storage_error() -> None:
 
 
 def test_unexpandable_storage_class_is_reported() -> None:
-    state = want(well(), storage_bytes=2 * GIB)
+    state = want(healthy_cluster(), storage_bytes=2 * GIB)
     plan = decide(change_volume(state, "data-x-0", expandable=False))
     assert (plan.action, plan.reason) == (None, "VolumeNotExpandable")
     # The message must not suggest reverting the size, which the CRD rejects.

@@ -11,11 +11,11 @@ from tests.decide.states import (
     change_stateful_set,
     change_volume,
     drop_member,
+    healthy_cluster,
     leaderless,
     make_volume,
     unreachable,
     want,
-    well,
     without_budget,
 )
 
@@ -31,7 +31,9 @@ from raftkeeper_operator.observe.observed_state import ObservedState
 
 def with_leftover_volume(**changes: object) -> ObservedState:
     """Return a cluster with the volume of a removed member."""
-    return change_volume(add_volume(well(), make_volume("x-3", 4)), "data-x-3", **changes)
+    return change_volume(
+        add_volume(healthy_cluster(), make_volume("x-3", 4)), "data-x-3", **changes
+    )
 
 
 def test_unused_volume_is_retired() -> None:
@@ -39,7 +41,7 @@ def test_unused_volume_is_retired() -> None:
 
 
 def test_volume_is_deleted_when_its_quarantine_expires() -> None:
-    ttl_ms = well().desired.quarantine_ttl_ms
+    ttl_ms = healthy_cluster().desired.quarantine_ttl_ms
     assert decide(with_leftover_volume(retired_ms=NOW - ttl_ms)).action == DeleteVolume(
         "data-x-3", "uid-data-x-3"
     )
@@ -64,7 +66,7 @@ def test_when_scaled_policy_is_applied() -> None:
         change_ensemble(with_leftover_volume(), config_index=101),
         with_leftover_volume(terminating=True),
         with_leftover_volume(member_id=2),
-        add_volume(well(), make_volume("x-2", 4)),
+        add_volume(healthy_cluster(), make_volume("x-2", 4)),
     ],
     ids=["no leader", "not committed", "terminating", "member label", "member slot"],
 )
@@ -79,7 +81,7 @@ def test_volume_within_the_replica_count_is_kept() -> None:
 
 
 def test_removed_members_volume_is_deleted_before_its_pod() -> None:
-    removed = drop_member(well(), 2)
+    removed = drop_member(healthy_cluster(), 2)
     removed = without_budget(removed)
     assert decide(removed).action == DeleteVolume("data-x-1", "uid-data-x-1")
     terminating = change_volume(removed, "data-x-1", terminating=True)
@@ -88,7 +90,7 @@ def test_removed_members_volume_is_deleted_before_its_pod() -> None:
 
 
 def test_retain_policy_keeps_a_removed_members_volume() -> None:
-    removed = want(without_budget(drop_member(well(), 2)), when_scaled=WhenScaled.RETAIN)
+    removed = want(without_budget(drop_member(healthy_cluster(), 2)), when_scaled=WhenScaled.RETAIN)
     plan = decide(removed)
     assert (plan.action, plan.reason, plan.target) == (None, "VolumeRetained", "data-x-1")
     terminating = change_volume(removed, "data-x-1", terminating=True)
@@ -99,7 +101,7 @@ def test_lost_or_corrupt_volume_is_deleted_despite_retain_policy() -> None:
     state = want(without_budget(drop_member(unreachable(), 2)), when_scaled=WhenScaled.RETAIN)
     wiped = DeleteVolume("data-x-1", "uid-data-x-1")
     assert decide(state).action == wiped
-    corrupt = change_node(drop_member(well(), 2), "x-1", corruption="bad CRC")
+    corrupt = change_node(drop_member(healthy_cluster(), 2), "x-1", corruption="bad CRC")
     corrupt = want(without_budget(corrupt), when_scaled=WhenScaled.RETAIN)
     assert decide(corrupt).action == wiped
     retired = change_volume(corrupt, "data-x-1", retired_ms=LONG_AGO)
@@ -107,7 +109,7 @@ def test_lost_or_corrupt_volume_is_deleted_despite_retain_policy() -> None:
 
 
 def test_uncommitted_removal_deletes_nothing() -> None:
-    removed = change_ensemble(drop_member(well(), 2), config_index=101)
+    removed = change_ensemble(drop_member(healthy_cluster(), 2), config_index=101)
     assert decide(without_budget(removed)).action is None
 
 
@@ -129,6 +131,6 @@ def test_lost_volume_that_was_never_used_is_deleted() -> None:
 
 
 def test_volume_from_another_ensemble_is_not_deleted() -> None:
-    state = change_node(drop_member(well(), 2), "x-1", cluster_id="other")
+    state = change_node(drop_member(healthy_cluster(), 2), "x-1", cluster_id="other")
     state = without_budget(state)
     assert decide(state).name != "DeleteVolume"

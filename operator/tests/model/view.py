@@ -106,7 +106,7 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         unready_since_ms=pod.unready_since_ms,
         terminating=pod.terminating,
         unschedulable=why if not pod.running else "",
-        start_blocker="" if pod.runnable_since_ms else "it has no node yet",
+        start_blocker="" if pod.runnable_since_ms else "it is not scheduled yet",
         scheduled_ms=pod.scheduled_ms,
         runnable_since_ms=pod.runnable_since_ms,
         problem="ImagePullBackOff" if bad else "",

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from tests.decide.states import well
+from tests.decide.states import healthy_cluster
 from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.act.executor import Report, Result
@@ -26,7 +26,7 @@ def observe_overlay(**overlay: object) -> Observation:
 def observe_spec(spec: dict[str, Any]) -> Observation:
     cluster = make_cluster(spec)
     template = build_pod_template(cluster)
-    return Observation(well(), {"metadata": {}}, cluster, template, Objects())
+    return Observation(healthy_cluster(), {"metadata": {}}, cluster, template, Objects())
 
 
 def test_valid_spec_is_accepted() -> None:

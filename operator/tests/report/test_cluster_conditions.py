@@ -20,13 +20,13 @@ from tests.decide.states import (
     drop_pod,
     drop_volume,
     empty,
+    healthy_cluster,
     leaderless,
     make_member,
     make_pod,
     make_volume,
     make_waiting,
     want,
-    well,
     with_logs,
 )
 
@@ -37,18 +37,22 @@ from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBu
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import merge_conditions
 
-FOREIGN = change_ensemble(well(), cluster_id="f" * 32)
-ZONED = well(zones=("a", "b", "c"))
+FOREIGN = change_ensemble(healthy_cluster(), cluster_id="f" * 32)
+ZONED = healthy_cluster(zones=("a", "b", "c"))
 BAD_V2 = break_pod(
-    change_pod(want(well(), revision="v2"), "x-2", revision="v2"), "x-2", "ImagePull"
+    change_pod(want(healthy_cluster(), revision="v2"), "x-2", revision="v2"), "x-2", "ImagePull"
 )
 
-LOGS = with_logs(well())
+LOGS = with_logs(healthy_cluster())
 FULL_LOG = change_node(LOGS, "x-1", free_bytes=GIB, log_free_bytes=GIB // 100)
-TOO_NEW = change_node(want(well(), revision="v2", version="1.3.0"), "x-1", version="1.1.0")
+TOO_NEW = change_node(
+    want(healthy_cluster(), revision="v2", version="1.3.0"), "x-1", version="1.1.0"
+)
 FOREIGN_V2 = change_node(
     change_node(
-        change_pod(want(well(), revision="v2"), "x-2", revision="v2"), "x-2", feature_level=3
+        change_pod(want(healthy_cluster(), revision="v2"), "x-2", revision="v2"),
+        "x-2",
+        feature_level=3,
     ),
     "x-0",
     feature_level=1,
@@ -57,58 +61,68 @@ NO_NODE_V2 = change_pod(BAD_V2, "x-2", unschedulable="no node", problem="")
 
 
 FIRST_MINUTE = change_pod(BAD_V2, "x-2", created_ms=NOW - 1, unready_since_ms=NOW - 1)
-ASLEEP = replace(leaderless(well()), pods=())
-UNREACHABLE = leaderless(well())
+ASLEEP = replace(leaderless(healthy_cluster()), pods=())
+UNREACHABLE = leaderless(healthy_cluster())
 for pod in UNREACHABLE.pods:
     UNREACHABLE = change_pod(
         UNREACHABLE, pod.name, node=None, status_error="Secret x-admin is not there"
     )
 NO_CLASS = {"unbound": True, "class_error": "there is no StorageClass fst", "capacity_bytes": 0}
 PENDING = replace(
-    empty(), volumes=tuple(replace(v, member_id=0, **NO_CLASS) for v in well().volumes)
+    empty(), volumes=tuple(replace(v, member_id=0, **NO_CLASS) for v in healthy_cluster().volumes)
 )
 
 
 def with_certificate(**changes: int | bool) -> ObservedState:
     values = {"renew_ms": NOW + 1, "not_after_ms": NOW + 2, "covers_all": True} | changes
     certificate = Certificate("x-tls", **values)  # type: ignore[arg-type]
-    return replace(well(), certificates=(certificate,))
+    return replace(healthy_cluster(), certificates=(certificate,))
 
 
 CASES: list[tuple[str, ObservedState, str, str]] = [
-    ("Ready", well(), "True", "QuorumAvailable"),
+    ("Ready", healthy_cluster(), "True", "QuorumAvailable"),
     ("Ready", want(ASLEEP, hibernate=True), "False", "Hibernated"),
-    ("Ready", want(well(), hibernate=True, paused=True), "True", "QuorumAvailable"),
+    ("Ready", want(healthy_cluster(), hibernate=True, paused=True), "True", "QuorumAvailable"),
     ("Ready", UNREACHABLE, "Unknown", "MembersUnreachable"),
     ("Ready", empty(), "False", "Bootstrapping"),
-    ("Ready", leaderless(well(), NOW - 1), "False", "NoLeader"),
-    ("Ready", leaderless(well()), "False", "QuorumLost"),
+    ("Ready", leaderless(healthy_cluster(), NOW - 1), "False", "NoLeader"),
+    ("Ready", leaderless(healthy_cluster()), "False", "QuorumLost"),
     ("Ready", FOREIGN, "False", "ClusterIdMismatch"),
-    ("Progressing", well(), "False", "Reconciled"),
-    ("Progressing", want(well(), paused=True), "False", "Paused"),
-    ("Progressing", want(well(), replicas=5), "True", "Reconciling"),
-    ("Progressing", leaderless(well()), "True", "Blocked"),
-    ("FullyReplicated", well(), "True", "AllVotersCaughtUp"),
-    ("FullyReplicated", break_pod(well(), "x-1"), "False", "MemberDown"),
-    ("FullyReplicated", change_member(well(), 2, caught_up=False), "False", "MemberLagging"),
-    ("FullyReplicated", leaderless(well()), "Unknown", "NoLeader"),
+    ("Progressing", healthy_cluster(), "False", "Reconciled"),
+    ("Progressing", want(healthy_cluster(), paused=True), "False", "Paused"),
+    ("Progressing", want(healthy_cluster(), replicas=5), "True", "Reconciling"),
+    ("Progressing", leaderless(healthy_cluster()), "True", "Blocked"),
+    ("FullyReplicated", healthy_cluster(), "True", "AllVotersCaughtUp"),
+    ("FullyReplicated", break_pod(healthy_cluster(), "x-1"), "False", "MemberDown"),
+    (
+        "FullyReplicated",
+        change_member(healthy_cluster(), 2, caught_up=False),
+        "False",
+        "MemberLagging",
+    ),
+    ("FullyReplicated", leaderless(healthy_cluster()), "Unknown", "NoLeader"),
     ("FullyReplicated", empty(), "Unknown", "Bootstrapping"),
-    ("FullyReplicated", want(leaderless(well()), hibernate=True), "Unknown", "Hibernated"),
-    ("SizeAligned", well(), "True", "SizeReached"),
-    ("SizeAligned", want(well(), replicas=5), "False", "ScalingUp"),
-    ("SizeAligned", want(well(), replicas=1), "False", "ScalingDown"),
-    ("SizeAligned", leaderless(well()), "Unknown", "NoLeader"),
+    (
+        "FullyReplicated",
+        want(leaderless(healthy_cluster()), hibernate=True),
+        "Unknown",
+        "Hibernated",
+    ),
+    ("SizeAligned", healthy_cluster(), "True", "SizeReached"),
+    ("SizeAligned", want(healthy_cluster(), replicas=5), "False", "ScalingUp"),
+    ("SizeAligned", want(healthy_cluster(), replicas=1), "False", "ScalingDown"),
+    ("SizeAligned", leaderless(healthy_cluster()), "Unknown", "NoLeader"),
     (
         "SizeAligned",
         add_member(
-            add_pod(want(well(), replicas=5), make_pod("x-3", make_waiting("life-4"))),
+            add_pod(want(healthy_cluster(), replicas=5), make_pod("x-3", make_waiting("life-4"))),
             make_member(4, "x-3", "learner", caught_up=False),
         ),
         "False",
         "LearnerStalled",
     ),
-    ("Upgraded", well(), "True", "UpToDate"),
-    ("Upgraded", want(well(), revision="v2"), "False", "RollingOut"),
+    ("Upgraded", healthy_cluster(), "True", "UpToDate"),
+    ("Upgraded", want(healthy_cluster(), revision="v2"), "False", "RollingOut"),
     ("Upgraded", BAD_V2, "False", "UpgradeStalled"),
     ("StorageHealthy", FULL_LOG, "False", "VolumeNearlyFull"),
     ("StorageHealthy", change_volume(LOGS, "log-x-1", lost=True), "False", "VolumeLost"),
@@ -125,32 +139,49 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
         "False",
         "RolledBack",
     ),
-    ("DisruptionAllowed", well(), "True", "AllVotersHealthy"),
-    ("DisruptionAllowed", change_ensemble(well(), is_joint=True), "False", "ChangeInProgress"),
+    ("DisruptionAllowed", healthy_cluster(), "True", "AllVotersHealthy"),
     (
         "DisruptionAllowed",
-        change_ensemble(well(), leader_since_ms=NOW),
-        "True",
-        "AllVotersHealthy",
-    ),
-    ("DisruptionAllowed", change_pod(well(), "x-0", terminating=True), "False", "MemberDown"),
-    (
-        "DisruptionAllowed",
-        replace(well(), budget=DisruptionBudget(2, 0)),
+        change_ensemble(healthy_cluster(), is_joint=True),
         "False",
         "ChangeInProgress",
     ),
-    ("DisruptionAllowed", well(replicas=1), "False", "TooFewVoters"),
-    ("DisruptionAllowed", break_pod(well(), "x-1"), "False", "MemberDown"),
-    ("DisruptionAllowed", change_member(well(), 2, caught_up=False), "False", "MemberLagging"),
-    ("DisruptionAllowed", leaderless(well()), "Unknown", "NoLeader"),
+    (
+        "DisruptionAllowed",
+        change_ensemble(healthy_cluster(), leader_since_ms=NOW),
+        "True",
+        "AllVotersHealthy",
+    ),
+    (
+        "DisruptionAllowed",
+        change_pod(healthy_cluster(), "x-0", terminating=True),
+        "False",
+        "MemberDown",
+    ),
+    (
+        "DisruptionAllowed",
+        replace(healthy_cluster(), budget=DisruptionBudget(2, 0)),
+        "False",
+        "ChangeInProgress",
+    ),
+    ("DisruptionAllowed", healthy_cluster(replicas=1), "False", "TooFewVoters"),
+    ("DisruptionAllowed", break_pod(healthy_cluster(), "x-1"), "False", "MemberDown"),
+    (
+        "DisruptionAllowed",
+        change_member(healthy_cluster(), 2, caught_up=False),
+        "False",
+        "MemberLagging",
+    ),
+    ("DisruptionAllowed", leaderless(healthy_cluster()), "Unknown", "NoLeader"),
     ("ZoneFaultTolerant", ZONED, "True", "ZonesBalanced"),
-    ("ZoneFaultTolerant", well(), "False", "TooFewZones"),
-    ("ZoneFaultTolerant", well(zones=("a", "b")), "False", "TooFewZones"),
+    ("ZoneFaultTolerant", healthy_cluster(), "False", "TooFewZones"),
+    ("ZoneFaultTolerant", healthy_cluster(zones=("a", "b")), "False", "TooFewZones"),
     (
         "ZoneFaultTolerant",
         change_member(
-            change_member(well(replicas=5, zones=("a", "b", "c")), 2, zone="a"), 3, zone="c"
+            change_member(healthy_cluster(replicas=5, zones=("a", "b", "c")), 2, zone="a"),
+            3,
+            zone="c",
         ),
         "False",
         "ZonesUnbalanced",
@@ -159,68 +190,103 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("ZoneFaultTolerant", break_pod(ZONED, "x-b-0"), "False", "MemberDown"),
     (
         "ZoneFaultTolerant",
-        break_pod(well(replicas=5, zones=("a", "b", "c", "d", "e")), "x-b-0"),
+        break_pod(healthy_cluster(replicas=5, zones=("a", "b", "c", "d", "e")), "x-b-0"),
         "True",
         "ZonesBalanced",
     ),
     ("ZoneFaultTolerant", change_ensemble(ZONED, is_joint=True), "Unknown", "ChangeInProgress"),
-    ("MemoryHealthy", well(), "True", "MemorySufficient"),
+    ("MemoryHealthy", healthy_cluster(), "True", "MemorySufficient"),
     (
         "MemoryHealthy",
-        change_node(well(), "x-0", memory_level="warning"),
+        change_node(healthy_cluster(), "x-0", memory_level="warning"),
         "False",
         "MemoryNearlyFull",
     ),
-    ("MemoryHealthy", change_node(well(), "x-0", memory_level="alarm"), "False", "MemoryAlarm"),
-    ("MemoryHealthy", leaderless(well()), "Unknown", "NoLeader"),
-    ("StorageHealthy", well(), "True", "VolumesHealthy"),
-    ("StorageHealthy", leaderless(well()), "True", "VolumesHealthy"),
-    ("StorageHealthy", change_node(well(), "x-1", corruption="bad CRC"), "False", "VolumeLost"),
+    (
+        "MemoryHealthy",
+        change_node(healthy_cluster(), "x-0", memory_level="alarm"),
+        "False",
+        "MemoryAlarm",
+    ),
+    ("MemoryHealthy", leaderless(healthy_cluster()), "Unknown", "NoLeader"),
+    ("StorageHealthy", healthy_cluster(), "True", "VolumesHealthy"),
+    ("StorageHealthy", leaderless(healthy_cluster()), "True", "VolumesHealthy"),
     (
         "StorageHealthy",
-        change_node(well(), "x-1", member_id=9, incarnation="other"),
+        change_node(healthy_cluster(), "x-1", corruption="bad CRC"),
         "False",
         "VolumeLost",
     ),
-    ("StorageHealthy", change_volume(well(), "data-x-1", lost=True), "False", "VolumeLost"),
-    ("StorageHealthy", change_node(well(), "x-1", diverged="at 7"), "False", "StateDiverged"),
     (
         "StorageHealthy",
-        change_node(well(), "x-1", writes_rejected="full"),
+        change_node(healthy_cluster(), "x-1", member_id=9, incarnation="other"),
+        "False",
+        "VolumeLost",
+    ),
+    (
+        "StorageHealthy",
+        change_volume(healthy_cluster(), "data-x-1", lost=True),
+        "False",
+        "VolumeLost",
+    ),
+    (
+        "StorageHealthy",
+        change_node(healthy_cluster(), "x-1", diverged="at 7"),
+        "False",
+        "StateDiverged",
+    ),
+    (
+        "StorageHealthy",
+        change_node(healthy_cluster(), "x-1", writes_rejected="full"),
         "False",
         "WritesRejected",
     ),
-    ("StorageHealthy", change_node(well(), "x-1", free_bytes=1), "False", "VolumeNearlyFull"),
-    ("StorageHealthy", drop_volume(well(), "data-x-1"), "False", "VolumeLost"),
-    ("StorageHealthy", drop_volume(leaderless(well()), "data-x-1"), "False", "VolumeLost"),
-    ("StorageHealthy", change_volume(well(), "data-x-1", terminating=True), "False", "VolumeLost"),
+    (
+        "StorageHealthy",
+        change_node(healthy_cluster(), "x-1", free_bytes=1),
+        "False",
+        "VolumeNearlyFull",
+    ),
+    ("StorageHealthy", drop_volume(healthy_cluster(), "data-x-1"), "False", "VolumeLost"),
+    (
+        "StorageHealthy",
+        drop_volume(leaderless(healthy_cluster()), "data-x-1"),
+        "False",
+        "VolumeLost",
+    ),
+    (
+        "StorageHealthy",
+        change_volume(healthy_cluster(), "data-x-1", terminating=True),
+        "False",
+        "VolumeLost",
+    ),
     ("StorageHealthy", PENDING, "False", "VolumePending"),
     ("StorageHealthy", empty(), "False", "VolumePending"),
     (
         "StorageHealthy",
-        add_volume(want(well(), replicas=5), make_volume("x-3", 0, **NO_CLASS)),
+        add_volume(want(healthy_cluster(), replicas=5), make_volume("x-3", 0, **NO_CLASS)),
         "False",
         "VolumePending",
     ),
-    ("StorageHealthy", break_pod(well(), "x-1"), "Unknown", "MemberDown"),
+    ("StorageHealthy", break_pod(healthy_cluster(), "x-1"), "Unknown", "MemberDown"),
     ("StorageHealthy", UNREACHABLE, "Unknown", "MembersUnreachable"),
     ("StorageHealthy", want(ASLEEP, hibernate=True), "Unknown", "Hibernated"),
     (
         "StorageHealthy",
-        change_volume(well(), "data-x-1", resize_error="no"),
+        change_volume(healthy_cluster(), "data-x-1", resize_error="no"),
         "False",
         "VolumeResizeFailed",
     ),
     (
         "StorageHealthy",
-        change_volume(want(well(), storage_bytes=2 * GIB), "data-x-0", expandable=False),
+        change_volume(want(healthy_cluster(), storage_bytes=2 * GIB), "data-x-0", expandable=False),
         "False",
         "VolumeResizeFailed",
     ),
-    ("StorageHealthy", want(well(), storage_bytes=2 * GIB), "False", "VolumeResizing"),
+    ("StorageHealthy", want(healthy_cluster(), storage_bytes=2 * GIB), "False", "VolumeResizing"),
     (
         "StorageHealthy",
-        change_volume(well(), "data-x-1", retired_ms=LONG_AGO, capacity_bytes=1),
+        change_volume(healthy_cluster(), "data-x-1", retired_ms=LONG_AGO, capacity_bytes=1),
         "True",
         "VolumesHealthy",
     ),
@@ -229,12 +295,14 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("CertificatesValid", with_certificate(covers_all=False), "True", "RenewalDue"),
     ("CertificatesValid", with_certificate(not_after_ms=NOW), "False", "CertificateExpired"),
     ("CertificatesValid", with_certificate(not_after_ms=0), "False", "CertificateMissing"),
-    ("RecoveryRequired", well(), "False", "NoRecoveryNeeded"),
-    ("RecoveryRequired", leaderless(well()), "False", "NoRecoveryNeeded"),
+    ("RecoveryRequired", healthy_cluster(), "False", "NoRecoveryNeeded"),
+    ("RecoveryRequired", leaderless(healthy_cluster()), "False", "NoRecoveryNeeded"),
     (
         "RecoveryRequired",
         drop_volume(
-            drop_volume(drop_pod(drop_pod(leaderless(well()), "x-1"), "x-2"), "data-x-1"),
+            drop_volume(
+                drop_pod(drop_pod(leaderless(healthy_cluster()), "x-1"), "x-2"), "data-x-1"
+            ),
             "data-x-2",
         ),
         "True",
@@ -273,18 +341,18 @@ def test_conditions_use_only_their_declared_reasons() -> None:
 
 
 PHASES = [
-    (replace(well(), deleting=True), "Deleting"),
-    (want(well(), paused=True), "Paused"),
-    (want(well(), hibernate=True), "Hibernated"),
+    (replace(healthy_cluster(), deleting=True), "Deleting"),
+    (want(healthy_cluster(), paused=True), "Paused"),
+    (want(healthy_cluster(), hibernate=True), "Hibernated"),
     (empty(), "Pending"),
-    (replace(empty(), pods=well().pods), "Bootstrapping"),
-    (leaderless(well(), NOW - 1), "Repairing"),
-    (leaderless(well()), "QuorumLost"),
-    (want(well(), replicas=5), "Scaling"),
-    (break_pod(well(), "x-1"), "Repairing"),
-    (want(well(), revision="v2"), "Upgrading"),
+    (replace(empty(), pods=healthy_cluster().pods), "Bootstrapping"),
+    (leaderless(healthy_cluster(), NOW - 1), "Repairing"),
+    (leaderless(healthy_cluster()), "QuorumLost"),
+    (want(healthy_cluster(), replicas=5), "Scaling"),
+    (break_pod(healthy_cluster(), "x-1"), "Repairing"),
+    (want(healthy_cluster(), revision="v2"), "Upgrading"),
     (BAD_V2, "Upgrading"),
-    (well(), "Running"),
+    (healthy_cluster(), "Running"),
     (FOREIGN, "Blocked"),
 ]
 
@@ -307,7 +375,7 @@ def test_renewal_message_mentions_a_pause() -> None:
 
 
 def test_unbalanced_message_names_the_zone_and_voter_counts() -> None:
-    state = change_member(well(zones=("a", "b", "c")), 3, zone="a")
+    state = change_member(healthy_cluster(zones=("a", "b", "c")), 3, zone="a")
     state = drop_member(add_member(state, make_member(4, "x-d-0", zone="d")), 9)
     verdicts = {v[0]: v for v in evaluate_cluster(state, decide(state))[1]}
     assert "a (2 of 4 voters)" in verdicts["ZoneFaultTolerant"][3]
@@ -332,6 +400,9 @@ def test_memory_alarm_names_the_field_to_change() -> None:
     node = read_status(
         {"identity": {"member_id": 1}, "memory": {"level": "alarm", "reason": "it is full"}}
     )
-    state = change_pod(well(), "x-0", node=node)
-    messages = {kind: message for kind, _, _, message in evaluate_cluster(state, decide(well()))[1]}
+    state = change_pod(healthy_cluster(), "x-0", node=node)
+    messages = {
+        kind: message
+        for kind, _, _, message in evaluate_cluster(state, decide(healthy_cluster()))[1]
+    }
     assert "it is full: raise spec.resources.limits.memory" in messages["MemoryHealthy"]

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from tests.decide.states import NOW, break_pod, change_member, change_node, want, well
+from tests.decide.states import NOW, break_pod, change_member, change_node, healthy_cluster, want
 from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.decide.rules import decide
@@ -22,26 +22,26 @@ def status_of(state: ObservedState, before: Object | None = None) -> Object:
 
 
 def test_last_seen_is_stable_while_a_member_is_disconnected() -> None:
-    disconnected = change_member(break_pod(well(), "x-1"), 2, last_contact_ms=7_000)
+    disconnected = change_member(break_pod(healthy_cluster(), "x-1"), 2, last_contact_ms=7_000)
     status = status_of(disconnected)
     seen = {row["id"]: row.get("lastSeen") for row in status["members"]}
     assert seen == {1: None, 2: timestamp(NOW - 7_000), 3: None}
     later = change_member(replace(disconnected, now_ms=NOW + 60_000), 2, last_contact_ms=1)
     assert status_of(later, status)["members"][1]["lastSeen"] == seen[2]
-    assert "lastSeen" not in status_of(well(), status)["members"][1]
+    assert "lastSeen" not in status_of(healthy_cluster(), status)["members"][1]
 
 
 def test_plan_lists_actions_in_backoff_as_blockers() -> None:
     backoffs = (Backoff("SetDisruptionBudget/2", "theirs"), Backoff("other", "no"))
-    plan = status_of(replace(want(well(), replicas=5), backed_off=backoffs))["plan"]
+    plan = status_of(replace(want(healthy_cluster(), replicas=5), backed_off=backoffs))["plan"]
     assert (plan["action"], plan["blockedBy"]) == ("ScaleStatefulSet", ["theirs", "no"])
-    plan = status_of(replace(well(), budget=None, backed_off=backoffs))["plan"]
+    plan = status_of(replace(healthy_cluster(), budget=None, backed_off=backoffs))["plan"]
     assert (plan["reason"], plan["blockedBy"]) == ("ActionBackOff", ["theirs", "no"])
 
 
 def test_feature_level_never_decreases() -> None:
-    assert "featureLevel" not in status_of(well())
-    reported = change_node(well(), "x-1", ensemble_feature_level=2)
+    assert "featureLevel" not in status_of(healthy_cluster())
+    reported = change_node(healthy_cluster(), "x-1", ensemble_feature_level=2)
     assert status_of(reported)["featureLevel"] == 2
-    previous = replace(well().previous, feature_level=3)
+    previous = replace(healthy_cluster().previous, feature_level=3)
     assert status_of(replace(reported, previous=previous))["featureLevel"] == 3

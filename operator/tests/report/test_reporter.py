@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from tests.decide.states import leaderless, want, well
+from tests.decide.states import healthy_cluster, leaderless, want
 from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
@@ -19,7 +19,7 @@ from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.events import EventRecorder
 from raftkeeper_operator.report.reporter import Reporter
 
-NAME, NAMESPACE = well().name, well().namespace
+NAME, NAMESPACE = healthy_cluster().name, healthy_cluster().namespace
 BACKUP_CONDITIONS = {ConditionType.COMPLETE, ConditionType.SCHEDULED}
 
 
@@ -51,7 +51,7 @@ async def test_invalid_spec_makes_conditions_unknown_and_keeps_members(
     api: FakeApi, kube: Kube
 ) -> None:
     harness = Harness(api, kube)
-    await harness.report(well())
+    await harness.report(healthy_cluster())
     before = harness.body()["status"]
     assert (before["phase"], before["plan"]["reason"]) == ("Running", "Reconciled")
     await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
@@ -70,7 +70,7 @@ async def test_invalid_spec_is_reported_once_and_counted_as_blocked(
     api: FakeApi, kube: Kube
 ) -> None:
     harness = Harness(api, kube)
-    await harness.report(well())
+    await harness.report(healthy_cluster())
     await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
     version = harness.body()["metadata"]["resourceVersion"]
     harness.now += 1800
@@ -85,7 +85,7 @@ async def test_invalid_spec_is_reported_once_and_counted_as_blocked(
 
 async def test_hibernated_cluster_is_not_counted_as_blocked(api: FakeApi, kube: Kube) -> None:
     harness = Harness(api, kube)
-    hibernated = want(leaderless(well()), hibernate=True)
+    hibernated = want(leaderless(healthy_cluster()), hibernate=True)
     stateful_sets = tuple(
         replace(stateful_set, replicas=0) for stateful_set in hibernated.stateful_sets
     )
@@ -96,6 +96,6 @@ async def test_hibernated_cluster_is_not_counted_as_blocked(api: FakeApi, kube: 
     assert f"cluster_ready{series} 0.0" in page
     assert f"cluster_hibernated{series} 1.0" in page
     assert "plan_blocked_seconds{" not in page, "hibernation is not a blocked state"
-    await harness.report(leaderless(well()))
+    await harness.report(leaderless(healthy_cluster()))
     assert "plan_blocked_seconds{" in harness.metrics.page().decode()
     assert f"cluster_hibernated{series} 0.0" in harness.metrics.page().decode()
