@@ -100,7 +100,7 @@ def test_corrupt_member_is_live_but_not_ready_while_the_others_continue(
     status = ensemble.status(number)
     assert (status["role"], status["ready"]) == ("corrupt", False)
     assert status["corruption"] == status["reason"]
-    assert "start it with an empty directory" in status["corruption"]
+    assert "restart the member with an empty one" in status["corruption"]
     assert '"live": true' in node.http_get("/health/live")
     code, body = node.readiness()
     assert (code, body["reason"]) == (503, status["corruption"])

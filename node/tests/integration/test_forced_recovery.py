@@ -149,7 +149,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         assert int(output["zxid_after"], 16) > seen_by_clients
         again, _ = run(*command(ensemble, survivor))
         assert not again["recovered"]
-        assert "already been performed" in again["reason"]
+        assert "already been applied" in again["reason"]
 
         directive = f"1@{address(ensemble, survivor)}"
         for node in ensemble.nodes.values():

@@ -92,7 +92,7 @@ SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
 """Size of one snapshot chunk. The engine serializes about 1 GB/s, so a chunk takes well under a millisecond."""
 
 SNAPSHOT_BACKLOG_WAIT_S: Final = 0.001
-"""Pause in applying entries while a snapshot holds too many copy-on-write records: the time to write one piece."""
+"""Pause in applying entries while a snapshot holds too many copy-on-write records: the time to write one chunk."""
 
 SNAPSHOT_RETRY_S: Final = 60.0
 """Delay before retrying a failed snapshot."""

@@ -50,7 +50,9 @@ def parse_rules(text: str) -> tuple[Rule, ...]:
     while at < len(text):
         found = _RULE.match(text, at)
         if not found:
-            raise ValueError(f"{text[at:]!r} does not begin with a valid rule")
+            raise ValueError(
+                f"{text[at:]!r} does not begin with RULE: or DEFAULT, or the rule is malformed"
+            )
         at = found.end()
         components, template, condition, pattern, replacement, replaces_all = found.groups("")
         try:

@@ -121,7 +121,7 @@ def recover_as_sole_member(directory: DataDirectory, engine: Engine, survivor: S
     """
     old = directory.identity
     if old is None or not is_due(old, survivor.epoch):
-        raise RecoveryRejected(f"recovery {survivor.epoch} has already been performed")
+        raise RecoveryRejected(f"recovery {survivor.epoch} has already been applied")
     if directory.diverged is not None:
         raise RecoveryRejected(
             f"the state in this directory has diverged: {directory.diverged.reason}. Recover a "
