@@ -125,10 +125,10 @@ class PeerNode:
     def on_digest(self, *arguments: Any) -> None:
         self.received.append(arguments)
 
-    def on_ask(self, *arguments: Any) -> None:
+    def on_reconfig_request(self, *arguments: Any) -> None:
         self.received.append(arguments)
 
-    def on_answer(self, *arguments: Any) -> None:
+    def on_reconfig_result(self, *arguments: Any) -> None:
         self.received.append(arguments)
 
     def on_link_up(self, member: int) -> None:

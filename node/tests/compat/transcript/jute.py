@@ -1,7 +1,7 @@
-"""An independent implementation of Jute, ZooKeeper's wire encoding.
+"""A field-by-field reader and writer for Jute, ZooKeeper's wire encoding.
 
-Using the engine's Rust codec here would hide its bugs. Integers are big-endian and signed, and a
-length of -1 means null.
+Unlike `raftkeeper.client.wire`, it preserves nulls and reports truncation, which the transcripts compare.
+Integers are big-endian and signed, and a length of -1 means null.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from raftkeeper.client.wire import STAT
+
 Acl = tuple[int, str | None, str | None]
 """(permission bits, scheme, id)"""
 
-STAT = struct.Struct(">qqqqiiiqiiq")
 STAT_FIELDS = (
     *("czxid", "mzxid", "ctime", "mtime", "version", "cversion", "aversion"),
     *("ephemeralOwner", "dataLength", "numChildren", "pzxid"),
