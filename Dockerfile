@@ -1,40 +1,44 @@
-# Builds two images: `--target node` and `--target operator`.
+# `docker build .` builds the node's image from source, and `--target operator` the operator's.
 #
-# Nothing is compiled or downloaded here. `make wheels` puts every hash-pinned package into
-# dist/wheels, so the build needs no network if the base image includes tini.
-# BASE is any Debian-based image whose Python matches the wheels (`make images WHEELS_PYTHON=…`).
-ARG BASE=python:3.11-slim-bookworm
+# With `--build-arg WHEELS=prebuilt`, the wheels come from dist/wheels (`make wheels`). Nothing is
+# compiled then, and nothing is downloaded if the base image has the Debian packages.
+#
+# The images use Debian's Python, because the Kerberos binding (gssapi) has no Linux wheels.
+ARG BASE=debian:bookworm-slim
 
 FROM ${BASE} AS base
-RUN command -v tini >/dev/null \
-    || (apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*)
+COPY tools/apt-install /usr/local/sbin/
+RUN apt-install ca-certificates python3 tini
 # Kubernetes checks numeric IDs. No distribution assigns 10001 to a system account.
 RUN groupadd --gid 10001 raftkeeper \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin raftkeeper
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PATH=/opt/raftkeeper/bin:$PATH
+LABEL org.opencontainers.image.licenses=Apache-2.0
+
+# One stage with conditions instead of two, because the legacy builder also builds unused stages.
+FROM base AS wheels
+RUN apt-install python3-venv && python3 -m venv /opt/build
+ENV PATH=/opt/build/bin:$PATH PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+ARG WHEELS=source
+RUN [ "$WHEELS" = prebuilt ] || apt-install cargo-web gcc libc6-dev
+WORKDIR /src
+COPY . .
+RUN [ "$WHEELS" = prebuilt ] || { \
+      rm -rf dist/wheels \
+      && pip install --require-hashes -r requirements/build.txt \
+      && pip download --require-hashes --only-binary=:all: -r requirements/runtime.txt -d dist/wheels/node \
+      && pip download --require-hashes --only-binary=:all: -r requirements/operator.txt -d dist/wheels/operator \
+      && (cd node && maturin build --release --locked --out ../dist/wheels/node) \
+      && pip wheel --no-deps --no-build-isolation -w dist/wheels/operator ./operator; }
 
 # Install in separate stages, so that the final images contain neither pip nor the wheels.
-FROM base AS node-packages
-COPY dist/wheels/node /wheels
-RUN python3 -m venv /opt/raftkeeper \
-    && /opt/raftkeeper/bin/python -m pip install --no-index --find-links /wheels --no-cache-dir --compile raftkeeper \
-    && /opt/raftkeeper/bin/python -m pip uninstall --yes --quiet setuptools pip
+FROM wheels AS node-packages
+RUN /usr/bin/python3 -m venv --without-pip --system-site-packages /opt/raftkeeper \
+    && pip --python /opt/raftkeeper/bin/python install --ignore-installed --no-index --find-links dist/wheels/node raftkeeper
 
-FROM base AS operator-packages
-COPY dist/wheels/operator /wheels
-RUN python3 -m venv /opt/raftkeeper \
-    && /opt/raftkeeper/bin/python -m pip install --no-index --find-links /wheels --no-cache-dir --compile raftkeeper-operator \
-    && /opt/raftkeeper/bin/python -m pip uninstall --yes --quiet setuptools pip
-
-FROM base AS node
-COPY --from=node-packages /opt/raftkeeper /opt/raftkeeper
-RUN install --directory --owner=10001 --group=10001 --mode=0750 /var/lib/raftkeeper
-USER 10001:10001
-WORKDIR /var/lib/raftkeeper
-ENV RAFTKEEPER__STORAGE__DATA_DIR=/var/lib/raftkeeper
-EXPOSE 2181 2888 8080 8081
-ENTRYPOINT ["tini", "--", "raftkeeper"]
-CMD ["server"]
+FROM wheels AS operator-packages
+RUN /usr/bin/python3 -m venv --without-pip /opt/raftkeeper \
+    && pip --python /opt/raftkeeper/bin/python install --no-index --find-links dist/wheels/operator raftkeeper-operator
 
 FROM base AS operator
 COPY --from=operator-packages /opt/raftkeeper /opt/raftkeeper
@@ -42,3 +46,28 @@ USER 10001:10001
 WORKDIR /tmp
 EXPOSE 8080
 ENTRYPOINT ["tini", "--", "python", "-m", "raftkeeper_operator"]
+
+# The layers that all server images share. It sets no user, volume or node setting, which a later
+# stage could not undo.
+FROM base AS node-base
+RUN apt-install python3-gssapi
+COPY --from=node-packages /opt/raftkeeper /opt/raftkeeper
+# Kerberos writes a replay cache, and /dev/shm is writable even with a read-only root.
+ENV KRB5RCACHEDIR=/dev/shm
+
+# Keep this stage last: it is the default target.
+FROM node-base AS node
+# Any UID may create the data, and the node makes its files private to that UID.
+RUN install --directory --owner=10001 --group=10001 --mode=1777 /var/lib/raftkeeper
+VOLUME /var/lib/raftkeeper
+USER 10001:10001
+WORKDIR /var/lib/raftkeeper
+# The admin and peer ports stay closed until they are configured with a token or a secret.
+ENV RAFTKEEPER__STORAGE__DATA_DIR=/var/lib/raftkeeper \
+    RAFTKEEPER__CLIENT__LISTEN=:: \
+    RAFTKEEPER__HTTP__LISTEN=:: \
+    RAFTKEEPER__ADMIN__LISTEN=:: \
+    RAFTKEEPER__PEER__LISTEN=::
+EXPOSE 2181 2888 8080 8081
+ENTRYPOINT ["tini", "--", "raftkeeper"]
+CMD ["server"]

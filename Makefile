@@ -49,7 +49,7 @@ WHEELS_READY   := dist/wheels/.ready-$(WHEELS_PYTHON)
 
 # The tag of both images.
 VERSION := $(shell sed -n 's/^appVersion: //p' charts/raftkeeper-operator/Chart.yaml)
-IMAGE_ARGS := $(if $(BASE),--build-arg BASE=$(BASE))
+IMAGE_ARGS := --build-arg WHEELS=prebuilt $(if $(BASE),--build-arg BASE=$(BASE))
 
 RUST_SOURCES := $(shell find node/crates -name '*.rs' -o -name Cargo.toml) node/Cargo.toml node/Cargo.lock
 PYTHON_SOURCES := $(shell find node/python operator/src -name '*.py' 2>/dev/null) \
@@ -255,6 +255,11 @@ test-harness: $(ENGINE_READY) ## Test the e2e framework itself, without a cluste
 	cd tests/e2e && $(PYTEST)
 	cd bench && $(PYTEST) failover/test_failover.py
 
+# Starts a temporary Docker engine if none is running, which requires root.
+.PHONY: test-images
+test-images: $(ENGINE_READY) ## Test the images with Docker (T=file for a subset)
+	cd tests/images && $(PYTEST) $(T)
+
 .PHONY: test-repository
 test-repository: $(VENV_READY) ## Check documentation links, dependency pins and versions
 	$(PYTEST) --quiet
@@ -387,6 +392,7 @@ lock: $(VENV_READY) ## Regenerate requirements/*.txt (UPGRADE=1 for newer versio
 	$(LOCK) operator/pyproject.toml -c requirements/runtime.txt -o requirements/operator.txt
 	$(LOCK) node/pyproject.toml operator/pyproject.toml --group dev \
 	  -c requirements/runtime.txt -c requirements/operator.txt -o requirements/dev.txt
+	$(LOCK) --group build -c requirements/dev.txt -o requirements/build.txt
 	for group in rust linker fuzz; do $(LOCK) --group $$group -o requirements/$$group.txt; done
 
 .PHONY: dashboard

@@ -21,10 +21,10 @@ NEXT_NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:next"
 OPERATOR_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper-operator:dev"
 TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 
-DEFAULT_BASE = "python:3.11-slim-bookworm"
-LOCAL_BASE = "localhost/raftkeeper-base:bookworm"
-# The packages that the official base image has, and those that the Dockerfile needs.
-BASE_PACKAGES = ("python3", "python3-venv", "ca-certificates", "tini")
+DEFAULT_BASE = "debian:bookworm-slim"
+LOCAL_BASE = "localhost/raftkeeper-base"
+# Every package that the Dockerfile installs with WHEELS=prebuilt, since the build has no network.
+BASE_PACKAGES = ("ca-certificates", "python3", "python3-gssapi", "python3-venv", "tini")
 WHEELS_TIMEOUT_S = 1200
 
 
@@ -44,15 +44,14 @@ def provide_next(provider: Provider) -> None:
 
 def build() -> list[Path]:
     """Return the archives of both images, rebuilding them if their inputs have changed."""
-    run("make", "wheels", cwd=REPOSITORY, timeout_s=WHEELS_TIMEOUT_S)
+    make_wheels()
     key = _key()
     archives = {target: home() / "images" / f"{target}-{key}.tar" for target in TARGETS}
     if all(path.exists() for path in archives.values()):
         return list(archives.values())
     with engine() as docker:
-        base = _base(docker)
         for target, path in archives.items():
-            _build_one(docker, base, target, path)
+            _build_one(docker, target, path)
     _delete_stale_archives(set(archives.values()))
     return list(archives.values())
 
@@ -67,33 +66,43 @@ def next_version(node_archive: Path) -> Path:
     return target
 
 
-def _build_one(docker: Engine, base: str, target: str, path: Path) -> None:
-    progress(f"building the image {TARGETS[target]}")
-    path.parent.mkdir(parents=True, exist_ok=True)
-    args = ["build", "--target", target, "--tag", TARGETS[target], "--build-arg", f"BASE={base}"]
-    if base == LOCAL_BASE:
+def make_wheels() -> None:
+    run("make", "wheels", cwd=REPOSITORY, timeout_s=WHEELS_TIMEOUT_S)
+
+
+def build_target(docker: Engine, target: str, name: str) -> None:
+    """Build a Dockerfile target from the output of `make_wheels`."""
+    base = _base(docker)
+    progress(f"building the image {name}")
+    args = ["--target", target, "--tag", name]
+    args += ["--build-arg", f"BASE={base}", "--build-arg", "WHEELS=prebuilt"]
+    if base.startswith(LOCAL_BASE):
         args += ["--network", "none"]  # so that the build cannot download anything
-    docker.call(*args, REPOSITORY)
+    docker.call("build", *args, REPOSITORY)
+
+
+def _build_one(docker: Engine, target: str, path: Path) -> None:
+    build_target(docker, target, TARGETS[target])
+    path.parent.mkdir(parents=True, exist_ok=True)
     unfinished = path.with_suffix(".unfinished")
     docker.call("save", "--output", unfinished, TARGETS[target])
     unfinished.rename(path)
 
 
 def _base(docker: Engine) -> str:
-    """Return the configured base image, an available one, or one built from Debian packages."""
+    """Return the configured base image, the default one, or one built from Debian packages."""
     named = os.environ.get("RAFTKEEPER_E2E_BASE")
     if named:
         return named
     known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
-    for image in (LOCAL_BASE, DEFAULT_BASE):
-        if image in known:
-            return image
-    # The local provider is meant for machines that cannot reach a registry.
-    if choose_name() != "local":
+    # A temporary engine has no network access for builds.
+    if not docker.is_temporary and (DEFAULT_BASE in known or choose_name() != "local"):
         return DEFAULT_BASE
     packed = debian.root("base", BASE_PACKAGES)
-    docker.call("import", packed, LOCAL_BASE)
-    return LOCAL_BASE
+    image = f"{LOCAL_BASE}:{packed.name}"
+    if image not in known:
+        docker.call("import", packed, image)
+    return image
 
 
 def _key() -> str:

@@ -1,0 +1,71 @@
+"""Fixtures for the image tests: a Docker engine, images, containers and volumes."""
+
+import hashlib
+import secrets
+from collections.abc import Callable, Iterator
+from functools import cache
+
+import pytest
+
+from e2e.framework import images
+from e2e.framework.cache import REPOSITORY
+from e2e.framework.docker import Engine, engine
+
+
+@pytest.fixture(scope="session")
+def docker_engine() -> Iterator[Engine]:
+    checkout = hashlib.sha256(bytes(REPOSITORY)).hexdigest()[:8]
+    with engine(f"engine-{checkout}") as started:
+        yield started
+
+
+@pytest.fixture(scope="session")
+def build_image(docker_engine: Engine) -> Callable[[str], str]:
+    """Return a function that builds a Dockerfile target once and returns the image name.
+
+    Call it from a session-scoped fixture, because it may download a base image.
+    """
+    images.make_wheels()
+
+    @cache
+    def build(target: str) -> str:
+        name = f"localhost/raftkeeper-test:{target}"
+        images.build_target(docker_engine, target, name)
+        return name
+
+    return build
+
+
+@pytest.fixture(scope="session")
+def node_image(build_image: Callable[[str], str]) -> str:
+    return build_image("node")
+
+
+@pytest.fixture
+def docker(docker_engine: Engine) -> Iterator[Engine]:
+    """Yield the engine, with published ports on 127.0.0.1. The test may have no other network access."""
+    with docker_engine.network():
+        yield docker_engine
+
+
+@pytest.fixture
+def volume(docker: Engine) -> Iterator[str]:
+    name = f"raftkeeper-test-{secrets.token_hex(4)}"
+    docker.call("volume", "create", name)
+    yield name
+    for container in docker.call("ps", "--all", "--quiet", f"--filter=volume={name}").split():
+        docker.call("rm", "--force", "--volumes", container)
+    docker.call("volume", "rm", name)
+
+
+@pytest.fixture
+def run_container(docker: Engine) -> Iterator[Callable[..., str]]:
+    """Yield a function that takes the arguments of `docker run` and returns the container's ID.
+
+    The containers are removed after the test, and their logs are shown if it fails.
+    """
+    label = f"raftkeeper-test={secrets.token_hex(4)}"
+    yield lambda *args: docker.call("run", "--detach", "--label", label, *args).strip()
+    for container in docker.call("ps", "--all", "--quiet", f"--filter=label={label}").split():
+        print(f"--- logs of {container}\n{docker.logs(container)}")
+        docker.call("rm", "--force", "--volumes", container)
