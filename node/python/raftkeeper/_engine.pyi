@@ -470,6 +470,9 @@ class Engine:
     def watch_counts(self) -> tuple[int, int, int]:
         """Return the numbers of watching connections, watched paths and data watches."""
 
+    def znode_data(self, path: str) -> bytes | None:
+        """Return a znode's stored data regardless of its ACL, or None if the znode or its data is absent."""
+
     def set_config(self, data: bytes) -> None:
         """Set the data that this node serves for /zookeeper/config, and trigger its watches if it changed."""
 

@@ -529,6 +529,10 @@ impl Engine {
         self.with(|front| front.watch_counts())
     }
 
+    fn znode_data(&mut self, path: &str) -> Option<Vec<u8>> {
+        self.with(|front| front.znode_data(path).map(<[u8]>::to_vec))
+    }
+
     fn set_config(&mut self, data: &[u8]) {
         self.with(|front| front.set_config(data));
     }

@@ -3,6 +3,7 @@
     GET    /v1/status    available as soon as the process starts
     POST   /v1/drain     {leadership?, timeout_ms?}: move leadership and clients to other members
     DELETE /v1/drain     accept clients again
+    POST   /v1/superuser-token    the token that makes a client session on this node a superuser
 
 Programs depend on the status fields, so they may be added but never renamed or removed.
 """
@@ -16,12 +17,16 @@ from aiohttp import web
 
 from raftkeeper.admin import monitoring
 from raftkeeper.admin.api_messages import TIMEOUT_FIELD, json_response, read_body
-from raftkeeper.admin.errors import AdminApiError
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
+from raftkeeper.server.import_record import ImportRecord
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
+from raftkeeper.server.superuser_token import read_token
+from raftkeeper.server.system_paths import IMPORT_RECORD
 from raftkeeper.server.view import NodeParts
+from raftkeeper.storage.layout import SUPERUSER_TOKEN
 
 log = get_logger(__name__)
 
@@ -39,10 +44,24 @@ class NodeApi:
             web.get("/v1/status", self._status),
             web.post("/v1/drain", self._drain),
             web.delete("/v1/drain", self._undrain),
+            web.post("/v1/superuser-token", self._superuser_token),
         ]
 
     async def _status(self, _request: web.Request) -> web.Response:
         return json_response(build_status(self._node))
+
+    async def _superuser_token(self, _request: web.Request) -> web.Response:
+        """Return the token. It grants no new access: an administrator can already read the data and replace members."""
+        config = self._node.view.config
+        port = config.client.port if config.client.plaintext else config.client.tls_port
+        token = read_token(config.storage.data_dir / SUPERUSER_TOKEN, port)
+        if token is None or not self._node.view.serving_us:
+            raise AdminApiError(
+                Code.NOT_SERVING,
+                "this node has no superuser token, because it is not serving or its disk was full at startup",
+                "use another member",
+            )
+        return json_response({"token": token.hex()})
 
     async def _drain(self, request: web.Request) -> web.Response:
         """Transfer leadership first, so that the node can be stopped once its clients have left."""
@@ -107,6 +126,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         return {**report, "role": _role_without_data(node), "leader_id": 0}
     status = node.status()
     index, _, digest = parts.engine.digest()
+    record = ImportRecord.decode(parts.engine.znode_data(IMPORT_RECORD) or b"")
     return {
         **report,
         "role": status.role,
@@ -130,6 +150,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "zxid": f"0x{parts.engine.last_zxid:x}",
         "digest": {"index": index, "value": f"{digest:016x}"},
         "clients": parts.clients.connected,
+        "import": asdict(record) if record is not None else None,
         "disk": _disk(node, parts),
         "memory": _memory(node, parts),
         "snapshot": {

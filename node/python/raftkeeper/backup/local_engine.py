@@ -6,12 +6,15 @@ node would serve. Nothing is written to disk.
 
 import asyncio
 import secrets
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from raftkeeper._engine import Engine
+from raftkeeper._engine import Engine, StateImport
 from raftkeeper.client import wire
 from raftkeeper.client.session import Reply
+from raftkeeper.server import limits
+from raftkeeper.server.state.forced_recovery import SECRET_BYTES
 from raftkeeper.server.state.recovered_state import load_state
 
 _SIZE_LIMIT_BYTES = 1 << 30
@@ -42,6 +45,19 @@ def empty_engine() -> Engine:
         outstanding_max=2,
         skip_acl=True,
     )
+
+
+def engine_from(state: StateImport) -> Engine:
+    """Load another server's converted state into an engine. `state` cannot be used afterward."""
+    state.fork_cluster(
+        cluster_id=secrets.token_bytes(16),
+        secret=secrets.token_bytes(SECRET_BYTES),
+        now_ms=time.time_ns() // 1_000_000,
+    )
+    state.snapshot_begin()
+    engine = empty_engine()
+    load_state(engine, iter(lambda: state.snapshot_next(limits.SNAPSHOT_PIECE_BYTES), b""))
+    return engine
 
 
 class EngineClient:

@@ -51,6 +51,7 @@ SECTIONS = {
             "inspect_data recover convert",
         ),
         "migrate": Entry("Copy the znodes of a live ensemble into RaftKeeper.", "migrate"),
+        "import": Entry("Run restartable imports, as the Kubernetes operator does.", "imports"),
     },
     "Other commands": {
         "completion": Entry("Print a shell completion script.", "app"),

@@ -41,6 +41,7 @@ ERRORS: Final = {
 }
 
 OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
+READ_ACL: Final = struct.pack(">iii5si6s", 1, 1, 5, b"world", 6, b"anyone")
 _EMPTY_ACL: Final = bytes(4)
 NO_PASSWORD: Final = bytes(16)
 

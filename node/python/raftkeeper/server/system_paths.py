@@ -8,6 +8,7 @@ from typing import Final
 ZOOKEEPER: Final = "/zookeeper"
 CONFIG: Final = "/zookeeper/config"
 QUOTA: Final = "/zookeeper/quota"
+IMPORT_RECORD: Final = "/zookeeper/raftkeeper_import"
 KEEPER: Final = "/keeper"
 
 VIRTUAL: Final = tuple(
@@ -16,7 +17,7 @@ VIRTUAL: Final = tuple(
 )
 """Reads of these paths return the server's own values, so data stored there would be unreachable."""
 
-RESERVED: Final = (CONFIG, QUOTA, *VIRTUAL)
+RESERVED: Final = (CONFIG, QUOTA, IMPORT_RECORD, *VIRTUAL)
 _RESERVED_PREFIXES: Final = tuple(f"{path}/" for path in RESERVED)
 
 
@@ -26,5 +27,6 @@ def is_reserved(path: str) -> bool:
 
 
 def is_server_metadata(path: str, czxid: int) -> bool:
-    """Return whether a source znode describes the old server. No client created such a znode, so its czxid is 0."""
-    return czxid == 0 and (path == CONFIG or path.startswith(f"{KEEPER}/"))
+    """Return whether a source znode describes the old server. Those that a server creates have a czxid of 0."""
+    is_built_in = czxid == 0 and (path == CONFIG or path.startswith(f"{KEEPER}/"))
+    return is_built_in or path == IMPORT_RECORD

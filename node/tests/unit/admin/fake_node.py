@@ -64,6 +64,9 @@ class FixedEngine:
             "latency_write_sum_us": 9000,
         }
 
+    def znode_data(self, _path: str) -> None:
+        return None
+
     def clickhouse_features(self) -> list[tuple[str, bool]]:
         return [("filtered_list", True), ("create_ttl", False)]
 

@@ -236,6 +236,11 @@ impl Front {
         self.proposals.take_reconfigs()
     }
 
+    /// Returns the stored data of a znode, regardless of its ACL.
+    pub fn znode_data(&self, path: &str) -> Option<&[u8]> {
+        self.machine.stored_data(path)
+    }
+
     /// Sets the data of `/zookeeper/config` on this node, and notifies its watchers if it changed.
     pub fn set_config(&mut self, data: &[u8]) {
         if !self.machine.set_config(data) {

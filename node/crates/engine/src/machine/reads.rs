@@ -316,6 +316,11 @@ impl Machine {
         self.zxids(path).ok_or(ErrorCode::NO_NODE)
     }
 
+    /// Returns the data of a znode, or `None` if the znode does not exist or its data is null.
+    pub fn stored_data(&self, path: &str) -> Option<&[u8]> {
+        self.tree.store.data(self.tree.find(path).ok()?)
+    }
+
     /// Returns the zxids of a znode, or `None` if it does not exist.
     pub fn zxids(&self, path: &str) -> Option<Zxids> {
         let meta = self.tree.store.meta(self.tree.find(path).ok()?);

@@ -3,13 +3,16 @@
 All writes to the target go through here.
 """
 
+import asyncio
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
 from raftkeeper.client import wire
+from raftkeeper.client.admin import AdminError
 from raftkeeper.client.session import (
     CannotWrite,
     MigrationError,
@@ -40,6 +43,8 @@ _STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
 
 Write = tuple[bytes, Record]
 """A record and its encoded options."""
+Guard = Callable[[RequestSender], Awaitable[object]]
+"""A linearizable check on the target that raises MigrationError if this process may no longer import."""
 
 
 class Status(NamedTuple):
@@ -54,10 +59,16 @@ def connected_as_superuser(
     server: Server, timeout_s: float, on_event: Callable[[int, str], None] = lambda *_: None
 ) -> AbstractAsyncContextManager[Session]:
     """Open a session with a member that accepts imports from this process."""
-    return connected(server, timeout_s, on_event, _authorize)
+    return connected(server, timeout_s, on_event, partial(_authorize, server))
 
 
-async def _authorize(session: Session) -> None:
+async def _authorize(server: Server, session: Session) -> None:
+    if server.fetch_token is not None:
+        try:
+            fetched = await asyncio.to_thread(server.fetch_token, session.endpoint[0])
+        except AdminError as error:  # the member may be restarting
+            raise OSError(str(error)) from error
+        await session.send_batch([wire.auth_request("token", fetched)])
     status = await _read_status(session)
     path, port = Path(status.token_file), session.endpoint[1]
     if not status.is_superuser and session.is_local and (token := read_token(path, port)):
@@ -84,20 +95,26 @@ async def _read_status(session: RequestSender) -> Status:
 class Importer:
     """Writes records through one session. Create it with `begin`."""
 
-    def __init__(self, session: SingleSession, request_bytes_max: int, epoch: int) -> None:
+    def __init__(
+        self, session: SingleSession, request_bytes_max: int, epoch: int, guard: Guard | None = None
+    ) -> None:
         self.session = session
+        self._guard = guard
+        self._guarded_epoch = 0
         self._request_bytes_max = request_bytes_max
         self._epoch = epoch
         self._writing: list[set[str]] = []
         """The paths of each `write` call in progress."""
 
     @classmethod
-    async def begin(cls, session: SingleSession, source_zxid: int) -> Self:
+    async def begin(cls, session: SingleSession, source_zxid: int, guard: Guard | None = None) -> Self:
         """Start a new epoch in the target, after which it rejects delayed imports of earlier connections."""
+        if guard is not None:  # also makes the session's zxid current
+            await guard(session)
         status = await _read_status(session)
         # An earlier connection may have a request in flight for the epoch after the source's.
         epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
-        importer = cls(session, status.request_bytes_max, epoch)
+        importer = cls(session, status.request_bytes_max, epoch, guard)
         await importer.advance(source_zxid)
         return importer
 
@@ -170,7 +187,13 @@ class Importer:
     async def _send(self, batches: Sequence[bytes]) -> list[Result]:
         results: list[Result] = []
         for _ in range(ATTEMPTS_MAX):
-            header = wire.request(wire.IMPORT, self._epoch.to_bytes(4))
+            epoch = self._epoch
+            header = wire.request(wire.IMPORT, epoch.to_bytes(4))
+            if self._guard is not None and epoch != self._guarded_epoch:
+                # Start the epoch first, so that a process that takes over after the check must start a later one.
+                await self.session.send_batch([header])
+                await self._guard(self.session)
+                self._guarded_epoch = epoch
             replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:

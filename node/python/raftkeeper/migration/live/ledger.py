@@ -72,6 +72,10 @@ class Ledger:
         self._merge_changes()
         return len(self._hashes)
 
+    def estimate_size(self) -> int:
+        """Return the length. A large ledger ignores its pending changes, because merging them takes linear time."""
+        return len(self) if len(self._hashes) < CHANGED_MAX else len(self._hashes)
+
     def buckets(self) -> "array[int]":
         """Return the sum of the stamps in each bucket. See `add_to_bucket`."""
         self._merge_changes()

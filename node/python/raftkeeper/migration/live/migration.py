@@ -25,7 +25,7 @@ from raftkeeper.client.session import (
 )
 from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live.findings import CutoverResult, Findings, Outcome
-from raftkeeper.migration.live.importer import Importer, connected_as_superuser
+from raftkeeper.migration.live.importer import Guard, Importer, connected_as_superuser
 from raftkeeper.migration.live.ledger import Ledger
 from raftkeeper.migration.live.preparation import (
     check_path,
@@ -52,6 +52,7 @@ PATHS_MAX: Final = 1_000_000
 SCAN_INTERVAL_S: Final = 5.0
 """Interval between scans of a source that has no recursive watches."""
 
+PROMPT: Final = ". Stop the writers, then press Enter or run: kill -USR1 {pid}"
 NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
 
 
@@ -119,8 +120,18 @@ class Changes:
 class Migration:
     """One live migration. Must be created inside the event loop that runs it."""
 
-    def __init__(self, plan: Plan, notify: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        plan: Plan,
+        notify: Callable[[str], None],
+        *,
+        guard: Guard | None = None,
+        prompt: str = PROMPT,
+    ) -> None:
+        """`prompt` tells the user how to cut over. It may contain `{pid}`."""
         check_path(plan.root)
+        self._guard = guard
+        self._prompt = prompt
         self._plan = plan
         self._notify = notify
         self.changes = Changes()
@@ -156,6 +167,12 @@ class Migration:
         """Whether the initial copy is complete, so that the writers can be stopped."""
         return self._phase == "following"
 
+    @property
+    def znodes(self) -> int:
+        """The number of znodes that are equal on both sides. Approximate before the cutover."""
+        cutover = self.outcome.cutover
+        return cutover.znodes if cutover is not None else self._ledger.estimate_size()
+
     def state(self) -> str:
         """Return a one-line progress summary."""
         findings, paths = self.outcome.findings, self.changes.paths
@@ -185,6 +202,8 @@ class Migration:
                 self._notify(
                     str(error)
                 )  # clients may be using the target, so never suggest --resume
+            elif self._guard is not None:  # a guarded migration resumes without a flag
+                raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
                 raise MigrationError(
                     f"{error}. Once it is reachable, rerun with --resume to continue"
@@ -222,7 +241,7 @@ class Migration:
                     if self.outcome.cutover is None:
                         importer = await self._copy(source, readers, target)
                     else:
-                        importer = await Importer.begin(target, self._since)
+                        importer = await Importer.begin(target, self._since, self._guard)
                     await self._confirm(readers, importer)
                 return
             except ConnectionLost:
@@ -268,7 +287,7 @@ class Migration:
         # Nothing that an earlier connection saw can be trusted. The target may have lost its data or been written to,
         # and the zxids of a RaftKeeper 2.x (C++) source decrease when it restarts.
         self._since, self._ledger = 0, Ledger()
-        importer = await Importer.begin(target, source.zxid)
+        importer = await Importer.begin(target, source.zxid, self._guard)
         await self._watch_target(target, importer)
         await copy_ancestors(readers, importer, root)
         copy = TreeCopy(
@@ -285,10 +304,8 @@ class Migration:
         if not self.changes.writers_stopped:
             if not self._can_watch:
                 self._notify(self._expected_pause())
-            self._notify(
-                "initial copy complete, following changes. Stop the writers, then press Enter "
-                f"or run: kill -USR1 {os.getpid()}"
-            )
+            prompt = self._prompt.format(pid=os.getpid())
+            self._notify(f"initial copy complete, following changes{prompt}")
         now = asyncio.get_running_loop().time
         advanced = now()
         while not self.changes.writers_stopped:

@@ -4,7 +4,7 @@ from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError, RequestSender, SingleSession
 from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live.findings import Findings, PathReport
-from raftkeeper.migration.live.importer import Importer
+from raftkeeper.migration.live.importer import Guard, Importer
 from raftkeeper.migration.live.ledger import Ledger
 from raftkeeper.migration.live.reading import Dialect, TreeReader
 from raftkeeper.migration.live.tree_copy import TreeCopy
@@ -22,13 +22,8 @@ def check_path(path: str) -> None:
         )
 
 
-async def check_target_empty(
-    source: RequestSender, target: RequestSender, root: str, option: str
-) -> None:
-    """Raise MigrationError if `root` has children on the target, or has data that differs from the source's.
-
-    `option` is the flag that would allow overwriting them, or '' if the user has already given it.
-    """
+async def _find_existing(source: RequestSender, target: RequestSender, root: str) -> str:
+    """Describe the children of `root` on the target, or its data if that differs from the source's. Otherwise ''."""
     request = wire.read_request(wire.GET_DATA, root)
     (source_root,), (target_root,) = (
         await source.send_batch([request]),
@@ -49,6 +44,17 @@ async def check_target_empty(
     found = f"znodes under {root}, such as {others[0]}" if others else ""
     if differs and not found:
         found = f"{root} with different data"
+    return found
+
+
+async def check_target_empty(
+    source: RequestSender, target: RequestSender, root: str, option: str
+) -> None:
+    """Raise MigrationError if `root` has children on the target, or has data that differs from the source's.
+
+    `option` is the flag that would allow overwriting them, or '' if the user has already given it.
+    """
+    found = await _find_existing(source, target, root)
     if found and option:
         raise MigrationError(
             f"the target already has {found}; nothing was written. Use an empty target, or "
@@ -67,6 +73,15 @@ async def check_source_and_target(
     await check_target_empty(source.session, target, root, option)
 
 
+async def check_is_empty(source: RequestSender, target: RequestSender, root: str) -> None:
+    """Raise MigrationError unless `root` is readable on the source and empty on the target. No flag overrides it."""
+    await check_source_and_target(TreeReader(source), target, root, "")
+    if found := await _find_existing(source, target, root):
+        raise MigrationError(
+            f"the target already has {found}; nothing was written. Import into a new ensemble"
+        )
+
+
 async def copy_ancestors(source: TreeReader, target: Importer, root: str) -> None:
     """Copy the ancestors of `root` that the target lacks."""
     ancestors, path = [], root
@@ -79,13 +94,19 @@ async def copy_ancestors(source: TreeReader, target: Importer, root: str) -> Non
 
 
 async def copy_once(
-    backup: SingleSession, target: SingleSession, root: str, option: str
+    backup: SingleSession,
+    target: SingleSession,
+    root: str,
+    option: str,
+    *,
+    findings: Findings | None = None,
+    guard: Guard | None = None,
 ) -> Findings:
     """Copy a subtree of a backup into an ensemble that may have running clients."""
     check_path(root)
-    source, findings = TreeReader(backup, Dialect(reveals_types=True)), Findings()
+    source, findings = TreeReader(backup, Dialect(reveals_types=True)), findings or Findings()
     await check_source_and_target(source, target, root, option)
-    importer = await Importer.begin(target, backup.zxid)
+    importer = await Importer.begin(target, backup.zxid, guard)
     await copy_ancestors(source, importer, root)
     copy = TreeCopy(source, importer, root, ledger=Ledger(), findings=findings, keep_counters=True)
     await copy.copy_all(0)

@@ -54,12 +54,13 @@ impl Authenticator {
         self.sets.release(connection.auth);
     }
 
-    /// Returns whether a connection has authenticated with one of `Config::required_schemes`.
+    /// Returns whether a connection has authenticated with one of `Config::required_schemes`, or only with the
+    /// node's token. Every other superuser also has the identity that it authenticated with.
     pub fn has_required_scheme(&self, connection: &Connection, config: &Config) -> bool {
-        let required = &config.required_schemes;
-        self.ids(connection.auth)
-            .iter()
-            .any(|id| required.iter().any(|scheme| **scheme == *id.scheme))
+        let (ids, required) = (self.ids(connection.auth), &config.required_schemes);
+        ids.iter().any(|id| required.iter().any(|scheme| **scheme == *id.scheme))
+            || (superuser::is_superuser(config, ids)
+                && ids.iter().all(|id| matches!(&*id.scheme, "ip" | "super")))
     }
 
     /// Adds the subject of a verified client certificate as an `x509` identity. Returns false if it is too long.

@@ -41,3 +41,22 @@ fn wrong_tokens_fail_authentication() {
         }
     }
 }
+
+#[test]
+fn only_the_token_is_exempt_from_required_schemes() {
+    let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
+    let required_schemes = vec!["sasl".into()];
+    let mut node =
+        Node::with(Config { super_digest, required_schemes, skip_acl: true, ..config() });
+    node.front.set_superuser_token(SuperuserToken { secret: SECRET, file: "/f".into() });
+    let rejected = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH.0;
+    let anonymous = node.client();
+    assert_eq!(import(&mut node, anonymous), rejected);
+    for (scheme, credentials, expected) in
+        [("digest", &b"super:secret"[..], rejected), ("token", &SECRET, OK)]
+    {
+        let client = node.client();
+        assert_eq!(node.call(client, &auth(scheme, credentials)).error, OK);
+        assert_eq!(import(&mut node, client), expected);
+    }
+}

@@ -1,0 +1,127 @@
+"""Exclusive, revocable permission to import into an ensemble, stored in that ensemble.
+
+An import overwrites the target, so it must never run once clients use it. A supervisor such as Kubernetes cannot
+guarantee that: it may start the command again after it has finished, and a process on a partitioned machine may outlive
+its replacement. Each process therefore writes its name into the import record with compare-and-swap, and then starts a
+new import epoch. The target rejects requests for earlier epochs, and `Importer` checks the record whenever it enters a
+new epoch, before it sends any znode. A complete record is never taken over.
+"""
+
+import secrets
+import socket
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import Final
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import ConnectionLost, MigrationError, RequestSender, Server
+from raftkeeper.migration.live.importer import connected_as_superuser
+from raftkeeper.server.import_record import ImportRecord, Phase
+from raftkeeper.server.system_paths import IMPORT_RECORD
+
+CONNECT_TIMEOUT_S: Final = 60.0
+ATTEMPTS_MAX: Final = 10
+"""Attempts to write the record while connections are lost or other processes write it."""
+MESSAGE_CHARACTERS_MAX: Final = 1000
+
+
+class Superseded(MigrationError):
+    """Another process has taken over the import."""
+
+
+class Ownership:
+    """This process's permission to import the subtree at `root` into `target`."""
+
+    def __init__(self, target: Server, root: str) -> None:
+        self.target = target
+        self.root = root
+        self._initial = ImportRecord(f"{socket.gethostname()}/{secrets.token_hex(8)}", root)
+
+    async def acquire(self, check_empty: Callable[[RequestSender], Awaitable[None]]) -> bool:
+        """Start the import, or take it over from an earlier process. Return False if it is already complete.
+
+        `check_empty` is called before the first import into the target, and raises if the target has data.
+        """
+
+        async def attempt(session: RequestSender) -> bool:
+            record, version = await _read(session)
+            if record is None:
+                await check_empty(session)
+            elif record.phase == "complete":
+                return False
+            elif record.path != self.root:
+                raise MigrationError(
+                    f"the target has an incomplete import of {record.path}, not of {self.root}; import the same path,"
+                    " or use an empty target"
+                )
+            await _write(session, self._initial, version)
+            return True
+
+        return await self._retry(attempt)
+
+    async def check(self, session: RequestSender) -> int:
+        """Return the version of the record. Raise Superseded unless it names this process."""
+        record, version = await _read(session)
+        if record is None or record.importer != self._initial.importer:
+            owner = record.importer if record else "a client that deleted its record"
+            raise Superseded(f"the import was taken over by {owner}")
+        return version
+
+    async def report(self, session: RequestSender, phase: Phase, znodes: int, message: str) -> None:
+        """Write the progress into the record.
+
+        Raises:
+            Superseded: Another process has taken over.
+            ConnectionLost: The record may not have been written.
+        """
+        message = message[:MESSAGE_CHARACTERS_MAX]
+        record = replace(self._initial, phase=phase, znodes=znodes, message=message)
+        await _write(session, record, await self.check(session))
+
+    async def complete(self, znodes: int, message: str) -> None:
+        """Mark the import as complete, permanently. This process must not write afterward."""
+
+        async def attempt(session: RequestSender) -> bool:
+            await self.report(session, "complete", znodes, message)
+            return True
+
+        await self._retry(attempt)
+
+    async def _retry(self, attempt: Callable[[RequestSender], Awaitable[bool]]) -> bool:
+        for _ in range(ATTEMPTS_MAX):
+            try:
+                async with connected_as_superuser(self.target, CONNECT_TIMEOUT_S) as session:
+                    return await attempt(session)
+            except ConnectionLost:
+                continue
+        raise MigrationError(f"cannot write {IMPORT_RECORD} in {ATTEMPTS_MAX} attempts")
+
+
+async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:
+    """Return the latest record and its version, or None and -1."""
+    _, (error, body) = await session.send_batch(
+        [
+            wire.path_request(wire.SYNC, IMPORT_RECORD),
+            wire.read_request(wire.GET_DATA, IMPORT_RECORD),
+        ]
+    )
+    if error == wire.NO_NODE:
+        return None, -1
+    record = ImportRecord.decode(wire.parse_data(body)) if error == wire.OK else None
+    if record is None:
+        why = wire.describe_error(error) if error else "it is not an import record"
+        raise MigrationError(f"cannot read {IMPORT_RECORD} on the target: {why}")
+    return record, wire.parse_stat(body).version
+
+
+async def _write(session: RequestSender, record: ImportRecord, version: int) -> None:
+    """Write the record if it still has this version. A conflict is retried like a lost connection."""
+    if version < 0:
+        request = wire.create_request(IMPORT_RECORD, wire.Znode(record.encode(), wire.READ_ACL))
+    else:
+        request = wire.set_data_request(IMPORT_RECORD, record.encode(), version)
+    ((error, _),) = await session.send_batch([request])
+    if error in {wire.BAD_VERSION, wire.NODE_EXISTS}:
+        raise ConnectionLost
+    if error != wire.OK:
+        raise MigrationError(f"cannot write {IMPORT_RECORD}: {wire.describe_error(error)}")

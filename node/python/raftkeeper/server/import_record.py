@@ -1,0 +1,43 @@
+"""The znode in which `raftkeeper import` records its progress and its completion.
+
+The record is replicated with the data that it describes, so it cannot be lost or become stale independently of it.
+"""
+
+import json
+from dataclasses import asdict, dataclass, fields
+from typing import Final, Literal, Self
+
+RECORD_BYTES_MAX: Final = 16 * 1024
+"""Maximum size of a record. The znode is reported in every status response, and a client can put anything there."""
+
+Phase = Literal["copying", "following", "cutting over", "complete"]
+
+
+@dataclass(frozen=True, slots=True)
+class ImportRecord:
+    """The state of the import into an ensemble."""
+
+    importer: str
+    """The only process that may write, as `<host name>/<random ID>`."""
+    path: str
+    """Root of the subtree that is imported."""
+    phase: Phase = "copying"
+    znodes: int = 0
+    """Number of znodes copied so far."""
+    message: str = ""
+
+    def encode(self) -> bytes:
+        return json.dumps(asdict(self)).encode()
+
+    @classmethod
+    def decode(cls, data: bytes) -> Self | None:
+        """Parse the znode's data, ignoring unknown fields. Return None if it is not a record."""
+        if len(data) > RECORD_BYTES_MAX:
+            return None
+        try:
+            values = json.loads(data)
+            known = {field.name: values[field.name] for field in fields(cls)}
+        except (ValueError, LookupError, TypeError, RecursionError):
+            return None
+        types = {name: int if name == "znodes" else str for name in known}
+        return cls(**known) if all(type(known[name]) is types[name] for name in known) else None

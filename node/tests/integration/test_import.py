@@ -1,0 +1,177 @@
+"""`raftkeeper import`, which must take effect at most once however often it is started."""
+
+import asyncio
+import json
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.security import make_digest_acl
+from tests.integration.migration_process import AUTH, DEADLINE_S, read_tree
+from tests.integration.test_migrate import client_of
+from tests.unit.migration.offline.test_members import write_zookeeper
+
+from harness.cluster import Node
+from harness.polling import wait_until
+from raftkeeper.client import wire
+from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token
+from raftkeeper.client.session import RequestSender, Server
+from raftkeeper.migration.live import import_format
+from raftkeeper.migration.live.importer import Importer, connected_as_superuser
+from raftkeeper.migration.live.ownership import Ownership, Superseded
+
+
+class Target:
+    """A node to import into, and the processes that do so."""
+
+    def __init__(self, node: Node, client: KazooClient, directory: Path) -> None:
+        self.node = node
+        self.client = client
+        self.cut_over_file = directory / "cut-over"
+        self.result_file = directory / "result"
+        self.processes: list[subprocess.Popen[bytes]] = []
+
+    def start(self, *arguments: object) -> subprocess.Popen[bytes]:
+        command = [
+            *(sys.executable, "-m", "raftkeeper", "import", *arguments),
+            *("--into", f"127.0.0.1:{self.node.port}", "--admin-port", self.node.admin_port),
+            *("--token-file", self.node.token_file, "--result-file", self.result_file),
+        ]
+        self.processes.append(subprocess.Popen(list(map(str, command))))
+        return self.processes[-1]
+
+    def follow(self, source: str) -> subprocess.Popen[bytes]:
+        options = ("--auth", ":".join(AUTH), "--cut-over-file", self.cut_over_file)
+        return self.start("ensemble", source, *options)
+
+    def result(self, process: subprocess.Popen[bytes], code: int) -> dict[str, Any]:
+        assert process.wait(DEADLINE_S) == code
+        result: dict[str, Any] = json.loads(self.result_file.read_text())
+        return result
+
+    def record(self) -> dict[str, Any]:
+        admin = AdminClient(Access((), read_token(self.node.token_file, "")))
+        return admin.ask(f"127.0.0.1:{self.node.admin_port}", "GET", "/v1/status")["import"] or {}
+
+    def wait(self, predicate: Callable[[dict[str, Any]], object]) -> None:
+        wait_until(lambda: predicate(self.record()), timeout_s=DEADLINE_S)
+
+
+@pytest.fixture
+def target(tmp_path: Path) -> Iterator[Target]:
+    with Node(admin=True) as node, client_of(f"127.0.0.1:{node.port}") as client:
+        found = Target(node, client, tmp_path)
+        yield found
+        for process in found.processes:
+            process.kill()
+            process.wait(DEADLINE_S)
+
+
+@pytest.fixture
+def source() -> Iterator[tuple[str, KazooClient]]:
+    with Node() as node, client_of(f"127.0.0.1:{node.port}") as client:
+        client.create("/app/config", b"settings", makepath=True)
+        client.create("/app/secret", b"s", acl=[make_digest_acl("owner", "secret", all=True)])
+        yield f"127.0.0.1:{node.port}", client
+
+
+def test_killed_import_resumes_and_a_complete_one_is_never_repeated(
+    source: tuple[str, KazooClient], target: Target
+) -> None:
+    address, old = source
+    first = target.follow(address)
+    target.wait(lambda record: record.get("phase") == "following")
+    first.kill()
+    old.delete("/app/config")
+    old.create("/app/later", b"later")
+    target.cut_over_file.write_text("true")
+    assert "verified" in target.result(target.follow(address), 0)["message"]
+    assert read_tree(target.client) == read_tree(old)
+    assert target.record()["phase"] == "complete"
+
+    target.client.set("/app/later", b"written after the cutover")
+    assert "already completed" in target.result(target.follow("127.0.0.1:1"), 0)["message"]
+    assert target.client.get("/app/later")[0] == b"written after the cutover"
+
+
+def test_target_with_data_is_not_overwritten(
+    source: tuple[str, KazooClient], target: Target
+) -> None:
+    target.client.create("/mine")
+    assert "already has znodes" in target.result(target.follow(source[0]), 1)["error"]
+    assert target.client.exists("/mine")
+    assert not target.record()
+
+
+def test_unverified_cutover_leaves_the_import_incomplete(
+    source: tuple[str, KazooClient], target: Target
+) -> None:
+    address, old = source
+    old.create("/app/hidden", acl=[make_digest_acl("somebody", "else", all=True)])
+    process = target.follow(address)
+    target.wait(lambda record: "the cutover will fail" in record.get("message", ""))
+    target.cut_over_file.write_text("true")
+    result = target.result(process, 4)
+    assert result == {
+        "error": "the copy is incomplete: /app/hidden could not be read",
+        "cutover_failed": True,
+    }
+    assert target.record()["phase"] != "complete"
+
+
+def test_directory_is_imported_only_at_the_expected_position(
+    target: Target, tmp_path: Path
+) -> None:
+    data = tmp_path / "zookeeper"
+    server = write_zookeeper(data, writes=3, epoch=1)
+    files = {path: path.read_bytes() for path in data.iterdir()}
+    command = [sys.executable, "-m", "raftkeeper", "import", "position", str(data), "--json"]
+    printed = subprocess.run(command, capture_output=True, check=True, timeout=DEADLINE_S).stdout
+    position = ",".join(map(str, json.loads(printed)["position"]))
+
+    stale = target.start("directory", data, "--expect-position", "0,1")
+    assert "its server has run since" in target.result(stale, 1)["error"]
+    assert not target.record()
+
+    target.result(target.start("directory", data, "--expect-position", position), 0)
+    assert target.record()["phase"] == "complete"
+    for path in ("/0", "/1", "/2"):
+        assert target.client.exists(path).czxid == server.tree[path].czxid
+    assert {path: path.read_bytes() for path in data.iterdir()} == files
+
+
+@pytest.mark.parametrize("source_epoch", [0, 1000], ids=["same epoch", "later epoch"])
+def test_replaced_importer_cannot_write(target: Target, source_epoch: int) -> None:
+    target.client.create("/kept")
+    server = Server(f"127.0.0.1:{target.node.port}")
+
+    async def accept(_: RequestSender) -> None:
+        pass
+
+    async def scenario() -> None:
+        old, new = Ownership(server, "/"), Ownership(server, "/")
+        assert await old.acquire(accept)
+        async with connected_as_superuser(server, DEADLINE_S) as session:
+            zombie = await Importer.begin(session, 0, old.check)
+            assert await new.acquire(accept)
+            async with connected_as_superuser(server, DEADLINE_S) as other:
+                await Importer.begin(other, 0, new.check)
+            deletion = import_format.encode_deletion("/kept")._replace(zxid=source_epoch << 32)
+            with pytest.raises(Superseded):
+                await zombie.write([(import_format.encode_options(import_format.DELETE), deletion)])
+            (reply,) = await session.send_batch([wire.read_request(wire.EXISTS, "/kept")])
+            assert reply.error == wire.OK
+        with pytest.raises(Superseded):
+            await old.complete(0, "")
+
+    asyncio.run(scenario())
+
+
+def test_superuser_token_requires_the_admin_token(target: Target) -> None:
+    endpoint = f"127.0.0.1:{target.node.admin_port}"
+    with pytest.raises(AdminError, match="authentication required"):
+        AdminClient(Access(())).ask(endpoint, "POST", "/v1/superuser-token", {})
