@@ -79,7 +79,8 @@ class AdminNode:
             engine=SimpleNamespace(
                 last_zxid=0x2A,
                 applied_index=42,
-                znode_data=lambda _: None, digest=lambda: (42, 0x2A, 0xD16E57),
+                znode_data=lambda _: None,
+                digest=lambda: (42, 0x2A, 0xD16E57),
                 state_size=lambda: (90, 80),
                 capacities=lambda: [(1, 100, False)],
             ),

@@ -107,7 +107,9 @@ class Importer:
         """The paths of each `write` call in progress."""
 
     @classmethod
-    async def begin(cls, session: SingleSession, source_zxid: int, guard: Guard | None = None) -> Self:
+    async def begin(
+        cls, session: SingleSession, source_zxid: int, guard: Guard | None = None
+    ) -> Self:
         """Start a new epoch in the target, after which it rejects delayed imports of earlier connections."""
         if guard is not None:  # also makes the session's zxid current
             await guard(session)

@@ -85,7 +85,9 @@ async def import_ensemble(
         raise CutoverFailed(_why_unverified(outcome))
     reconciliation = outcome.findings.reconciliation
     has_quotas = reconciliation is not None and bool(reconciliation.skipped[QUOTAS])
-    summary = _summarize(plan.source.addresses, migration.znodes, outcome.findings, has_quotas=has_quotas)
+    summary = _summarize(
+        plan.source.addresses, migration.znodes, outcome.findings, has_quotas=has_quotas
+    )
     await ownership.complete(migration.znodes, summary)
     return summary
 
