@@ -98,13 +98,78 @@ spec:
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         minLength: 1
                         maxLength: 253
-                        description: Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-                          and, optionally, AWS_SESSION_TOKEN. If omitted, the standard AWS credential
-                          chain is used, for example an IAM role bound to the ServiceAccount that has
-                          the cluster's name.
+                        description: 'Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
+                          and, optionally, AWS_SESSION_TOKEN. If omitted, the pod''s own identity is used:
+                          IAM roles for service accounts, EKS Pod Identity or the instance profile. See
+                          the cluster''s spec.serviceAccount.'
+                  gcs:
+                    type: object
+                    description: A Google Cloud Storage bucket.
+                    required:
+                    - bucket
+                    properties:
+                      bucket:
+                        type: string
+                        pattern: ^[a-z0-9][-._a-z0-9]+[a-z0-9]$
+                        maxLength: 222
+                      prefix:
+                        type: string
+                        maxLength: 512
+                        description: Name prefix for backup files.
+                        default: ''
+                      endpoint:
+                        type: string
+                        pattern: ^https?://[^ ]+$
+                        maxLength: 512
+                        description: URL of the storage API. Defaults to https://storage.googleapis.com.
+                      credentialsSecret:
+                        type: string
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of a Secret whose key GOOGLE_SERVICE_ACCOUNT_KEY contains a
+                          service account key in JSON. If omitted, the pod's own identity is used through
+                          the metadata server, as with Workload Identity Federation for GKE. See the cluster's
+                          spec.serviceAccount.
+                  azure:
+                    type: object
+                    description: An Azure Blob Storage container.
+                    required:
+                    - account
+                    - container
+                    properties:
+                      account:
+                        type: string
+                        pattern: ^[a-z0-9]{3,24}$
+                        maxLength: 24
+                        description: Name of the storage account.
+                      container:
+                        type: string
+                        pattern: ^[a-z0-9][-a-z0-9]+[a-z0-9]$
+                        maxLength: 63
+                      prefix:
+                        type: string
+                        maxLength: 512
+                        description: Name prefix for backup files.
+                        default: ''
+                      endpoint:
+                        type: string
+                        pattern: ^https?://[^ ]+$
+                        maxLength: 512
+                        description: URL of the account's Blob service. Defaults to its endpoint in the
+                          Azure public cloud.
+                      credentialsSecret:
+                        type: string
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of a Secret containing AZURE_STORAGE_ACCOUNT_KEY. If omitted,
+                          the pod's own identity is used, and the pod is labeled for Microsoft Entra Workload
+                          ID. See the cluster's spec.serviceAccount.
                 x-kubernetes-validations:
-                - rule: has(self.volume) != has(self.s3)
-                  message: exactly one of volume and s3 must be set
+                - rule: '[has(self.volume), has(self.s3), has(self.gcs), has(self.azure)].exists_one(x,
+                    x)'
+                  message: exactly one of volume, s3, gcs and azure must be set
               timeout:
                 type: string
                 pattern: ^([0-9]+(ms|s|m|h))+$

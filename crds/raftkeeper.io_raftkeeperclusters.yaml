@@ -650,6 +650,7 @@ spec:
                 description: Overrides for the members' pods, applied like a strategic merge patch. Containers,
                   volumes and environment variables are merged by name. The main container is named `raftkeeper`.
                   Overrides of operator-managed fields are ignored and listed in the SpecAccepted condition.
+                  Jobs inherit most of these overrides; see jobPodTemplate.
                 properties:
                   metadata:
                     type: object
@@ -746,6 +747,144 @@ spec:
                     labels: {}
                     annotations: {}
                   spec: {}
+              jobPodTemplate:
+                type: object
+                description: Overrides for the pods of Jobs, such as backups, in the same form as podTemplate.
+                  Jobs inherit the members' labels, annotations, resources, security contexts, ServiceAccount
+                  and node selection, and the variables and mounts that podTemplate adds to the main container.
+                  These overrides are applied on top. `raftkeeper` refers to the Job's main container,
+                  whose resources may be set here.
+                properties:
+                  metadata:
+                    type: object
+                    description: Labels and annotations of the pods.
+                    properties:
+                      labels:
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: string
+                          maxLength: 1024
+                        default: {}
+                      annotations:
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: string
+                          maxLength: 1024
+                        default: {}
+                    default: {}
+                  spec:
+                    type: object
+                    description: Pod spec fields to merge into the generated pod template.
+                    x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-validations:
+                    - fieldPath: .hostname
+                      message: hostname is managed by the operator and cannot be set
+                      rule: '!has(self.hostname)'
+                    - fieldPath: .subdomain
+                      message: subdomain is managed by the operator and cannot be set
+                      rule: '!has(self.subdomain)'
+                    - fieldPath: .restartPolicy
+                      message: restartPolicy is managed by the operator and cannot be set
+                      rule: '!has(self.restartPolicy)'
+                    - fieldPath: .hostNetwork
+                      message: hostNetwork is managed by the operator and cannot be set
+                      rule: '!has(self.hostNetwork)'
+                    - fieldPath: .automountServiceAccountToken
+                      message: automountServiceAccountToken is managed by the operator and cannot be set
+                      rule: '!has(self.automountServiceAccountToken)'
+                    properties:
+                      hostname:
+                        type: string
+                      subdomain:
+                        type: string
+                      restartPolicy:
+                        type: string
+                      hostNetwork:
+                        type: boolean
+                      automountServiceAccountToken:
+                        type: boolean
+                      containers:
+                        type: array
+                        maxItems: 16
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          required:
+                          - name
+                          properties:
+                            name:
+                              type: string
+                              minLength: 1
+                              maxLength: 63
+                      initContainers:
+                        type: array
+                        maxItems: 16
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          required:
+                          - name
+                          properties:
+                            name:
+                              type: string
+                              minLength: 1
+                              maxLength: 63
+                      volumes:
+                        type: array
+                        maxItems: 64
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          required:
+                          - name
+                          properties:
+                            name:
+                              type: string
+                              minLength: 1
+                              maxLength: 63
+                    default: {}
+                default:
+                  metadata:
+                    labels: {}
+                    annotations: {}
+                  spec: {}
+              serviceAccount:
+                type: object
+                description: The ServiceAccount of the members and Jobs, which cloud providers map to
+                  a workload identity.
+                properties:
+                  name:
+                    type: string
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    minLength: 1
+                    maxLength: 253
+                    description: Name of an existing ServiceAccount. Defaults to one that the operator
+                      creates with the cluster's name.
+                  annotations:
+                    type: object
+                    maxProperties: 64
+                    description: Annotations for the ServiceAccount that the operator creates, such as
+                      eks.amazonaws.com/role-arn.
+                    additionalProperties:
+                      type: string
+                      maxLength: 1024
+                    default: {}
+                x-kubernetes-validations:
+                - rule: '!has(self.name) || size(self.annotations) == 0'
+                  message: cannot be combined with name; annotate the existing ServiceAccount instead
+                  fieldPath: .annotations
+                default:
+                  annotations: {}
+              userIds:
+                type: string
+                enum:
+                - Fixed
+                - Platform
+                description: How the user and group IDs of all pods are chosen. Defaults to the operator's
+                  setting, normally Fixed. Fixed sets runAsUser, runAsGroup and fsGroup to 10001. Platform
+                  leaves them unset, for platforms such as OpenShift that assign them.
               upgrade:
                 type: object
                 description: Rollout policy for version, image and configuration changes.
@@ -961,10 +1100,74 @@ spec:
                                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
-                                  and, optionally, AWS_SESSION_TOKEN. If omitted, the standard AWS credential
-                                  chain is used, for example an IAM role bound to the ServiceAccount that
-                                  has the cluster's name.
+                                description: 'Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
+                                  and, optionally, AWS_SESSION_TOKEN. If omitted, the pod''s own identity
+                                  is used: IAM roles for service accounts, EKS Pod Identity or the instance
+                                  profile. See the cluster''s spec.serviceAccount.'
+                          gcs:
+                            type: object
+                            description: A Google Cloud Storage bucket.
+                            required:
+                            - bucket
+                            properties:
+                              bucket:
+                                type: string
+                                pattern: ^[a-z0-9][-._a-z0-9]+[a-z0-9]$
+                                maxLength: 222
+                              prefix:
+                                type: string
+                                maxLength: 512
+                                description: Name prefix for backup files.
+                                default: ''
+                              endpoint:
+                                type: string
+                                pattern: ^https?://[^ ]+$
+                                maxLength: 512
+                                description: URL of the storage API. Defaults to https://storage.googleapis.com.
+                              credentialsSecret:
+                                type: string
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret whose key GOOGLE_SERVICE_ACCOUNT_KEY contains
+                                  a service account key in JSON. If omitted, the pod's own identity is
+                                  used through the metadata server, as with Workload Identity Federation
+                                  for GKE. See the cluster's spec.serviceAccount.
+                          azure:
+                            type: object
+                            description: An Azure Blob Storage container.
+                            required:
+                            - account
+                            - container
+                            properties:
+                              account:
+                                type: string
+                                pattern: ^[a-z0-9]{3,24}$
+                                maxLength: 24
+                                description: Name of the storage account.
+                              container:
+                                type: string
+                                pattern: ^[a-z0-9][-a-z0-9]+[a-z0-9]$
+                                maxLength: 63
+                              prefix:
+                                type: string
+                                maxLength: 512
+                                description: Name prefix for backup files.
+                                default: ''
+                              endpoint:
+                                type: string
+                                pattern: ^https?://[^ ]+$
+                                maxLength: 512
+                                description: URL of the account's Blob service. Defaults to its endpoint
+                                  in the Azure public cloud.
+                              credentialsSecret:
+                                type: string
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret containing AZURE_STORAGE_ACCOUNT_KEY. If
+                                  omitted, the pod's own identity is used, and the pod is labeled for
+                                  Microsoft Entra Workload ID. See the cluster's spec.serviceAccount.
                           file:
                             type: string
                             pattern: ^[^/][^ ]*$
@@ -973,8 +1176,9 @@ spec:
                             description: Name of the backup file, as reported in `status.file` of its
                               RaftKeeperBackup.
                         x-kubernetes-validations:
-                        - rule: has(self.volume) != has(self.s3)
-                          message: exactly one of volume and s3 must be set
+                        - rule: '[has(self.volume), has(self.s3), has(self.gcs), has(self.azure)].exists_one(x,
+                            x)'
+                          message: exactly one of volume, s3, gcs and azure must be set
                     x-kubernetes-validations:
                     - rule: has(self.backupName) != has(self.source)
                       message: exactly one of backupName and source must be set
@@ -986,9 +1190,10 @@ spec:
                   forceQuorum:
                     type: object
                     description: Forced recovery of a cluster that has permanently lost a majority of
-                      its volumes. Acknowledged writes may be lost. A new ensemble is created from the
-                      data of one member, the survivor. The other members rejoin with empty state; their
-                      old data remains on their volumes but is not used. The operator rejects the request
+                      its volumes. Acknowledged writes may be lost. It also recovers volumes that were
+                      moved to another namespace or DNS domain. A new ensemble is created from the data
+                      of one member, the survivor. The other members rejoin with empty state; their old
+                      data remains on their volumes but is not used. The operator rejects the request
                       while there is a leader or while a majority can still recover. See docs/runbook/permanent-quorum-loss.md.
                     properties:
                       epoch:
@@ -1086,6 +1291,13 @@ spec:
                   labels: {}
                   annotations: {}
                 spec: {}
+              jobPodTemplate:
+                metadata:
+                  labels: {}
+                  annotations: {}
+                spec: {}
+              serviceAccount:
+                annotations: {}
               upgrade:
                 strategy: Auto
                 minHealthySeconds: 15
@@ -1244,6 +1456,10 @@ spec:
                       type: string
                       description: Time of the leader's last contact with the member. Set only while the
                         member is unresponsive.
+                    lastFailure:
+                      type: string
+                      description: Time and cause of the container's last crash in the current pod, such
+                        as an OOM kill.
               zones:
                 type: array
                 maxItems: 32

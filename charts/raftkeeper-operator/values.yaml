@@ -25,6 +25,10 @@ namespaces: []
 # once clusters exist.
 clusterDomain: cluster.local
 
+# How user and group IDs are chosen for the operator's pods, and by default for members and Jobs.
+# Fixed uses 10001. Platform leaves them unset, for platforms such as OpenShift that assign them.
+userIds: Fixed
+
 logging:
   level: info
   format: json

@@ -36,9 +36,13 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if eq .Values.userIds "Fixed" }}
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
+        {{- else if ne .Values.userIds "Platform" }}
+        {{- fail (printf "userIds must be Fixed or Platform, got %v" .Values.userIds) }}
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -62,6 +66,8 @@ spec:
           value: {{ .Values.nodeImage | quote }}
         - name: RAFTKEEPER_OPERATOR_CLUSTER_DOMAIN
           value: {{ .Values.clusterDomain | quote }}
+        - name: RAFTKEEPER_OPERATOR_USER_IDS
+          value: {{ .Values.userIds | quote }}
         - name: RAFTKEEPER_OPERATOR_LOG_LEVEL
           value: {{ .Values.logging.level | quote }}
         - name: RAFTKEEPER_OPERATOR_LOG_FORMAT

@@ -80,6 +80,7 @@ def _lead(
         repository=settings.node_image,
         domain=settings.cluster_domain,
         runbook_base=settings.runbook_base,
+        user_ids=settings.user_ids,
     )
     supervisor = Supervisor(access, settings, operator, components.metrics, components.progress)
     try:

@@ -59,7 +59,11 @@ def test_every_spec_field_has_a_maximum_size(resource: CustomResource) -> None:
         if "additionalProperties" in node and "maxProperties" not in node:
             unbounded.append(path)
     # These fields are in the schema only to be rejected; see FORBIDDEN_POD_FIELDS.
-    assert [path for path in unbounded if not path.startswith(".podTemplate.spec.")] == []
+    assert [
+        path
+        for path in unbounded
+        if not path.startswith((".podTemplate.spec.", ".jobPodTemplate.spec."))
+    ] == []
 
 
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)

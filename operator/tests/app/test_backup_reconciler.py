@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from tests.decide.states import healthy_cluster, leaderless
+import pytest
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
@@ -63,7 +64,7 @@ async def end_job(
             "metadata": {
                 "namespace": "default",
                 "name": f"{name}-x",
-                "labels": {"batch.kubernetes.io/job-name": name},
+                "labels": {"batch.kubernetes.io/controller-uid": job["metadata"]["uid"]},
             },
         },
         status={"containerStatuses": [terminated]},
@@ -120,6 +121,74 @@ async def test_failed_job_is_reported_with_its_error(api: FakeApi, kube: Kube) -
     await reconcile_backups(kube, observation())
     found = await status(kube)
     assert (found["phase"], found["message"]) == ("Failed", "the volume is full")
+
+
+async def start_job(api: FakeApi, kube: Kube, pod_status: Object | None = None) -> Object:
+    """Start a backup, optionally with a pod in this state, and return its Job."""
+    put_backup(api)
+    await reconcile_backups(kube, observation())
+    job = await kube.get(JOBS, "default", "b-backup")
+    assert job is not None
+    if pod_status is not None:
+        labels = {"batch.kubernetes.io/controller-uid": job["metadata"]["uid"]}
+        metadata = {"namespace": "default", "name": "b-backup-x", "labels": labels}
+        api.put({"apiVersion": "v1", "kind": "Pod", "metadata": metadata}, status=pod_status)
+    return job
+
+
+@pytest.mark.parametrize(
+    ("ended", "phase", "message"),
+    [
+        ({"exitCode": 0, "message": json.dumps(RESULT)}, "Succeeded", None),
+        ({"exitCode": 1, "message": '{"error": "access denied"}'}, "Failed", "access denied"),
+        (
+            {"exitCode": 137, "reason": "OOMKilled"},
+            "Failed",
+            "OOMKilled: container backup ran out of memory",
+        ),
+    ],
+)
+async def test_backup_ends_with_its_container_and_stops_the_sidecar(
+    api: FakeApi, kube: Kube, ended: Object, phase: str, message: str | None
+) -> None:
+    containers = [
+        {"name": "proxy", "state": {"running": {}}},
+        {"name": "backup", "state": {"terminated": ended}},
+    ]
+    await start_job(api, kube, {"phase": "Running", "containerStatuses": containers})
+    await reconcile_backups(kube, observation())
+    found = await status(kube)
+    assert (found["phase"], found.get("message")) == (phase, message)
+    await reconcile_backups(kube, observation())
+    assert await kube.list_objects(JOBS, "default") == []
+
+
+async def test_failed_attempt_is_quoted_while_the_job_retries(api: FakeApi, kube: Kube) -> None:
+    ended = {"exitCode": 1, "message": '{"error": "access denied"}'}
+    containers = [{"name": "backup", "state": {"terminated": ended}}]
+    await start_job(api, kube, {"phase": "Failed", "containerStatuses": containers})
+    await reconcile_backups(kube, observation())
+    found = await status(kube)
+    assert (found["phase"], found["message"]) == ("Running", "exit code 1: access denied")
+
+
+async def test_admission_error_is_quoted_while_running_and_after_the_deadline(
+    api: FakeApi, kube: Kube
+) -> None:
+    job = await start_job(api, kube)
+    event = {"kind": "Event", "type": "Warning", "reason": "FailedCreate"}
+    for name, uid in (("other", "another-job"), ("quota", job["metadata"]["uid"])):
+        metadata = {"namespace": "default", "name": name}
+        note = f"Error creating: failed {name}"
+        api.put(event | {"metadata": metadata, "regarding": {"uid": uid}, "note": note})
+    await reconcile_backups(kube, observation())
+    assert (await status(kube))["message"] == "its pod cannot be created: failed quota"
+    api.objects.delete(("events", "default", "quota"), {})
+    api.put(job, status={"conditions": [{"type": "Failed", "status": "True", "message": "late"}]})
+    await reconcile_backups(kube, observation())
+    observed, _ = await reconcile_backups(kube, observation())
+    expected = "b failed: its pod cannot be created: failed quota; late"
+    assert backup_condition(observed.backups, {})[3] == expected
 
 
 async def test_repeated_reconcile_writes_nothing(api: FakeApi, kube: Kube) -> None:

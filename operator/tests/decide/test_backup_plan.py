@@ -76,7 +76,7 @@ def test_failed_job_reports_its_error() -> None:
             "Job has reached the specified backoff limit",
             "Job has reached the specified backoff limit",
         ),
-        ("", "the backup Job failed without a message"),
+        ("", "the backup Job reported no result"),
     ):
         job = ObservedJob("j", "u", done=True, termination_message=termination_message)
         (action,) = decide_backups(observed(backup("b", "Running", job=job)))

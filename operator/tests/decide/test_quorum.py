@@ -113,5 +113,12 @@ def test_bootstrap_plan_lists_what_each_pod_is_waiting_for() -> None:
 
 
 def test_available_voter_is_not_listed_as_evidence() -> None:
-    assert why_unavailable(Facts(healthy_cluster()), healthy_cluster().pods[0]) == ""
+    assert why_unavailable(Facts(healthy_cluster()), "x-0") == ""
     assert evidence(Facts(LEADERLESS)) == ()
+
+
+def test_unresolved_name_is_quoted() -> None:
+    state = change_node(leaderless(well()), "x-0", peer_errors=("cannot resolve x-1.wrong",))
+    message = decide(state).message
+    assert "x-0 reports: cannot resolve x-1.wrong" in message
+    assert "clusterDomain" in message

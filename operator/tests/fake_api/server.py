@@ -17,6 +17,7 @@ from tests.fake_api.rbac import Right, needed
 
 from raftkeeper_operator.clients import resources
 from raftkeeper_operator.clients.kube_access import KubeAccess
+from raftkeeper_operator.observe.fields import get_field
 
 Fault = Callable[[str, str], ApiError | None]
 """A function from (method, path) to the error to return, or None to let the request through."""
@@ -189,6 +190,7 @@ class FakeApi:
             body
             for body in self.objects.of(plural, namespace)
             if _matches(body, request.query.get("labelSelector", ""))
+            and _has_fields(body, request.query.get("fieldSelector", ""))
         ]
         start, limit = int(request.query.get("continue", 0)), int(request.query.get("limit", 0))
         page = found[start : start + limit] if limit else found[start:]
@@ -252,6 +254,11 @@ def _parse(path: str) -> tuple[str, str, str, str]:
     if plural not in _BY_PLURAL:
         raise ApiError(404, "NotFound", f"{path} not found")
     return plural, namespace, name, part
+
+
+def _has_fields(body: Object, selector: str) -> bool:
+    terms = (term.split("=") for term in selector.split(",") if term)
+    return all(get_field(body, *path.split(".")) == value for path, value in terms)
 
 
 def _matches(body: Object, selector: str) -> bool:

@@ -33,6 +33,9 @@ class Controllers:
         self._uids: dict[str, str] = {}
         self.disks: dict[str, Disk] = {}
         self.bad_images: set[str] = set()
+        self.admission_error = ""
+        """If set, new pods are rejected with this message."""
+        self.created_pods: list[Object] = []
         self._addresses: Iterator[int] = itertools.cycle(range(2, 250))
         self._incarnations = itertools.count(1)
         for number in (1, 2, 3):
@@ -88,7 +91,25 @@ class Controllers:
                 continue
             if claim is None:
                 self._make_claim(pod, stateful_set)
-            self._make_pod(pod, stateful_set)
+            if self.admission_error:
+                self._reject_pod(pod, stateful_set)
+            else:
+                self._make_pod(pod, stateful_set)
+
+    def _reject_pod(self, pod: str, stateful_set: Object) -> None:
+        owner = stateful_set["metadata"]
+        preamble = f"create Pod {pod} in StatefulSet {owner['name']} failed error"
+        self.api.put(
+            {
+                "kind": "Event",
+                "metadata": {"namespace": SPACE, "name": f"{pod}.{self.now_ms}"},
+                "type": "Warning",
+                "reason": "FailedCreate",
+                "regarding": {"uid": owner["uid"]},
+                "note": f"{preamble}: {self.admission_error}",
+                "deprecatedLastTimestamp": self.timestamp(),
+            }
+        )
 
     def _own_claims(self, stateful_set: Object, pods: list[str]) -> None:
         """Set the owner that the retention policy requires on the claims of existing pods."""
@@ -140,6 +161,7 @@ class Controllers:
             status={"phase": "Pending", "conditions": []},
         )
         created["metadata"]["creationTimestamp"] = self.timestamp()
+        self.created_pods.append(created)
 
     # ---- kubelets --------------------------------------------------------------------------------
 
@@ -164,7 +186,8 @@ class Controllers:
             cluster = pod["metadata"]["labels"][labels.CLUSTER]
             claim = self.of("persistentvolumeclaims")[f"data-{name}"]["metadata"]["uid"]
             bootstrap = config.get(f"{cluster}-bootstrap", {}).get("data", {})
-            address = f"{name}.{cluster}-members.{SPACE}.svc.cluster.local:2888"
+            variables = {v["name"]: v.get("value") for v in pod["spec"]["containers"][0]["env"]}
+            address = variables["RAFTKEEPER__PEER__ADDRESS"].replace("$(POD_NAME)", name)
             node = Node(name, address, self.disks[claim], dict(bootstrap))
             ip = f"{NETWORK}.{next(self._addresses)}"
             secret = self.api.objects.get(("secrets", SPACE, f"{cluster}-tls"))

@@ -74,6 +74,8 @@ class Keepers:
     done: list[str] = field(default_factory=list)
     cluster_id: str = "c" * 32
     recovery_epoch: int = 0
+    domain: str = "cluster.local"
+    """The only DNS domain in which addresses resolve."""
 
     # ---- the ensemble ----------------------------------------------------------------------------
 
@@ -87,11 +89,14 @@ class Keepers:
         """Bootstrap the ensemble if possible, and elect a leader if there is a quorum."""
         self._bootstrap()
         voters = self.voters()
-        alive = [row for row in voters if self.running(row)]
+        alive = [row for row in voters if self.running(row) and self._resolves(row.address)]
         if len(alive) * 2 <= len(voters):
             self.leader_id = 0
         elif self.leader_id not in {row.id for row in alive}:
             self.leader_id, self.term = alive[0].id, self.term + 1
+
+    def _resolves(self, address: str) -> bool:
+        return f".svc.{self.domain}:" in address
 
     def _bootstrap(self) -> None:
         bootstrapping = [n for n in self.nodes.values() if n.bootstrap.get("bootstrap") == "true"]
@@ -100,7 +105,7 @@ class Keepers:
         listed = dict(
             item.split("=", 1) for item in bootstrapping[0].bootstrap["members"].split(",")
         )
-        by_address = {node.address: node for node in bootstrapping}
+        by_address = {node.address: node for node in bootstrapping if self._resolves(node.address)}
         if all(a in by_address and not by_address[a].disk.member_id for a in listed.values()):
             self.bootstrapped += 1
             assert self.bootstrapped == 1, "bootstrapped twice"

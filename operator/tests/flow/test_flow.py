@@ -48,6 +48,7 @@ class World:
         self.api = controllers.api
         self.keepers = controllers.servers.keepers
         self.starts = 0
+        self.domain = "cluster.local"
         self._kube = kube
         self._keeper = keeper
         self._step: ClusterReconciler | None = None
@@ -63,7 +64,7 @@ class World:
             self._kube,
             self._keeper,
             Infrastructure(self._kube, seconds),
-            OperatorContext("operators", "1.0.0"),
+            OperatorContext("operators", "1.0.0", domain=self.domain),
             applied=applied,
             clock_ms=clock_ms,
         )
@@ -88,6 +89,17 @@ class World:
                 await self.controllers.tick()
             self.check()
         raise AssertionError(f"not settled: {self.plan()}, {self.keepers.rows}")
+
+    async def run_until(self, text: str) -> None:
+        """Start a new operator, and reconcile until the plan's message contains `text`."""
+        step = self._step = self._start("")
+        for _ in range(STEPS_MAX):
+            await step(KEY)
+            if text in self.plan().get("message", ""):
+                self._step = None
+                return
+            await self.controllers.tick()
+        raise AssertionError(f"{text!r} was not reported: {self.plan()}")
 
     # ---- invariants
 

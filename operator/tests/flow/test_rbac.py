@@ -37,6 +37,7 @@ ELSEWHERE: dict[Right, str] = {
     (BACKUPS, "watch"): "kopf",
     (SCHEDULES, "watch"): "kopf",
     **{(kind, "watch"): "app.wakeups" for kind in WATCHED},
+    ("batch/jobs", "delete"): "stopping the sidecar of a backup, tested in test_backup_reconciler",
     (f"{CLUSTERS}/finalizers", "update"): "admission, for owner references that block deletion",
     (f"{BACKUPS}/finalizers", "update"): "admission, for the owner references of Jobs",
 }

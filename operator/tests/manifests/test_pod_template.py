@@ -137,7 +137,8 @@ def test_pods_meet_the_restricted_security_standard() -> None:
 def test_restore_container_does_not_change_the_revision() -> None:
     with_it, without = pods({}, restore=RESTORE), pods({})
     assert [item["name"] for item in with_it["spec"]["initContainers"]] == ["restore"]
-    assert with_it["metadata"] == without["metadata"]
+    claims = {"raftkeeper.io/bootstrap-claims": "true"}
+    assert with_it["metadata"]["annotations"] == without["metadata"]["annotations"] | claims
     assert "initContainers" not in without["spec"]
 
 

@@ -62,7 +62,7 @@ def test_pod_slot_is_parsed_from_its_name() -> None:
                     )
                 ]
             },
-            "CrashLoopBackOff: bad setting",
+            "CrashLoopBackOff: exit code 1: bad setting",
         ),
         ({"containerStatuses": [container(state={"terminated": {"exitCode": 3}})]}, "exit code 3"),
         (

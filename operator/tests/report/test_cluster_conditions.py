@@ -33,7 +33,12 @@ from tests.decide.states import (
 from raftkeeper_operator.api.conditions import REASONS, ConditionType, Reason
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.members import read_status
-from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBudget, ObservedState
+from raftkeeper_operator.observe.observed_state import (
+    Certificate,
+    Crash,
+    DisruptionBudget,
+    ObservedState,
+)
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import merge_conditions
 
@@ -406,3 +411,14 @@ def test_memory_alarm_names_the_field_to_change() -> None:
         for kind, _, _, message in evaluate_cluster(state, decide(healthy_cluster()))[1]
     }
     assert "it is full: raise spec.resources.limits.memory" in messages["MemoryHealthy"]
+
+
+@pytest.mark.parametrize(
+    ("age_ms", "reason"), [(0, "OutOfMemory"), (3_600_000, "MemorySufficient")]
+)
+def test_oom_kill_is_reported_for_an_hour(age_ms: int, reason: str) -> None:
+    state = well()
+    crash = Crash(state.now_ms - age_ms, "OOMKilled", out_of_memory=True)
+    state = change_pod(state, "x-1", last_crash=crash)
+    _, conditions = evaluate_cluster(state, decide(state))
+    assert next(c[2] for c in conditions if c[0] == "MemoryHealthy") == reason

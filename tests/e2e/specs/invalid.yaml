@@ -242,10 +242,13 @@
   kind: RaftKeeperBackup
   spec: {destination: {volume: {claimName: backups}}}
   message: Required value
+- case: annotations for an existing ServiceAccount
+  spec: {serviceAccount: {name: cloud, annotations: {role: backups}}}
+  message: cannot be combined with name; annotate the existing ServiceAccount instead
 - case: backup with two destinations
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups}, s3: {bucket: backups, credentialsSecret: s3}}}
-  message: exactly one of volume and s3 must be set
+  message: exactly one of volume, s3, gcs and azure must be set
 - case: backup path outside its volume
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups, path: ../etc}}}

@@ -140,7 +140,7 @@ class Node:
             directory = view.directory = lock_data(config)
         except CorruptData as error:
             return await self._report_corruption(error, surfaces, stop)
-        transport = (
+        transport = view.transport = (
             build_transport(config, self._clock, view.scheduler)
             if peer_socket is not None
             else None

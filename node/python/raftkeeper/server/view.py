@@ -78,6 +78,8 @@ class NodeView:
     http_connections_evicted: int = 0
     """Connections to the HTTP and admin ports that were closed to stay within the connection limit."""
     state: str = "starting"
+    transport: PeerTransport | None = None
+    """The peer transport, which exists before the data is loaded."""
     version: str = field(default_factory=node_version)
     host_name: str = field(default_factory=socket.gethostname)
     pid: int = field(default_factory=os.getpid)

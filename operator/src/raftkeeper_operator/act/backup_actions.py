@@ -4,14 +4,15 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.clients.errors import Conflict
+from raftkeeper_operator.clients.errors import Conflict, Rejected
 from raftkeeper_operator.clients.kube import Kube
-from raftkeeper_operator.clients.resources import BACKUPS, Resource
+from raftkeeper_operator.clients.resources import BACKUPS, JOBS, Resource
 from raftkeeper_operator.decide.backup_plan import (
     BackupAction,
     CreateBackup,
     DeleteBackup,
     DeleteBackupFile,
+    DeleteJob,
     FinishBackup,
     StartBackup,
 )
@@ -25,6 +26,7 @@ from raftkeeper_operator.observe.backup_reader import Bodies
 from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
+from raftkeeper_operator.report.backup_status import JOB_RUNNING
 from raftkeeper_operator.report.cluster_status import timestamp
 from raftkeeper_operator.report.verdict import Verdict, merge_conditions
 
@@ -81,6 +83,9 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
         case DeleteBackup():
             namespace = context.observation.cluster.namespace
             await context.kube.delete(BACKUPS, namespace, action.backup, uid=action.uid)
+        case DeleteJob():
+            namespace = context.observation.cluster.namespace
+            await context.kube.delete(JOBS, namespace, action.job, uid=action.uid)
 
 
 def _spec_of(context: BackupContext, name: str) -> Any:
@@ -104,12 +109,16 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
         # The operator created the Job but stopped before writing the status. A Job with a different
         # owner is ignored by the observer.
         pass
+    except Rejected as error:
+        message = f"the backup Job cannot be created: {error}"
+        await _finish(context, FinishBackup(action.backup, action.uid, None, message))
+        return
     status = {
         "phase": "Running",
         "jobName": job_name(action.backup),
         "startedAt": timestamp(context.now_ms),
     }
-    verdict = ("Complete", "False", "BackupRunning", "the backup Job is running")
+    verdict = ("Complete", "False", "BackupRunning", JOB_RUNNING)
     await put_status(
         context.kube,
         BACKUPS,

@@ -6,6 +6,7 @@ from raftkeeper_operator.act.action_context import ActionContext, PreconditionFa
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import MEMBER_COMPONENT
 from raftkeeper_operator.clients.resources import PODS, VOLUME_CLAIMS
+from raftkeeper_operator.decide.address_change import moved_nodes
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
@@ -83,7 +84,7 @@ async def _check_majority_is_lost(context: ActionContext) -> None:
     facts = Facts(replace(state, pods=pods, ensemble=responses.ensemble))
     if facts.state.ensemble is not None:
         raise PreconditionFailed("the ensemble has a leader")
-    if not majority_is_lost(facts):
+    if not majority_is_lost(facts) and not moved_nodes(facts):
         raise PreconditionFailed("a majority of the voters can still recover")
 
 

@@ -55,7 +55,7 @@ async def remove(context: ActionContext, action: RemoveMember) -> None:
 async def update(context: ActionContext, action: UpdateMember) -> None:
     access, leader = _leader(context)
     change = _change(context, action, action.config_index)
-    details = {"zone": action.zone}
+    details = {"zone": action.zone} | ({"address": action.address} if action.address else {})
     await context.clients.keeper.update(access, leader, change, action.member_id, details)
 
 

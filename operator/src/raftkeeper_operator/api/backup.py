@@ -28,26 +28,64 @@ class BackupVolume(ApiModel):
     """Directory, relative to the root of the volume."""
 
 
+Prefix = Annotated[str, Field(max_length=512)]
+Endpoint = Annotated[str, Field(max_length=512, pattern=r"^https?://[^ ]+$")]
+
+
 class BackupBucket(ApiModel):
     """An S3-compatible bucket."""
 
     bucket: Annotated[str, Field(pattern=r"^[a-z0-9][-.a-z0-9]+[a-z0-9]$", max_length=63)]
-    prefix: Annotated[str, Field(max_length=512)] = ""
+    prefix: Prefix = ""
     """Key prefix for backup files."""
-    endpoint: Annotated[str, Field(max_length=512, pattern=r"^https?://[^ ]+$")] | None = None
+    endpoint: Endpoint | None = None
     """URL of the S3 endpoint. Defaults to Amazon S3."""
     region: Annotated[str, Field(max_length=64, pattern=r"^[-a-z0-9]+$")] | None = None
     credentials_secret: ObjectName | None = None
     """Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN.
 
-    If omitted, the standard AWS credential chain is used, for example an IAM role bound to the ServiceAccount that has
-    the cluster's name.
+    If omitted, the pod's own identity is used: IAM roles for service accounts, EKS Pod Identity or
+    the instance profile. See the cluster's spec.serviceAccount.
+    """
+
+
+class GcsBucket(ApiModel):
+    """A Google Cloud Storage bucket."""
+
+    bucket: Annotated[str, Field(pattern=r"^[a-z0-9][-._a-z0-9]+[a-z0-9]$", max_length=222)]
+    prefix: Prefix = ""
+    """Name prefix for backup files."""
+    endpoint: Endpoint | None = None
+    """URL of the storage API. Defaults to https://storage.googleapis.com."""
+    credentials_secret: ObjectName | None = None
+    """Name of a Secret whose key GOOGLE_SERVICE_ACCOUNT_KEY contains a service account key in JSON.
+
+    If omitted, the pod's own identity is used through the metadata server, as with Workload
+    Identity Federation for GKE. See the cluster's spec.serviceAccount.
+    """
+
+
+class AzureContainer(ApiModel):
+    """An Azure Blob Storage container."""
+
+    account: Annotated[str, Field(pattern=r"^[a-z0-9]{3,24}$", max_length=24)]
+    """Name of the storage account."""
+    container: Annotated[str, Field(pattern=r"^[a-z0-9][-a-z0-9]+[a-z0-9]$", max_length=63)]
+    prefix: Prefix = ""
+    """Name prefix for backup files."""
+    endpoint: Endpoint | None = None
+    """URL of the account's Blob service. Defaults to its endpoint in the Azure public cloud."""
+    credentials_secret: ObjectName | None = None
+    """Name of a Secret containing AZURE_STORAGE_ACCOUNT_KEY.
+
+    If omitted, the pod's own identity is used, and the pod is labeled for Microsoft Entra Workload
+    ID. See the cluster's spec.serviceAccount.
     """
 
 
 ONE_STORAGE = Rule(
-    "has(self.volume) != has(self.s3)",
-    "exactly one of volume and s3 must be set",
+    "[has(self.volume), has(self.s3), has(self.gcs), has(self.azure)].exists_one(x, x)",
+    "exactly one of volume, s3, gcs and azure must be set",
 )
 
 
@@ -58,15 +96,13 @@ class BackupDestination(ApiModel):
 
     volume: BackupVolume | None = None
     s3: BackupBucket | None = None
+    gcs: GcsBucket | None = None
+    azure: AzureContainer | None = None
 
 
-class BackupSource(ApiModel):
+class BackupSource(BackupDestination):
     """Location of an existing backup."""
 
-    rules: ClassVar[tuple[Rule, ...]] = (ONE_STORAGE,)
-
-    volume: BackupVolume | None = None
-    s3: BackupBucket | None = None
     file: Annotated[str, Field(min_length=1, max_length=512, pattern=r"^[^/][^ ]*$")]
     """Name of the backup file, as reported in `status.file` of its RaftKeeperBackup."""
 

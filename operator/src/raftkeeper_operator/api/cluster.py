@@ -17,10 +17,13 @@ from raftkeeper_operator.api.placement import PlacementSpec
 from raftkeeper_operator.api.security import AuthSpec, NetworkPolicySpec, TlsSpec
 from raftkeeper_operator.api.serving import (
     ImageSpec,
+    JobPodTemplateSpec,
     MonitoringSpec,
     PodTemplateSpec,
     ResourcesSpec,
+    ServiceAccountSpec,
     ServicesSpec,
+    UserIds,
 )
 from raftkeeper_operator.api.status import ClusterStatus
 from raftkeeper_operator.api.storage import StorageSpec
@@ -60,6 +63,14 @@ class ClusterSpec(ApiModel):
     auth: AuthSpec = AuthSpec()
     services: ServicesSpec = ServicesSpec()
     pod_template: PodTemplateSpec = PodTemplateSpec()
+    job_pod_template: JobPodTemplateSpec = JobPodTemplateSpec()
+    service_account: ServiceAccountSpec = ServiceAccountSpec()
+    user_ids: UserIds | None = None
+    """How the user and group IDs of all pods are chosen. Defaults to the operator's setting, normally Fixed.
+
+    Fixed sets runAsUser, runAsGroup and fsGroup to 10001. Platform leaves them unset, for platforms
+    such as OpenShift that assign them.
+    """
     upgrade: UpgradeSpec = UpgradeSpec()
     disruption: DisruptionSpec = DisruptionSpec()
     monitoring: MonitoringSpec = MonitoringSpec()

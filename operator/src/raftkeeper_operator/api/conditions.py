@@ -53,6 +53,8 @@ class Reason(StrEnum):
     """All members are stopped, because spec.hibernate is set."""
     CLUSTER_ID_MISMATCH = "ClusterIdMismatch"
     """The pods belong to a different ensemble."""
+    ADDRESS_CHANGED = "AddressChanged"
+    """The volumes come from another namespace, cluster name or DNS domain."""
     # Progressing
     RECONCILED = "Reconciled"
     """The cluster matches its spec."""
@@ -129,6 +131,8 @@ class Reason(StrEnum):
     """The data uses more than 80% of the members' memory limit."""
     MEMORY_ALARM = "MemoryAlarm"
     """Memory is exhausted, and writes that add data are rejected."""
+    OUT_OF_MEMORY = "OutOfMemory"
+    """A member was killed within the last hour because it ran out of memory."""
     # CertificatesValid
     CERTIFICATES_CURRENT = "CertificatesCurrent"
     """All certificates are valid and none is due for renewal."""
@@ -223,6 +227,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
         R.MEMBERS_UNREACHABLE,
         R.HIBERNATED,
         R.CLUSTER_ID_MISMATCH,
+        R.ADDRESS_CHANGED,
     ),
     C.PROGRESSING: (R.RECONCILED, R.RECONCILING, R.BLOCKED, R.PAUSED),
     C.FULLY_REPLICATED: (R.ALL_VOTERS_CAUGHT_UP, R.MEMBER_DOWN, R.MEMBER_LAGGING),
@@ -254,7 +259,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
         R.WRITES_REJECTED,
         R.STATE_DIVERGED,
     ),
-    C.MEMORY_HEALTHY: (R.MEMORY_SUFFICIENT, R.MEMORY_NEARLY_FULL, R.MEMORY_ALARM),
+    C.MEMORY_HEALTHY: (R.MEMORY_SUFFICIENT, R.MEMORY_NEARLY_FULL, R.MEMORY_ALARM, R.OUT_OF_MEMORY),
     C.CERTIFICATES_VALID: (
         R.CERTIFICATES_CURRENT,
         R.RENEWAL_DUE,
@@ -263,7 +268,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
     ),
     C.SPEC_ACCEPTED: (R.SPEC_VALID, R.FIELDS_IGNORED, R.SPEC_INVALID, R.NAME_CONFLICT),
     C.BACKUP_HEALTHY: (R.LAST_BACKUP_SUCCEEDED, R.NO_BACKUP, R.BACKUP_FAILED),
-    C.RECOVERY_REQUIRED: (R.NO_RECOVERY_NEEDED, R.PERMANENT_QUORUM_LOSS),
+    C.RECOVERY_REQUIRED: (R.NO_RECOVERY_NEEDED, R.PERMANENT_QUORUM_LOSS, R.ADDRESS_CHANGED),
     C.COMPLETE: (R.BACKUP_RUNNING, R.BACKUP_SUCCEEDED, R.BACKUP_FAILED, R.CLUSTER_NOT_FOUND),
     C.SCHEDULED: (R.ON_SCHEDULE, R.SUSPENDED, R.SCHEDULE_INVALID, R.CLUSTER_NOT_FOUND),
 }

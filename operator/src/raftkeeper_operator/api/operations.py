@@ -79,7 +79,8 @@ class BootstrapSpec(ApiModel):
 class ForceQuorumSpec(ApiModel):
     """Forced recovery of a cluster that has permanently lost a majority of its volumes.
 
-    Acknowledged writes may be lost.
+    Acknowledged writes may be lost. It also recovers volumes that were moved to another namespace
+    or DNS domain.
 
     A new ensemble is created from the data of one member, the survivor. The other members rejoin
     with empty state; their old data remains on their volumes but is not used. The operator rejects

@@ -135,11 +135,41 @@ class PodTemplateSpec(ApiModel):
 
     Containers, volumes and environment variables are merged by name. The main container is named
     `raftkeeper`. Overrides of operator-managed fields are ignored and listed in the SpecAccepted
-    condition.
+    condition. Jobs inherit most of these overrides; see jobPodTemplate.
     """
 
     metadata: PodMetadataOverlay = PodMetadataOverlay()
     spec: PodSpecOverlay = {}
+
+
+class JobPodTemplateSpec(PodTemplateSpec):
+    """Overrides for the pods of Jobs, such as backups, in the same form as podTemplate.
+
+    Jobs inherit the members' labels, annotations, resources, security contexts, ServiceAccount and
+    node selection, and the variables and mounts that podTemplate adds to the main container. These
+    overrides are applied on top. `raftkeeper` refers to the Job's main container, whose resources
+    may be set here.
+    """
+
+
+class ServiceAccountSpec(ApiModel):
+    """The ServiceAccount of the members and Jobs, which cloud providers map to a workload identity."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "!has(self.name) || size(self.annotations) == 0",
+            "cannot be combined with name; annotate the existing ServiceAccount instead",
+            ".annotations",
+        ),
+    )
+
+    name: ObjectName | None = None
+    """Name of an existing ServiceAccount. Defaults to one that the operator creates with the cluster's name."""
+    annotations: StringMap = {}
+    """Annotations for the ServiceAccount that the operator creates, such as eks.amazonaws.com/role-arn."""
+
+
+UserIds = Literal["Fixed", "Platform"]
 
 
 class MonitoringSpec(ApiModel):

@@ -56,6 +56,8 @@ class MemberStatus(ApiModel):
     """Random ID of the member's data directory. Changes when the volume is replaced or wiped."""
     last_seen: str | None = None
     """Time of the leader's last contact with the member. Set only while the member is unresponsive."""
+    last_failure: str | None = None
+    """Time and cause of the container's last crash in the current pod, such as an OOM kill."""
 
 
 class ZoneStatus(ApiModel):

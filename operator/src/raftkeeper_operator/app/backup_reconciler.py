@@ -18,7 +18,11 @@ from raftkeeper_operator.observe.backup_reader import read_backups
 from raftkeeper_operator.observe.fields import get_field, name_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
-from raftkeeper_operator.report.backup_status import pending_backup_report, schedule_report
+from raftkeeper_operator.report.backup_status import (
+    pending_backup_report,
+    running_backup_report,
+    schedule_report,
+)
 
 log = structlog.get_logger(__name__)
 
@@ -70,9 +74,13 @@ async def _report(context: BackupContext) -> None:
     observed = context.observed
     for backup in observed.backups:
         body = context.backups[backup.name]
-        if backup.phase in {"", "Pending"} and (found := pending_backup_report(observed)):
-            status, verdict = found
-            await put_status(context.kube, BACKUPS, body, status, verdict, now_ms=observed.now_ms)
+        if backup.phase in {"", "Pending"}:
+            status, verdict = pending_backup_report(observed)
+        elif backup.phase == "Running" and backup.job is not None:
+            status, verdict = running_backup_report(backup.job.problem, body["status"])
+        else:
+            continue
+        await put_status(context.kube, BACKUPS, body, status, verdict, now_ms=observed.now_ms)
     await _report_schedules(context)
 
 

@@ -29,6 +29,8 @@ class Settings:
     """Default image repository for nodes."""
     runbook_base: str
     """Base URL under which the `docs` directory is published, for links in alerts."""
+    user_ids: str
+    """Default for spec.userIds."""
     log_level: str
     log_format: str
     failpoint: str
@@ -76,6 +78,7 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
         "",
         "base URL under which this release's docs/ directory is published, for runbook links in alerts",
     )
+    add("--user-ids", "Fixed", "default for spec.userIds of clusters: Fixed or Platform")
     add("--log-level", "info", "log level: debug, info, warning or error")
     add("--log-format", "json", "log format: json or console")
     add("--failpoint", "", "crash the process at after:ACTION or before:ACTION (testing only)")
@@ -89,6 +92,8 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
         parser.error(f"--port {given.port}: expected a number between 0 (any) and 65535")
     if given.log_level not in {"debug", "info", "warning", "error"}:
         parser.error(f"--log-level {given.log_level}: expected debug, info, warning or error")
+    if given.user_ids not in {"Fixed", "Platform"}:
+        parser.error(f"--user-ids {given.user_ids}: expected Fixed or Platform")
     if given.log_format not in {"json", "console"}:
         parser.error(f"--log-format {given.log_format}: expected json or console")
     if given.cluster_failpoints not in {"true", "false"}:

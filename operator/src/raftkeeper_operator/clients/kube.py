@@ -51,21 +51,28 @@ class Kube:
             return None
 
     async def list_objects(
-        self, resource: Resource, namespace: str = "", *, labels: str = ""
+        self, resource: Resource, namespace: str = "", *, labels: str = "", fields: str = ""
     ) -> list[Object]:
-        """List the objects that match a label selector. An empty namespace means all namespaces."""
+        """List the objects that match a label and a field selector. An empty namespace means all."""
         found: list[Object] = []
-        async for page in self.pages(resource, namespace, labels=labels):
+        async for page in self.pages(resource, namespace, labels=labels, fields=fields):
             found += page
         return found
 
     async def pages(
-        self, resource: Resource, namespace: str = "", *, labels: str = "", objects: int = 0
+        self,
+        resource: Resource,
+        namespace: str = "",
+        *,
+        labels: str = "",
+        fields: str = "",
+        objects: int = 0,
     ) -> AsyncIterator[list[Object]]:
         """Yield the matching objects in pages of size `objects`, to bound memory use."""
         limit = objects or PAGE_OBJECTS
         query = [("limit", str(limit))]
         query += [("labelSelector", labels)] if labels else []
+        query += [("fieldSelector", fields)] if fields else []
         path, continue_token = resource.path(namespace), ""
         for _ in range(PAGES_MAX):
             more = [("continue", continue_token)] if continue_token else []

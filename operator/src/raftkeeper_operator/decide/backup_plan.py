@@ -70,8 +70,16 @@ class DeleteBackup:
     uid: str
 
 
+@dataclass(frozen=True, slots=True)
+class DeleteJob:
+    """Delete the Job of a finished backup, to stop a sidecar that keeps its pod and volume in use."""
+
+    job: str
+    uid: str
+
+
 BackupAction: TypeAlias = (
-    StartBackup | FinishBackup | CreateBackup | DeleteBackupFile | DeleteBackup
+    StartBackup | FinishBackup | CreateBackup | DeleteBackupFile | DeleteBackup | DeleteJob
 )
 
 
@@ -97,6 +105,8 @@ def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
 
 def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
     for backup in observed.backups:
+        if backup.ended and backup.job is not None and backup.job.held_by_sidecar:
+            yield DeleteJob(backup.job.name, backup.job.uid)
         if backup.phase != "Running":
             continue
         if backup.job is None:
@@ -110,10 +120,12 @@ def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
     result = _parse_result(job.termination_message)
     if job.succeeded and "sha256" in result:
         return FinishBackup(backup.name, backup.uid, result)
-    message = str(
-        result.get("error") or job.termination_message or "the backup Job failed without a message"
+    # Kubernetes deletes the pod at the deadline, which leaves only the problem in the status.
+    cause = result.get("error") or job.problem or job.termination_message or backup.message
+    message = "; ".join(str(part) for part in (cause, job.failure) if part)
+    return FinishBackup(
+        backup.name, backup.uid, None, message or "the backup Job reported no result"
     )
-    return FinishBackup(backup.name, backup.uid, None, message)
 
 
 def _parse_result(termination_message: str) -> dict[str, Any]:

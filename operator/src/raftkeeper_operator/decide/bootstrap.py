@@ -209,7 +209,7 @@ def _open_if_all_disks_empty(facts: Facts, resource_version: str) -> Plan | None
     if unreported := sorted(slots - waiting):
         return wait(
             "AdoptingVolumes",
-            "found volumes of a previous cluster; waiting to inspect the disks of"
+            "found volumes of a previous cluster; waiting to inspect the disks of "
             + ", ".join(unreported),
             *(f"{name} must report its disk state" for name in unreported),
         )
@@ -219,7 +219,7 @@ def _open_if_all_disks_empty(facts: Facts, resource_version: str) -> Plan | None
     return act(
         OpenBootstrap(initial_members, resource_version),
         "Bootstrapping",
-        "all existing disks are empty; bootstrapping the ensemble with"
+        "all existing disks are empty; bootstrapping the ensemble with "
         + ", ".join(address for _, address in initial_members),
     )
 
@@ -230,6 +230,8 @@ def _restart_outdated_pods(facts: Facts, opened_ms: int) -> Plan | None:
     Kubernetes timestamps have one-second resolution, so pods created in the same second are
     restarted too.
     """
+    if not all(stateful_set.current for stateful_set in facts.state.stateful_sets):
+        return None  # the template may still lack the container that restores a backup
     for pod in facts.state.pods:
         if pod.created_ms <= opened_ms and not pod.terminating:
             return act(

@@ -138,6 +138,15 @@ class Facts:
             for position, slot in enumerate(self.wanted_bootstrap_slots, 1)
         )
 
+    @property
+    def initial_members_changed(self) -> bool:
+        """Whether the open bootstrap lists other pods or addresses than the current spec would."""
+        bootstrap = self.state.bootstrap
+        if bootstrap is None or not bootstrap.open:
+            return False
+        listed = {entry.partition("=")[2] for entry in bootstrap.members.split(",")}
+        return listed != {address for _, address in self.initial_members}
+
     @cached_property
     def occupied_slots(self) -> tuple[Slot, ...]:
         """Slots that need a pod because they hold a member or take part in the bootstrap.
@@ -346,6 +355,13 @@ class Facts:
             since = f" as of {moment:%H:%M:%S} UTC"
         advice = ANTI_AFFINITY_HINT if blocked_by_anti_affinity else ""
         return f"unschedulable{since}: {pod.unschedulable}{advice}"
+
+    def creation_error(self, slot: Slot) -> str:
+        """Return why Kubernetes rejects the slot's missing pod, or ''."""
+        stateful_set = self.state.stateful_set(slot.stateful_set)
+        if stateful_set is None or slot.ordinal >= stateful_set.replicas or self.pod_at(slot):
+            return ""
+        return stateful_set.creation_error
 
     def highest(self, stateful_set: StatefulSet) -> Slot:
         """Return the slot that scaling down this StatefulSet would remove."""

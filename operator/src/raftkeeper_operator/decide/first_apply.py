@@ -58,7 +58,7 @@ def restart_bootstrap(facts: Facts) -> Plan | None:
     bootstrap = facts.state.bootstrap
     if bootstrap is None or _may_be_bootstrapped(facts):
         return None
-    why = _immutable_difference(facts, bootstrap)
+    why = _immutable_difference(facts)
     if not why:
         return None
     stop = facts.first_possible(
@@ -90,7 +90,7 @@ def _may_be_bootstrapped(facts: Facts) -> bool:
     )
 
 
-def _immutable_difference(facts: Facts, bootstrap: BootstrapConfig) -> str:
+def _immutable_difference(facts: Facts) -> str:
     """Describe a difference from the spec that cannot be updated in place, or return ''."""
     desired = facts.desired
     claims = (desired.storage_bytes, desired.log_bytes, desired.data_class, desired.log_class)
@@ -109,7 +109,7 @@ def _immutable_difference(facts: Facts, bootstrap: BootstrapConfig) -> str:
     for volume in facts.state.volumes:
         if volume.unbound and not volume.terminating and differs_from_spec(facts, volume):
             return f"claim {volume.name} differs from the spec"
-    if bootstrap.open and set(facts.bootstrap_slots) != set(facts.wanted_bootstrap_slots):
+    if facts.initial_members_changed:
         return "the initial members have changed"
     return ""
 
@@ -128,7 +128,7 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
     If any volume may hold data, close the bootstrap until all volumes have been inspected.
     """
     kept = [volume for volume in facts.state.volumes if not volume.unbound]
-    others = set(facts.bootstrap_slots) != set(facts.wanted_bootstrap_slots)
+    others = facts.initial_members_changed
     if not bootstrap.open:
         return None
     if kept and (others or any(differs_from_spec(facts, volume) for volume in kept)):
@@ -142,7 +142,7 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
     return act(
         OpenBootstrap(facts.initial_members, bootstrap.resource_version),
         "RestartingBootstrap",
-        "no data is stored yet; bootstrapping the ensemble with"
+        "no data is stored yet; bootstrapping the ensemble with "
         + ", ".join(address for _, address in facts.initial_members),
     )
 

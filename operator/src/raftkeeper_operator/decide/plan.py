@@ -288,11 +288,12 @@ class RemoveMember:
 
 @dataclass(frozen=True, slots=True)
 class UpdateMember:
-    """Update a member's zone."""
+    """Update a member's zone, and optionally its address."""
 
     member_id: int
     zone: str
     config_index: int
+    address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,7 +29,7 @@ def explain_pod_not_running(facts: Facts) -> Plan | None:
     """Report a pod that Kubernetes cannot run. The rollout deadline does not advance in the meantime."""
     pod = pod_not_running(facts)
     if pod is None:
-        return None
+        return _explain_missing_pod(facts)
     obstacle = facts.obstacle(pod)
     return wait(
         "PodUnschedulable" if pod.unschedulable else "PodNotRunning",
@@ -37,6 +37,23 @@ def explain_pod_not_running(facts: Facts) -> Plan | None:
         f"{pod.name}: {obstacle}",
         target=pod.name,
     )
+
+
+def rejected_pod(facts: Facts) -> tuple[str, str] | None:
+    """Return the name of a required pod that Kubernetes refuses to create, and the error."""
+    for slot in (*facts.occupied_slots, *facts.wanted_slots):
+        if error := facts.creation_error(slot):
+            return slot.pod, error
+    return None
+
+
+def _explain_missing_pod(facts: Facts) -> Plan | None:
+    rejected = rejected_pod(facts)
+    if rejected is None:
+        return None
+    pod, error = rejected
+    message = f"{pod} cannot be created: {error}"
+    return wait("PodMissing", message, message, target=pod)
 
 
 def retry_unscheduled(facts: Facts) -> Plan | None:

@@ -21,11 +21,11 @@ considered too: the majority is not lost as long as a majority of that membershi
 
 from collections.abc import Iterable
 
+from raftkeeper_operator.decide.address_change import explain_moved_volumes
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollout import LEADERLESS_TIMEOUT_MS
 from raftkeeper_operator.observe.ensemble import Member, NodeStatus
-from raftkeeper_operator.observe.observed_state import Pod
 
 
 def explain_cluster_id_mismatch(facts: Facts) -> Plan | None:
@@ -59,10 +59,12 @@ def why_lost(facts: Facts, member: Member) -> str:
     return ""
 
 
-def why_unavailable(facts: Facts, pod: Pod | None) -> str:
+def why_unavailable(facts: Facts, pod_name: str) -> str:
     """Explain why a voter is temporarily unavailable, or return '' if it is available."""
+    pod = facts.state.pod(pod_name)
     if pod is None:
-        return "its pod does not exist"
+        error = facts.creation_error(Slot.of(pod_name))
+        return f"its pod cannot be created: {error}" if error else "its pod does not exist"
     if pod.unschedulable:
         return facts.obstacle(pod)
     if pod.problem:
@@ -70,7 +72,8 @@ def why_unavailable(facts: Facts, pod: Pod | None) -> str:
     if pod.terminating:
         return "its pod is stopping"
     if pod.node is None:
-        return "it is not responding"
+        crash = f"; its last run ended with {pod.last_crash.cause}" if pod.last_crash else ""
+        return f"it is not responding{crash}"
     return ""
 
 
@@ -129,16 +132,32 @@ def evidence(facts: Facts) -> tuple[str, ...]:
     """Return a message for each lost or unavailable voter."""
     lines = []
     for voter in known_voters(facts):
-        why = why_lost(facts, voter) or why_unavailable(facts, facts.state.pod(voter.pod))
+        why = why_lost(facts, voter) or why_unavailable(facts, voter.pod)
         if why:
             lines.append(f"{voter.pod} (member {voter.id}): {why}")
     return tuple(lines)
+
+
+def peer_errors(facts: Facts) -> str:
+    """Return the first connection error of each node as a suffix for a message, or ''."""
+    errors = [
+        f"; {pod.name} reports: {pod.node.peer_errors[0]}"
+        for pod in facts.state.pods
+        if pod.node is not None and pod.node.peer_errors
+    ]
+    if any("cannot resolve" in error for error in errors):
+        errors.append(
+            "; if this persists, check the cluster's DNS and the operator's clusterDomain"
+        )
+    return "".join(errors)
 
 
 def explain_leaderless(facts: Facts) -> Plan | None:
     """Report why the ensemble has no leader."""
     if facts.state.ensemble is not None:
         return None
+    if plan := explain_moved_volumes(facts):
+        return plan
     if not facts.cluster_id:
         return _explain_bootstrap(facts)
     if facts.members_unreachable:
@@ -161,7 +180,7 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return wait(
             "NoLeader",
             "all voters are reachable but no leader is elected; check that they can reach each "
-            "other on the peer port",
+            f"other on the peer port{peer_errors(facts)}",
             recheck_ms=2_000,
         )
     return wait("NoLeader", "waiting for a leader to be elected", recheck_ms=1_000)
@@ -171,10 +190,14 @@ def _explain_bootstrap(facts: Facts) -> Plan:
     lines = []
     for slot in facts.occupied_slots:
         pod = facts.pod_at(slot)
-        why = why_unavailable(facts, pod) or (
+        why = why_unavailable(facts, slot.pod) or (
             pod.node.reason if pod is not None and pod.node else ""
         )
         if why:
             lines.append(f"{slot.pod}: {why}")
     message = "; ".join(lines) or "the pods are running and electing a leader"
-    return wait("Bootstrapping", f"the ensemble is being bootstrapped: {message}", *lines)
+    return wait(
+        "Bootstrapping",
+        f"the ensemble is being bootstrapped: {message}{peer_errors(facts)}",
+        *lines,
+    )

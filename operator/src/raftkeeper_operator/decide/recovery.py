@@ -30,6 +30,7 @@ See ADR 9, and `raftkeeper/server/state/forced_recovery.py` for the node side.
 
 from dataclasses import dataclass
 
+from raftkeeper_operator.decide.address_change import moved_nodes, why_not_recoverable
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
@@ -46,7 +47,7 @@ from raftkeeper_operator.decide.quorum import (
     why_lost,
     why_unavailable,
 )
-from raftkeeper_operator.observe.observed_state import Pod, RecoveryOrder
+from raftkeeper_operator.observe.observed_state import BootstrapConfig, Pod, RecoveryOrder
 
 RECHECK_MS = 1_000
 """Polling interval while the survivor loads its data, which produces no Kubernetes event."""
@@ -121,8 +122,9 @@ def accept_recovered(facts: Facts) -> Plan | None:
 def force_recovery(facts: Facts) -> Plan | None:
     """Start a requested recovery, or continue one that is in progress."""
     force, order = facts.desired.force_quorum, facts.order
-    last = max(facts.recovered_epoch, order.epoch if order else 0)
-    if force is not None and force.epoch > last and facts.cluster_id:
+    moved = [node.recovery_epoch for node in moved_nodes(facts).values()]
+    last = max(facts.recovered_epoch, order.epoch if order else 0, *moved)
+    if force is not None and force.epoch > last and (facts.cluster_id or moved):
         plan = _handle_request(facts)
         if plan is not None and plan.action is not None:
             return plan
@@ -142,6 +144,11 @@ def _handle_request(facts: Facts) -> Plan | None:
         return None
     if not force.acknowledged:
         return _reject("acknowledgeDataLoss must be true")
+    if moved := moved_nodes(facts):
+        if why := why_not_recoverable(facts, force.survivor):
+            return _reject(why)
+        survivor = force.survivor or next(iter(moved))
+        return _start(facts, force.epoch, survivor, moved[survivor].cluster_id, bootstrap)
     if not majority_is_lost(facts):
         return _reject("a majority of the voters can still come back without data loss")
     survivor = force.survivor or propose_survivor(facts)
@@ -154,24 +161,30 @@ def _handle_request(facts: Facts) -> Plan | None:
         return _reject(
             f"the survivor must be a reachable voter with intact data, and {survivor} is not"
         )
+    return _start(facts, force.epoch, survivor, facts.cluster_id, bootstrap)
+
+
+def _start(
+    facts: Facts, epoch: int, survivor: str, cluster_id: str, bootstrap: BootstrapConfig
+) -> Plan:
     state = facts.state
     return act(
         StartRecovery(
-            force.epoch,
+            epoch,
             facts.address(Slot.of(survivor)),
-            facts.cluster_id,
+            cluster_id,
             tuple(pod.uid for pod in state.pods),
             tuple(volume.uid for volume in state.volumes),
             bootstrap.resource_version,
         ),
         "StartingRecovery",
-        f"recovery {force.epoch}: keeping the data of {survivor}; any writes that it does not have are lost",
+        f"recovery {epoch}: keeping the data of {survivor}; any writes that it does not have are lost",
         survivor,
     )
 
 
 def _reject(why: str) -> Plan:
-    return wait("RecoveryRejected", f"recovery.forceQuorum rejected: {why}")
+    return wait("RecoveryRejected", f"recovery.forceQuorum rejected: {why}", recheck_ms=2_000)
 
 
 # ---- completing a recovery -------------------------------------------------------------------------
@@ -250,7 +263,7 @@ def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
     return wait(
         "Recovering",
         f"recovery {order.epoch}: {order.pod} is starting the new ensemble: "
-        f"{why_unavailable(facts, pod) or 'loading its data'}",
+        f"{why_unavailable(facts, order.pod) or 'loading its data'}",
         target=order.pod,
         recheck_ms=RECHECK_MS,
     )

@@ -32,7 +32,7 @@ from raftkeeper_operator.decide.target_template import (
 from raftkeeper_operator.decide.version_skew import reject_incompatible_version
 from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
-from raftkeeper_operator.observe.observed_state import Pod
+from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
 LEADERLESS_TIMEOUT_MS = 60_000
 """Time without a leader or a ready pod after which restarts are safe. Far longer than an election or startup."""
@@ -49,6 +49,9 @@ def roll_out(facts: Facts) -> Plan | None:
         for pod in facts.state.pods
         if pod.revision != target == stateful_sets.get(pod.stateful_set)
     ]
+    if facts.state.ensemble is None or len(facts.state.ensemble.voters) < facts.desired.replicas:
+        # Releasing the bootstrap claims can wait until it causes no outage.
+        outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
     if not outdated:
         return None
     if facts.desired.strategy is not Strategy.AUTO:

@@ -35,6 +35,7 @@ action that is not in backoff (see `Facts.first_possible`).
 from collections.abc import Callable
 from typing import TypeAlias
 
+from raftkeeper_operator.decide.address_change import protect_running_members, update_sole_address
 from raftkeeper_operator.decide.apply_objects import (
     apply_objects,
     reconcile_budget,
@@ -99,6 +100,7 @@ EXCLUSIVE: tuple[Rule, ...] = (
     restart_bootstrap,
     bootstrap_ensemble,
     hibernate,
+    protect_running_members,
 )
 """Rules whose plan, even a waiting one, ends the evaluation."""
 
@@ -109,6 +111,8 @@ RULES: tuple[Rule, ...] = (
     adopt_volumes,
     force_recovery,
     explain_leaderless,
+    # The remaining rules find a member's slot by its address.
+    update_sole_address,
     # Finish changes in progress, then repair.
     finish_learners,
     shrink_stateful_sets,

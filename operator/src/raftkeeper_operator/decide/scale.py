@@ -22,6 +22,7 @@ from raftkeeper_operator.decide.plan import (
     ScaleStatefulSet,
     TransferLeadership,
     UndrainMember,
+    UpdateStatefulSet,
     act,
     wait,
 )
@@ -95,7 +96,18 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         return _join(facts, ensemble, slot, pod)
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     if stateful_set is None or stateful_set.replicas > slot.ordinal:
-        return wait("PodMissing", f"{slot.pod} does not exist yet", target=slot.pod)
+        error = facts.creation_error(slot)
+        why = f"cannot be created: {error}" if error else "does not exist yet"
+        # Poll, because a rejected pod produces only an Event, which is not watched.
+        return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
+    if not stateful_set.current and not stateful_set.deleting:
+        # New pods must not inherit volumes that only the first pod needed for bootstrap.
+        return act(
+            UpdateStatefulSet(stateful_set.name, stateful_set.resource_version),
+            "ApplyingResources",
+            f"updating StatefulSet {stateful_set.name} before adding {slot.pod}",
+            stateful_set.name,
+        )
     for volume in facts.volumes_at(slot):
         if volume.terminating:
             return wait(

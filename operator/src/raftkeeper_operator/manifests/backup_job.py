@@ -8,14 +8,16 @@ from raftkeeper_operator.api.backup import BackupSpec
 from raftkeeper_operator.api.names import ADMIN_PORT
 from raftkeeper_operator.manifests.backup_storage import BackupStorage, backup_storage_of
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.job_pod import (
+    RESULT_FILE,
+    admin_mounts,
+    admin_volumes,
+    build_job_pod,
+)
 from raftkeeper_operator.manifests.node_config import PEER_TLS_DIR, TOKEN_DIR, TOKEN_FILE
-from raftkeeper_operator.manifests.pod_security import container_security, pod_security
-from raftkeeper_operator.manifests.pod_template import node_container
 
 BACKUP_COMPONENT: Final = "backup"
 CONTAINER: Final = "backup"
-RESULT_FILE: Final = "/dev/termination-log"
-"""File whose last 4 KiB Kubernetes reports as the container's termination message."""
 RETRIES_MAX: Final = 2
 """Number of Job retries, enough to ride out a member restart."""
 JOB_TTL_S: Final = 86_400
@@ -23,8 +25,6 @@ JOB_TTL_S: Final = 86_400
 REMOVAL_JOB_TTL_S: Final = 3_600
 """Time for which a finished removal Job is kept. A failed removal is retried once it is gone."""
 REMOVAL_TIMEOUT_S: Final = 600
-INHERITED_POD_FIELDS: Final = ("imagePullSecrets", "nodeSelector", "tolerations")
-"""Fields copied from the member pods, so that the Job uses the same registry and nodes."""
 NAME_CHARACTERS_MAX: Final = 52
 """Maximum Job name length, which must fit in a label value and leave space for the pod suffix."""
 
@@ -69,7 +69,9 @@ def build_backup_job(
         (backup, uid, job_name(backup)),
         max(1, spec.timeout_ms // 1_000),
         JOB_TTL_S,
-        _pod_spec(cluster, template, _arguments(cluster, storage.address, backup, pods), storage),
+        _pod(
+            cluster, template, backup, _arguments(cluster, storage.address, backup, pods), storage
+        ),
     )
 
 
@@ -84,7 +86,7 @@ def build_removal_job(
         (backup, uid, removal_name(backup)),
         REMOVAL_TIMEOUT_S,
         REMOVAL_JOB_TTL_S,
-        _pod_spec(cluster, template, arguments, storage),
+        _pod(cluster, template, backup, arguments, storage),
     )
 
 
@@ -98,14 +100,9 @@ def _job(
     identity: tuple[str, str, str],
     timeout_s: int,
     ttl_s: int,
-    pod_spec: Object,
+    pod: Object,
 ) -> Object:
     backup, uid, name = identity
-    job_labels = {
-        **cluster.owned(),
-        labels.COMPONENT: BACKUP_COMPONENT,
-        labels.BACKUP: backup[:63],
-    }
     owner = {
         "apiVersion": labels.API_VERSION,
         "kind": "RaftKeeperBackup",
@@ -120,82 +117,42 @@ def _job(
         "metadata": {
             "name": name,
             "namespace": cluster.namespace,
-            "labels": job_labels,
+            "labels": _labels(cluster, backup),
             "ownerReferences": [owner],
         },
         "spec": {
             "backoffLimit": RETRIES_MAX,
             "activeDeadlineSeconds": timeout_s,
             "ttlSecondsAfterFinished": ttl_s,
-            "template": {"metadata": {"labels": job_labels}, "spec": pod_spec},
+            "template": pod,
         },
     }
 
 
-def _pod_spec(
-    cluster: ClusterContext, template: Object, arguments: list[str], storage: BackupStorage
+def _labels(cluster: ClusterContext, backup: str) -> dict[str, str]:
+    return {**cluster.owned(), labels.COMPONENT: BACKUP_COMPONENT, labels.BACKUP: backup[:63]}
+
+
+def _pod(
+    cluster: ClusterContext,
+    template: Object,
+    backup: str,
+    arguments: list[str],
+    storage: BackupStorage,
 ) -> Object:
-    names, node = cluster.names, node_container(template)
-    return {
-        **{
-            name: template["spec"][name]
-            for name in INHERITED_POD_FIELDS
-            if template["spec"].get(name)
-        },
-        "serviceAccountName": names.service_account,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "restartPolicy": "Never",
-        "securityContext": pod_security(),
-        "containers": [
-            {
-                "name": CONTAINER,
-                "image": node["image"],
-                "imagePullPolicy": node["imagePullPolicy"],
-                "args": arguments,
-                "env": list(storage.environment),
-                "terminationMessagePath": RESULT_FILE,
-                "terminationMessagePolicy": "FallbackToLogsOnError",
-                "resources": _resources(cluster),
-                "securityContext": container_security(),
-                "volumeMounts": [
-                    {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # an emptyDir volume
-                    {"name": "admin", "mountPath": TOKEN_DIR, "readOnly": True},
-                    {"name": "authority", "mountPath": PEER_TLS_DIR, "readOnly": True},
-                    *storage.mounts,
-                ],
-            }
-        ],
-        "volumes": [
-            {"name": "temporary", "emptyDir": {}},
-            {
-                "name": "admin",
-                "secret": {
-                    "secretName": names.admin_secret,
-                    "defaultMode": 0o440,
-                    # Mount only the token. The peer secret is for members only.
-                    "items": [{"key": TOKEN_FILE, "path": TOKEN_FILE}],
-                },
-            },
-            {
-                "name": "authority",
-                "secret": {
-                    "secretName": cluster.peer_tls_secret,
-                    "defaultMode": 0o440,
-                    # Mount only the CA certificate, not the members' private key.
-                    "items": [{"key": "ca.crt", "path": "ca.crt"}],
-                },
-            },
-            *storage.volumes,
-        ],
+    container = {
+        "name": CONTAINER,
+        "args": arguments,
+        "env": list(storage.environment),
+        "volumeMounts": [*admin_mounts(), *storage.mounts],
     }
-
-
-def _resources(cluster: ClusterContext) -> Object:
-    """Use the members' memory limit, because the command holds the whole snapshot in memory."""
-    resources: Object = {"requests": {"cpu": "100m", "memory": "128Mi"}}
-    memory = cluster.spec.resources.limits.get("memory")
-    return resources | ({"limits": {"memory": memory}} if memory else {})
+    return build_job_pod(
+        cluster,
+        template,
+        container,
+        pod_labels={**storage.pod_labels, **_labels(cluster, backup)},
+        volumes=[*admin_volumes(cluster), *storage.volumes],
+    )
 
 
 def _arguments(

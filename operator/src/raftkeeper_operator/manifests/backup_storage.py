@@ -1,24 +1,22 @@
 """Translation of a backup location into a URL, environment variables and volumes for a pod."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Final
 
 from raftkeeper_operator.api.backup import (
+    AzureContainer,
     BackupBucket,
     BackupDestination,
-    BackupSource,
     BackupVolume,
+    GcsBucket,
 )
 from raftkeeper_operator.manifests.cluster_context import Object
 
 MOUNT: Final = "/backups"
 VOLUME: Final = "backups"
-CREDENTIALS: Final = (
-    ("AWS_ACCESS_KEY_ID", False),
-    ("AWS_SECRET_ACCESS_KEY", False),
-    ("AWS_SESSION_TOKEN", True),
-)
-"""S3 credential variables, which are also the Secret's keys, and whether each is optional."""
+AZURE_WORKLOAD_IDENTITY: Final = {"azure.workload.identity/use": "true"}
+"""Pod label without which Azure's webhook does not inject a token."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,21 +24,24 @@ class BackupStorage:
     """The pod settings needed to access a backup location."""
 
     address: str
-    """URL of the directory or prefix: `file:///…` or `s3://…`."""
+    """URL of the directory or prefix: `file:///…`, `s3://…`, `gs://…` or `az://…`."""
     environment: tuple[Object, ...] = ()
     mounts: tuple[Object, ...] = ()
     volumes: tuple[Object, ...] = ()
+    pod_labels: Mapping[str, str] = field(default_factory=dict)
 
 
-def backup_storage_of(
-    location: BackupDestination | BackupSource, *, read_only: bool = False
-) -> BackupStorage:
+def backup_storage_of(location: BackupDestination, *, read_only: bool = False) -> BackupStorage:
     """Return the pod settings for a backup destination or source."""
     if location.s3 is not None:
-        return _bucket(location.s3)
+        return _s3(location.s3)
+    if location.gcs is not None:
+        return _gcs(location.gcs)
+    if location.azure is not None:
+        return _azure(location.azure)
     if location.volume is not None:
         return _volume(location.volume, read_only=read_only)
-    raise ValueError("one of volume and s3 must be set")
+    raise ValueError("one of volume, s3, gcs and azure must be set")
 
 
 def _volume(storage: BackupVolume, *, read_only: bool) -> BackupStorage:
@@ -55,19 +56,53 @@ def _volume(storage: BackupVolume, *, read_only: bool) -> BackupStorage:
     )
 
 
-def _bucket(storage: BackupBucket) -> BackupStorage:
-    environment: list[Object] = []
-    for variable, optional in CREDENTIALS if storage.credentials_secret else ():
-        reference: Object = {"name": storage.credentials_secret, "key": variable}
-        if optional:
-            reference["optional"] = True
-        environment.append({"name": variable, "valueFrom": {"secretKeyRef": reference}})
-    if storage.region:
-        environment.append({"name": "AWS_REGION", "value": storage.region})
-    if storage.endpoint:
-        environment.append({"name": "AWS_ENDPOINT_URL_S3", "value": storage.endpoint})
-    prefix = storage.prefix.strip("/")
+def _s3(storage: BackupBucket) -> BackupStorage:
+    secret = storage.credentials_secret
     return BackupStorage(
-        "/".join([f"s3://{storage.bucket}", *filter(None, [prefix])]),
-        environment=tuple(environment),
+        _url(f"s3://{storage.bucket}", storage.prefix),
+        environment=(
+            *_from_secret(secret, "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+            *_from_secret(secret, "AWS_SESSION_TOKEN", optional=True),
+            *_variables(AWS_REGION=storage.region, AWS_ENDPOINT_URL_S3=storage.endpoint),
+        ),
     )
+
+
+def _gcs(storage: GcsBucket) -> BackupStorage:
+    return BackupStorage(
+        _url(f"gs://{storage.bucket}", storage.prefix),
+        environment=(
+            *_from_secret(storage.credentials_secret, "GOOGLE_SERVICE_ACCOUNT_KEY"),
+            *_variables(GOOGLE_BASE_URL=storage.endpoint),
+        ),
+    )
+
+
+def _azure(storage: AzureContainer) -> BackupStorage:
+    return BackupStorage(
+        _url(f"az://{storage.container}", storage.prefix),
+        environment=(
+            *_from_secret(storage.credentials_secret, "AZURE_STORAGE_ACCOUNT_KEY"),
+            *_variables(
+                AZURE_STORAGE_ACCOUNT_NAME=storage.account, AZURE_STORAGE_ENDPOINT=storage.endpoint
+            ),
+        ),
+        pod_labels={} if storage.credentials_secret else AZURE_WORKLOAD_IDENTITY,
+    )
+
+
+def _url(bucket: str, prefix: str) -> str:
+    return f"{bucket}/{prefix.strip('/')}".removesuffix("/")
+
+
+def _from_secret(secret: str | None, *names: str, optional: bool = False) -> list[Object]:
+    """Return variables that are read from the Secret's keys of the same names, if there is a Secret."""
+    more = {"optional": True} if optional else {}
+    return [
+        {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": name, **more}}}
+        for name in (names if secret else ())
+    ]
+
+
+def _variables(**values: str | None) -> list[Object]:
+    return [{"name": name, "value": value} for name, value in values.items() if value]

@@ -30,6 +30,8 @@ class OperatorContext:
     """The Kubernetes cluster's DNS domain."""
     runbook_base: str = ""
     """Base URL under which the `docs` directory is published, for links in alerts."""
+    user_ids: str = "Fixed"
+    """Default for spec.userIds."""
 
 
 @dataclass(frozen=True)
@@ -73,6 +75,10 @@ class ClusterContext:
         if image.digest:
             return f"{repository}@{image.digest}"
         return f"{repository}:{image.tag or self.version}"
+
+    @property
+    def has_fixed_user_ids(self) -> bool:
+        return (self.spec.user_ids or self.operator.user_ids) == "Fixed"
 
     @property
     def serves_plain(self) -> bool:

@@ -1,4 +1,4 @@
-"""Strategic merge of spec.podTemplate into the generated pod template.
+"""Strategic merge of spec.podTemplate or spec.jobPodTemplate into a generated pod template.
 
 Fields on which member addressing, identity and health depend are managed by the operator. Overrides
 of these fields are ignored and reported.
@@ -35,8 +35,20 @@ _NODE_CONTAINER_OWNED: Final = frozenset(
 _OWNED_LABELS: Final = (f"{GROUP}/", "app.kubernetes.io/")
 
 
-def apply_overlay(template: Object, overlay: PodTemplateSpec) -> tuple[Object, tuple[str, ...]]:
-    """Return the merged template and the paths of the overrides that were ignored."""
+def node_container(body: Object) -> Object:
+    """Return the main container of a template or pod, or an empty dict."""
+    containers = (body.get("spec") or {}).get("containers") or []
+    return next((each for each in containers if each.get("name") == NODE_CONTAINER), {})
+
+
+def apply_overlay(
+    template: Object, overlay: PodTemplateSpec, *, overridable: Iterable[str] = ()
+) -> tuple[Object, tuple[str, ...]]:
+    """Return the merged template and the paths of the overrides that were ignored.
+
+    `overridable` lists container fields that may be set although the operator normally manages them.
+    """
+    managed = _NODE_CONTAINER_OWNED.difference(overridable)
     ignored: list[str] = []
     wanted = {
         "metadata": {
@@ -45,7 +57,7 @@ def apply_overlay(template: Object, overlay: PodTemplateSpec) -> tuple[Object, t
                 overlay.metadata.annotations, "metadata.annotations", ignored
             ),
         },
-        "spec": _allowed_spec(template["spec"], overlay.spec, ignored),
+        "spec": _allowed_spec(template["spec"], overlay.spec, managed, ignored),
     }
     return _merge(template, wanted), tuple(sorted(ignored))
 
@@ -56,7 +68,9 @@ def _without_owned(values: dict[str, str], path: str, ignored: list[str]) -> dic
     return {key: value for key, value in values.items() if key not in owned}
 
 
-def _allowed_spec(own: Object, wanted: Object, ignored: list[str]) -> Object:
+def _allowed_spec(
+    own: Object, wanted: Object, managed: frozenset[str], ignored: list[str]
+) -> Object:
     allowed = dict(wanted)
     for name in sorted(set(FORBIDDEN_POD_FIELDS) & set(allowed)):
         del allowed[name]
@@ -67,7 +81,7 @@ def _allowed_spec(own: Object, wanted: Object, ignored: list[str]) -> Object:
             continue
         generated = {item["name"]: item for item in own.get(kind, ())}
         allowed[kind] = [
-            _allowed_container(generated[item.get("name")], item, ignored)
+            _allowed_container(generated[item.get("name")], item, managed, ignored)
             if isinstance(item, dict) and item.get("name") in generated
             else item
             for item in allowed[kind]
@@ -75,10 +89,12 @@ def _allowed_spec(own: Object, wanted: Object, ignored: list[str]) -> Object:
     return allowed
 
 
-def _allowed_container(own: Object, wanted: Object, ignored: list[str]) -> Object:
+def _allowed_container(
+    own: Object, wanted: Object, managed: frozenset[str], ignored: list[str]
+) -> Object:
     allowed = dict(wanted)
     path = f"spec.containers[{own['name']}]"
-    for name in sorted(_NODE_CONTAINER_OWNED & set(allowed)):
+    for name in sorted(managed & set(allowed)):
         del allowed[name]
         ignored.append(f"{path}.{name}")
     for kind in ("env", "volumeMounts"):

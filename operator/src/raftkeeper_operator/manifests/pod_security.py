@@ -2,19 +2,19 @@
 
 from typing import Final
 
-from raftkeeper_operator.manifests.cluster_context import Object
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 USER: Final = 10_001
 """UID and GID of the image's non-root user."""
+SECRET_MODE: Final = 0o440
 
 
-def pod_security() -> Object:
+def pod_security(cluster: ClusterContext) -> Object:
     """Return the pod-level security context."""
+    ids = {"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER}
     return {
         "runAsNonRoot": True,
-        "runAsUser": USER,
-        "runAsGroup": USER,
-        "fsGroup": USER,
+        **(ids if cluster.has_fixed_user_ids else {}),
         "fsGroupChangePolicy": "OnRootMismatch",
         "seccompProfile": {"type": "RuntimeDefault"},
     }
@@ -27,3 +27,13 @@ def container_security() -> Object:
         "readOnlyRootFilesystem": True,
         "capabilities": {"drop": ["ALL"]},
     }
+
+
+def make_secrets_readable(spec: Object) -> None:
+    """Make a pod's Secret files readable by any user if it has no fsGroup, since they then belong to root."""
+    if "fsGroup" in (spec.get("securityContext") or {}):
+        return
+    for volume in spec["volumes"]:
+        for source in ("secret", "projected"):
+            if source in volume:
+                volume[source]["defaultMode"] = 0o444

@@ -20,6 +20,7 @@ from raftkeeper_operator.api.names import (
     zone_label,
 )
 from raftkeeper_operator.manifests.bootstrap_config import OPTIONAL, VARIABLES
+from raftkeeper_operator.manifests.bootstrap_container import add_restore
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.data_volumes import DATA_DIR, data_mounts
 from raftkeeper_operator.manifests.node_config import (
@@ -33,10 +34,13 @@ from raftkeeper_operator.manifests.node_config import (
     node_config_name,
 )
 from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, apply_overlay
-from raftkeeper_operator.manifests.pod_security import container_security, pod_security
-from raftkeeper_operator.manifests.restore_container import add_restore
+from raftkeeper_operator.manifests.pod_security import (
+    SECRET_MODE,
+    container_security,
+    make_secrets_readable,
+    pod_security,
+)
 
-SECRET_MODE: Final = 0o440
 TERMINATION_SECONDS: Final = 60
 """Termination grace period. Leadership transfer takes milliseconds, but the final snapshot may take longer."""
 TEMPORARY_BYTES: Final = "64Mi"
@@ -80,12 +84,6 @@ def build_pod_template(cluster: ClusterContext) -> PodTemplate:
     return PodTemplate(digest(template), template, ignored)
 
 
-def node_container(body: Object) -> Object:
-    """Return the main container of a template or pod, or an empty dict."""
-    containers = (body.get("spec") or {}).get("containers") or []
-    return next((each for each in containers if each.get("name") == NODE_CONTAINER), {})
-
-
 def for_stateful_set(
     cluster: ClusterContext, template: Object, revision: str, zone: str | None
 ) -> Object:
@@ -100,7 +98,7 @@ def for_stateful_set(
             if container["name"] == NODE_CONTAINER:
                 container["env"].append({"name": ZONE_VARIABLE, "value": zone})
     if cluster.restore is not None:
-        add_restore(spec, cluster, cluster.restore, _environment(cluster))
+        add_restore(result, cluster, cluster.restore, _environment(cluster))
     return result
 
 
@@ -122,20 +120,33 @@ def _pin_to_zone(spec: Object, cluster: ClusterContext, zone: str) -> None:
 
 def _pod_spec(cluster: ClusterContext) -> Object:
     spec: Object = {
-        "serviceAccountName": cluster.names.service_account,
+        **_service_account(cluster),
         "automountServiceAccountToken": False,
         # Service links for a Service named `raftkeeper` would collide with the RAFTKEEPER_
         # variables.
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": TERMINATION_SECONDS,
-        "securityContext": pod_security(),
+        "securityContext": pod_security(cluster),
         "affinity": _affinity(cluster),
     }
     if not cluster.spec.placement.zones:
         spec["topologySpreadConstraints"] = [_spread(cluster)]
     spec["containers"] = [_node_container(cluster)]
     spec["volumes"] = _volumes(cluster)
+    make_secrets_readable(spec)
     return {key: value for key, value in spec.items() if value != {}}
+
+
+def _service_account(cluster: ClusterContext) -> Object:
+    """Return the pod's ServiceAccount, and the pull secrets that only the operator's account would provide."""
+    spec = cluster.spec
+    fields: Object = {
+        "serviceAccountName": spec.service_account.name or cluster.names.service_account
+    }
+    overridden = spec.service_account.name or "serviceAccountName" in spec.pod_template.spec
+    if overridden and spec.image.pull_secrets:
+        fields["imagePullSecrets"] = [{"name": name} for name in spec.image.pull_secrets]
+    return fields
 
 
 def _affinity(cluster: ClusterContext) -> Object:
@@ -186,6 +197,7 @@ def _node_container(cluster: ClusterContext) -> Object:
         "livenessProbe": _probe("/health/live", period=10, timeout=5, failures=6),
         "readinessProbe": _probe("/health/ready", period=2, timeout=5, failures=2),
         "resources": resources,
+        "terminationMessagePolicy": "FallbackToLogsOnError",
         "securityContext": container_security(),
         "volumeMounts": [
             *data_mounts(cluster),

@@ -60,7 +60,11 @@ def build_stateful_set(
 def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str:
     """Return a digest of the mutable fields, other than the replica count and the shared template."""
     spec = stateful_set["spec"]
-    restore = cluster.restore.model_dump(mode="json") if cluster.restore else None
+    restore = None
+    if cluster.restore is not None:
+        # A workload identity is injected when a pod is created, so correcting it needs a new pod.
+        identity = cluster.spec.service_account.annotations
+        restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement
     # The node affinity for the zone is not part of the common template.
     pin = [placement.topology_key, placement.requires_zones] if placement.zones else None

@@ -31,7 +31,9 @@ def build_service_account(cluster: ClusterContext) -> Object:
     account: Object = {
         "apiVersion": "v1",
         "kind": "ServiceAccount",
-        "metadata": cluster.metadata(cluster.names.service_account),
+        "metadata": cluster.metadata(
+            cluster.names.service_account, annotations=cluster.spec.service_account.annotations
+        ),
         "automountServiceAccountToken": False,
     }
     if cluster.spec.image.pull_secrets:

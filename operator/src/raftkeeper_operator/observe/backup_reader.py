@@ -1,4 +1,4 @@
-"""Observation of a cluster's backups, their Jobs and the Jobs' termination messages."""
+"""Observation of a cluster's backups and their Jobs."""
 
 from collections.abc import Mapping
 
@@ -8,7 +8,7 @@ import structlog
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
 from raftkeeper_operator.clients.kube import Kube
-from raftkeeper_operator.clients.resources import BACKUPS, JOBS, PODS, SCHEDULES
+from raftkeeper_operator.clients.resources import BACKUPS, JOBS, SCHEDULES
 from raftkeeper_operator.manifests.backup_job import CONTAINER, job_name, removal_name
 from raftkeeper_operator.observe.fields import (
     Object,
@@ -19,10 +19,10 @@ from raftkeeper_operator.observe.fields import (
     name_of,
     uid_of,
 )
+from raftkeeper_operator.observe.jobs import read_job, terminal_condition
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
     ObservedBackups,
-    ObservedJob,
     ObservedSchedule,
 )
 from raftkeeper_operator.observe.observer import Observation
@@ -44,7 +44,7 @@ async def read_backups(
         found = await kube.list_objects(JOBS, namespace, labels=f"{labels.CLUSTER}={cluster}")
         jobs = {name_of(job): job for job in found}
     observed_backups = [
-        await _read_backup(kube, namespace, body, spec, jobs)
+        await _read_backup(kube, body, spec, jobs)
         for body in backups.values()
         if (spec := _backup_spec(body)) is not None
     ]
@@ -86,16 +86,14 @@ def _backup_spec(body: Object) -> BackupSpec | None:
         return None
 
 
-async def _read_backup(
-    kube: Kube, namespace: str, body: Object, spec: BackupSpec, jobs: Bodies
-) -> ObservedBackup:
+async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies) -> ObservedBackup:
     name, uid = name_of(body), uid_of(body)
     phase = str(get_field(body, "status", "phase") or "")
     job = _owned_job(jobs.get(job_name(name)), uid)
     removal = _owned_job(jobs.get(removal_name(name)), uid)
-    termination_message = ""
-    if job is not None and phase == "Running" and _terminal_condition(job):
-        termination_message = await _termination_message(kube, namespace, job)
+    # The result of a finished backup is in its status, so its Job matters only if it still runs.
+    if job is not None and phase != "Running" and terminal_condition(job):
+        job = None
     return ObservedBackup(
         name,
         uid,
@@ -104,8 +102,9 @@ async def _read_backup(
         phase,
         milliseconds(get_field(body, "status", "completedAt")),
         label(body, labels.SCHEDULE),
-        _read_job(job, termination_message) if job is not None else None,
-        _read_job(removal, "") if removal is not None else None,
+        await read_job(kube, job, CONTAINER) if job is not None else None,
+        await read_job(kube, removal, CONTAINER) if removal is not None else None,
+        str(get_field(body, "status", "message") or ""),
     )
 
 
@@ -113,39 +112,6 @@ def _owned_job(job: Object | None, uid: str) -> Object | None:
     """Return the Job if this backup owns it, ignoring one left by an earlier backup of the same name."""
     owners = get_field(job or {}, "metadata", "ownerReferences") or []
     return job if any(owner.get("uid") == uid for owner in owners) else None
-
-
-def _terminal_condition(job: Object) -> str:
-    """Return `Complete` or `Failed` for a finished Job, or '' while it is running."""
-    for item in get_field(job, "status", "conditions") or []:
-        if item.get("status") == "True" and item.get("type") in {"Complete", "Failed"}:
-            return str(item["type"])
-    return ""
-
-
-def _read_job(job: Object, termination_message: str) -> ObservedJob:
-    ended = _terminal_condition(job)
-    if not termination_message and ended == "Failed":
-        conditions = get_field(job, "status", "conditions") or []
-        termination_message = next(
-            (str(c.get("message")) for c in conditions if c.get("type") == ended), ""
-        )
-    return ObservedJob(
-        name_of(job), uid_of(job), bool(ended), ended == "Complete", termination_message
-    )
-
-
-async def _termination_message(kube: Kube, namespace: str, job: Object) -> str:
-    """Return the termination message of the Job's newest pod that has one."""
-    selector = f"batch.kubernetes.io/job-name={name_of(job)}"
-    pods = await kube.list_objects(PODS, namespace, labels=selector)
-    pods.sort(key=lambda pod: str(get_field(pod, "metadata", "creationTimestamp")))
-    for pod in reversed(pods):
-        for status in get_field(pod, "status", "containerStatuses") or []:
-            termination_message = get_field(status, "state", "terminated", "message")
-            if status.get("name") == CONTAINER and termination_message:
-                return str(termination_message)
-    return ""
 
 
 def _read_schedule(body: Object) -> ObservedSchedule | None:

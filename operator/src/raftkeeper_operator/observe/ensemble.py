@@ -117,6 +117,8 @@ class NodeStatus:
     snapshot_running: bool = False
     reason: str = ""
     """Why the node is not serving, or '' if it is."""
+    peer_errors: tuple[str, ...] = ()
+    """Why the node cannot connect to other members, such as a name that does not resolve."""
     recovery_epoch: int = 0
     """Epoch of the last forced recovery applied to the node's data."""
     config: tuple[Member, ...] = ()

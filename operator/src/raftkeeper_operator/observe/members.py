@@ -85,6 +85,7 @@ def read_status(response: Mapping[str, Any]) -> NodeStatus:
         clients=number("clients"),
         snapshot_running=bool(get_field(response, "snapshot", "running")),
         reason=text("reason"),
+        peer_errors=tuple(map(str, response.get("peer_errors") or ())),
         recovery_epoch=int(get_field(response, "identity", "recovery_epoch") or 0),
         config=tuple(_read_member(row, 0) for row in response.get("config") or []),
     )

@@ -7,15 +7,21 @@ from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
 
 @dataclass(frozen=True, slots=True)
 class ObservedJob:
-    """The Job of a backup."""
+    """A Job that the operator created."""
 
     name: str
     uid: str
     done: bool
-    """Whether the Job has finished, successfully or not."""
+    """Whether the outcome is final, successful or not."""
     succeeded: bool = False
     termination_message: str = ""
-    """The container's termination message, or else the Job's failure message."""
+    """The termination message of the main container."""
+    problem: str = ""
+    """Why the latest pod was rejected, cannot start or has failed, or ''."""
+    held_by_sidecar: bool = False
+    """Whether the main container has exited while another container keeps the pod running."""
+    failure: str = ""
+    """Why Kubernetes marked the Job as failed, such as an exceeded deadline, or ''."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +40,8 @@ class ObservedBackup:
     job: ObservedJob | None = None
     removal: ObservedJob | None = None
     """The Job that deletes the backup's file."""
+    message: str = ""
+    """The message from the status: the cause of a failure, or the last problem while running."""
 
     @property
     def ended(self) -> bool:

@@ -12,6 +12,9 @@ from dataclasses import dataclass, field
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
 
+BOOTSTRAP_SUFFIX = "-bootstrap"
+"""Suffix of a pod's revision while it mounts claims that were needed only for bootstrap."""
+
 
 @dataclass(frozen=True, slots=True)
 class StatefulSet:
@@ -43,6 +46,17 @@ class StatefulSet:
     """Whether the StatefulSet controller has observed the latest generation."""
     restarted_at: str = ""
     """The template annotation set by `kubectl rollout restart`, or ''."""
+    creation_error: str = ""
+    """Why the controller cannot create a missing pod or claim, such as an admission error, or ''."""
+
+
+@dataclass(frozen=True, slots=True)
+class Crash:
+    """A failed run of a member's main container."""
+
+    at_ms: int
+    cause: str
+    out_of_memory: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +68,7 @@ class Pod:
     ordinal: int
     uid: str
     revision: str
-    """Revision of the template that the pod was created from."""
+    """Revision of the template that the pod was created from, possibly with `BOOTSTRAP_SUFFIX`."""
     created_ms: int
     running: bool = False
     """Whether the main container is running, regardless of readiness."""
@@ -83,6 +97,7 @@ class Pod:
     """The RaftKeeper node's /v1/status, or None if it did not respond."""
     status_error: str = ""
     """Why the node's status could not be read, or '' if it was."""
+    last_crash: Crash | None = None
 
 
 @dataclass(frozen=True, slots=True)

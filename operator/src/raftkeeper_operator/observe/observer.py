@@ -72,7 +72,8 @@ from raftkeeper_operator.observe.stored_state import (
     target_template,
 )
 from raftkeeper_operator.observe.volume_claims import is_lost, is_member_claim, read_volume
-from raftkeeper_operator.observe.workloads import read_pod, read_stateful_set
+from raftkeeper_operator.observe.warning_events import creation_error
+from raftkeeper_operator.observe.workloads import read_pod, read_stateful_set, revision_of
 
 
 class InvalidSpec(Exception):
@@ -248,8 +249,8 @@ class Observer:
             generation=int(get_field(body, "metadata", "generation") or 0),
             desired=read_desired_of(cluster, observation.template.revision),
             deleting=is_deleting(body),
-            stateful_sets=_stateful_sets(observation),
-            pods=_pods(pods, zones, observation.responses, kube_nodes.states()),
+            stateful_sets=await self._stateful_sets(observation, pods),
+            pods=_pods(observation, pods, zones, kube_nodes.states()),
             volumes=await self._volumes(cluster, objects),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
@@ -261,6 +262,21 @@ class Observer:
             transfer_request=read_transfer_request(body, ids),
             previous=read_previous_status(body, names),
         )
+
+    async def _stateful_sets(
+        self, observation: Observation, pods: Mapping[str, Object]
+    ) -> tuple[StatefulSet, ...]:
+        found = []
+        for name, body in sorted(observation.objects.of(STATEFUL_SETS).items()):
+            current = is_current(observation.cluster, observation.template.template, body)
+            stateful_set = read_stateful_set(body, current=current)
+            wanted = (f"{name}-{ordinal}" for ordinal in range(stateful_set.replicas))
+            existing = [pods[pod] for pod in wanted if pod in pods]
+            if len(existing) < stateful_set.replicas:
+                error = await creation_error(self._kube, body, existing)
+                stateful_set = replace(stateful_set, creation_error=error)
+            found.append(stateful_set)
+        return tuple(found)
 
     async def _volumes(self, cluster: ClusterContext, objects: Objects) -> tuple[Volume, ...]:
         claims = [claim for claim in objects.of(VOLUME_CLAIMS).values() if is_member_claim(claim)]
@@ -306,25 +322,17 @@ def members_of(objects: Objects) -> dict[str, Object]:
     }
 
 
-def _stateful_sets(observation: Observation) -> tuple[StatefulSet, ...]:
-    template, found = observation.template.template, observation.objects.of(STATEFUL_SETS)
-    return tuple(
-        read_stateful_set(
-            found[name], current=is_current(observation.cluster, template, found[name])
-        )
-        for name in sorted(found)
-    )
-
-
 def _pods(
+    observation: Observation,
     pods: Mapping[str, Object],
     zones: Mapping[str, str],
-    responses: MemberResponses,
     hosts: Mapping[str, NodeReadiness] | None,
 ) -> tuple[Pod, ...]:
+    responses, stateful_sets = observation.responses, observation.objects.of(STATEFUL_SETS)
     return tuple(
         replace(
             read_pod(body, zones, responses.nodes.get(name), hosts),
+            revision=revision_of(body, stateful_sets.get(name.rpartition("-")[0], {})),
             status_error=responses.unresponsive.get(name, ""),
         )
         for name, body in pods.items()

@@ -8,12 +8,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupSource, BackupSpec
 from raftkeeper_operator.clients.kube import Kube
-from raftkeeper_operator.clients.resources import BACKUPS, CONFIG_MAPS, SECRETS
-from raftkeeper_operator.manifests.bootstrap_config import CLUSTER_ID
+from raftkeeper_operator.clients.resources import BACKUPS, CONFIG_MAPS, SECRETS, VOLUME_CLAIMS
+from raftkeeper_operator.manifests.bootstrap_config import BOOTSTRAP, CLUSTER_ID
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
-from raftkeeper_operator.observe.fields import get_field
+from raftkeeper_operator.observe.fields import get_field, label
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.tls.authority import BadCertificate, read_certificate_info
@@ -104,6 +105,10 @@ async def find_restore(
     bootstrap = objects.get(CONFIG_MAPS, cluster.names.bootstrap_config)
     if restore is None or get_field(bootstrap or {}, "data", CLUSTER_ID):
         return None, ""
+    # Retained volumes of members are adopted instead, and all their pods start together.
+    adopting = any(label(claim, labels.MEMBER) for claim in objects.of(VOLUME_CLAIMS).values())
+    if adopting and get_field(bootstrap or {}, "data", BOOTSTRAP) != "true":
+        return None, ""
     if restore.source is not None:
         return restore.source, ""
     name = restore.backup_name or ""
@@ -115,5 +120,4 @@ async def find_restore(
         return None, f"{where} has not succeeded (yet)"
     destination = BackupSpec.model_validate(body["spec"]).destination
     file = str(get_field(body, "status", "file") or "")
-    source = BackupSource(volume=destination.volume, s3=destination.s3, file=file)
-    return source, ""
+    return BackupSource(**dict(destination), file=file), ""

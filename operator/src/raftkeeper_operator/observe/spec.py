@@ -31,7 +31,7 @@ from raftkeeper_operator.observe.observed_state import (
     TransferRequest,
 )
 
-LEADERLESS_REASONS = frozenset({"Bootstrapping", "NoLeader", "QuorumLost"})
+LEADERLESS_REASONS = frozenset({"Bootstrapping", "NoLeader", "QuorumLost", "AddressChanged"})
 """Reasons of the Ready condition that indicate the absence of a leader."""
 TRANSFER_REQUEST = labels.TRANSFER_LEADER.rpartition("/")[2]
 

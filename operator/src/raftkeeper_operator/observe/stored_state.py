@@ -18,7 +18,8 @@ from raftkeeper_operator.manifests.bootstrap_config import (
     OUTDATED_PODS,
     RECOVERY,
 )
-from raftkeeper_operator.manifests.pod_template import PodTemplate, node_container
+from raftkeeper_operator.manifests.overlay import node_container
+from raftkeeper_operator.manifests.pod_template import PodTemplate
 from raftkeeper_operator.manifests.scheduling_requirements import requirements_of
 from raftkeeper_operator.observe.fields import Object, get_field, version_of
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, RecoveryOrder, Revisions

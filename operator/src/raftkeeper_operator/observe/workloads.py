@@ -5,6 +5,12 @@ from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM, zone_of_label
+from raftkeeper_operator.observe.container_errors import (
+    OOM_KILLED,
+    container_status,
+    describe_exit,
+    pod_error,
+)
 from raftkeeper_operator.observe.ensemble import NodeStatus
 from raftkeeper_operator.observe.fields import (
     annotation,
@@ -20,7 +26,7 @@ from raftkeeper_operator.observe.fields import (
     uid_of,
     version_of,
 )
-from raftkeeper_operator.observe.observed_state import Pod, StatefulSet
+from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Crash, Pod, StatefulSet
 from raftkeeper_operator.observe.pod_scheduling import (
     NodeReadiness,
     last_scheduling_attempt_ms,
@@ -33,8 +39,6 @@ from raftkeeper_operator.observe.pod_scheduling import (
 ROLLOUT_RESTART = "kubectl.kubernetes.io/restartedAt"
 NODE_CONTAINER = "raftkeeper"
 """Name of the main container. A pod template override may add others."""
-MESSAGE_LENGTH_MAX = 300
-"""Maximum length kept of the kubelet's message, which may include a full command line."""
 
 
 def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:
@@ -99,7 +103,8 @@ def read_pod(
         scheduled_ms=scheduled_ms(body),
         start_blocker=start_blocker_of(body, hosts),
         runnable_since_ms=runnable_since_ms(body, hosts),
-        problem=_pod_error(body),
+        problem=pod_error(body),
+        last_crash=_last_crash(body),
         node_name=node_name,
         zone=zones.get(node_name, ""),
         node=node,
@@ -113,34 +118,23 @@ def _is_running(body: Mapping[str, Any]) -> bool:
     )
 
 
-def _pod_error(body: Mapping[str, Any]) -> str:
-    """Describe the first failing container, checking init containers first, or return ''."""
-    if get_field(body, "status", "phase") == "Failed":
-        why = get_field(body, "status", "message") or get_field(body, "status", "reason")
-        return str(why or "Failed")[:MESSAGE_LENGTH_MAX]
-    for kind in ("initContainerStatuses", "containerStatuses"):
-        for item in get_field(body, "status", kind) or []:
-            if message := _container_error(item):
-                return message[:MESSAGE_LENGTH_MAX]
-    return ""
+def _last_crash(body: Mapping[str, Any]) -> Crash | None:
+    status = container_status(body, NODE_CONTAINER)
+    for state in ("state", "lastState"):
+        ended = get_field(status, state, "terminated") or {}
+        if cause := describe_exit(body, NODE_CONTAINER, ended):
+            at_ms = milliseconds(ended.get("finishedAt"))
+            return Crash(at_ms, cause, ended.get("reason") == OOM_KILLED)
+    return None
 
 
-def _container_error(item: Mapping[str, Any]) -> str:
-    waiting = get_field(item, "state", "waiting") or {}
-    reason = str(waiting.get("reason") or "")
-    if reason in {"", "ContainerCreating", "PodInitializing"}:
-        ended = get_field(item, "state", "terminated") or {}
-        if not ended.get("exitCode"):
-            return ""
-        detail = _first_line(ended.get("message"))
-        return f"exit code {ended['exitCode']}" + (f": {detail}" if detail else "")
-    # In CrashLoopBackOff, the last state holds the cause of the crash. For other waiting reasons it
-    # is irrelevant.
-    crashed = reason == "CrashLoopBackOff"
-    detail = _first_line(get_field(item, "lastState", "terminated", "message")) if crashed else ""
-    detail = detail or _first_line(waiting.get("message"))
-    return f"{reason}: {detail}" if detail else reason
+def revision_of(pod: Mapping[str, Any], stateful_set: Mapping[str, Any]) -> str:
+    """Return a pod's revision, marked as outdated if it mounts claims that its StatefulSet has dropped.
 
-
-def _first_line(text: object) -> str:
-    return str(text or "").strip().partition("\n")[0]
+    The rollout then restarts the pod, which releases the claims.
+    """
+    revision = annotation(pod, labels.REVISION)
+    template = get_field(stateful_set, "spec", "template")
+    dropped = template is not None and not annotation(template, labels.BOOTSTRAP_CLAIMS)
+    holds_claims = dropped and annotation(pod, labels.BOOTSTRAP_CLAIMS)
+    return revision + BOOTSTRAP_SUFFIX if holds_claims else revision

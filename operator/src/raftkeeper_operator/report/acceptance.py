@@ -10,6 +10,7 @@ from raftkeeper_operator.act.executor import Report
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.job_pod import ignored_job_overrides
 from raftkeeper_operator.manifests.node_config import overridden_settings
 from raftkeeper_operator.manifests.supporting_objects import wanted_objects
 from raftkeeper_operator.observe.fields import get_field
@@ -74,6 +75,9 @@ def _ignored(observation: Observation) -> Iterator[str]:
     if observation.template.ignored:
         fields = ", ".join(observation.template.ignored)
         yield f"podTemplate: these fields are managed by the operator and are ignored: {fields}"
+    if ignored := ignored_job_overrides(observation.cluster, observation.template.template):
+        fields = ", ".join(ignored)
+        yield f"jobPodTemplate: these fields are managed by the operator and are ignored: {fields}"
     yield from ignored_fields(observation.cluster)
     yield from _ignored_storage_changes(observation)
     placement = observation.cluster.spec.placement

@@ -15,6 +15,8 @@ from raftkeeper_operator.report.verdict import Verdict
 
 Status = dict[str, Any]
 
+JOB_RUNNING = "the backup Job is running"
+
 
 def pending_backup_report(observed: ObservedBackups) -> tuple[Status, Verdict]:
     """Return the status and condition of a backup that has not started."""
@@ -26,6 +28,17 @@ def pending_backup_report(observed: ObservedBackups) -> tuple[Status, Verdict]:
         "BackupRunning",
         message,
     )
+
+
+def running_backup_report(problem: str, before: Mapping[str, Any]) -> tuple[Status, Verdict]:
+    """Return the status and condition of a running backup, given its Job's current problem or ''."""
+    status: Status = {
+        key: before[key] for key in ("phase", "jobName", "startedAt") if key in before
+    }
+    if problem:
+        status["message"] = problem
+    message = f"the backup Job has not succeeded yet: {problem}" if problem else JOB_RUNNING
+    return status, ("Complete", "False", "BackupRunning", message)
 
 
 def schedule_report(
@@ -71,7 +84,8 @@ def backup_condition(observed: ObservedBackups | None, before: Mapping[str, Any]
     if not ended:
         return kind, "Unknown", "NoBackup", "there is no backup of this cluster"
     if ended[-1].phase == "Failed":
-        return kind, "False", "BackupFailed", f"{ended[-1].name} failed"
+        why = f": {ended[-1].message}" if ended[-1].message else ""
+        return kind, "False", "BackupFailed", f"{ended[-1].name} failed{why}"
     return kind, "True", "LastBackupSucceeded", f"{ended[-1].name} succeeded"
 
 

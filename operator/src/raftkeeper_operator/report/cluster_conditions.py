@@ -8,6 +8,7 @@ there is none, instead of keeping a stale value.
 from collections import Counter
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
+from raftkeeper_operator.decide.address_change import explain_moved_volumes, protect_running_members
 from raftkeeper_operator.decide.disruption_check import (
     LEADER_IS_NEW,
     change_blockers,
@@ -15,11 +16,12 @@ from raftkeeper_operator.decide.disruption_check import (
 )
 from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.plan import Plan
-from raftkeeper_operator.decide.pods_not_running import pod_not_running
+from raftkeeper_operator.decide.pods_not_running import pod_not_running, rejected_pod
 from raftkeeper_operator.decide.quorum import (
     evidence,
     explain_cluster_id_mismatch,
     majority_is_lost,
+    peer_errors,
     why_unavailable,
 )
 from raftkeeper_operator.decide.rollout import LEADERLESS_TIMEOUT_MS
@@ -31,7 +33,7 @@ from raftkeeper_operator.decide.target_template import (
 )
 from raftkeeper_operator.decide.version_skew import reject_incompatible_version
 from raftkeeper_operator.observe.observed_state import ObservedState
-from raftkeeper_operator.report.cluster_status import timestamp
+from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
 from raftkeeper_operator.report.storage_condition import storage_condition
 from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, yes
 
@@ -39,6 +41,8 @@ C, R = ConditionType, Reason
 
 LEARNER_STALLED_MS = 30 * 60_000
 """Time after which a learner is reported as stalled. Enough to transfer a multi-gigabyte snapshot."""
+OUT_OF_MEMORY_MS = 60 * 60_000
+"""Time for which an OOM kill is reported, unless the pod is replaced sooner."""
 
 
 def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdict]]:
@@ -68,7 +72,8 @@ def phase_of(facts: Facts) -> str:
         return "Paused"
     if facts.desired.hibernate:
         return "Hibernated"
-    if explain_cluster_id_mismatch(facts) is not None:
+    blockers = (explain_cluster_id_mismatch, explain_moved_volumes, protect_running_members)
+    if any(blocker(facts) for blocker in blockers):
         return "Blocked"
     if state.ensemble is None:
         return _phase_without_leader(facts)
@@ -116,9 +121,11 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
             R.QUORUM_AVAILABLE,
             f"{where}; {healthy} of {len(ensemble.voters)} voters are healthy",
         )
+    if (moved := explain_moved_volumes(facts)) is not None:
+        return no(C.READY, R.ADDRESS_CHANGED, moved.message)
     if not facts.cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
-    lines = "; ".join(evidence(facts)) or "all voters are reachable"
+    lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
     if majority_is_lost(facts) or _leaderless_too_long(facts):
         return no(C.READY, R.QUORUM_LOST, lines)
     return no(C.READY, R.NO_LEADER, lines)
@@ -132,6 +139,8 @@ def _memory_healthy(facts: Facts) -> Verdict:
     ensemble = facts.state.ensemble
     nodes = {pod.node.member_id: pod.node for pod in facts.state.pods if pod.node is not None}
     leader = nodes.get(ensemble.leader_id) if ensemble is not None else None
+    if (leader is None or leader.memory_level != "alarm") and (kills := _recent_oom_kills(facts)):
+        return no(C.MEMORY_HEALTHY, R.OUT_OF_MEMORY, f"{kills}; raise spec.resources.limits.memory")
     if leader is None:
         return unknown(C.MEMORY_HEALTHY, facts)
     message = f"{leader.memory_reason}: raise spec.resources.limits.memory, or delete znodes"
@@ -142,6 +151,16 @@ def _memory_healthy(facts: Facts) -> Verdict:
     if leader.memory_level == "warning":
         return no(C.MEMORY_HEALTHY, R.MEMORY_NEARLY_FULL, message)
     return yes(C.MEMORY_HEALTHY, R.MEMORY_SUFFICIENT, "the data fits in the memory of every member")
+
+
+def _recent_oom_kills(facts: Facts) -> str:
+    return "; ".join(
+        f"{pod.name} at {describe_crash(pod)}"
+        for pod in facts.state.pods
+        if pod.last_crash is not None
+        and pod.last_crash.out_of_memory
+        and facts.state.now_ms - pod.last_crash.at_ms < OUT_OF_MEMORY_MS
+    )
 
 
 def _progressing(facts: Facts, plan: Plan) -> Verdict:
@@ -162,7 +181,7 @@ def _replicated(facts: Facts) -> Verdict:
     down = [voter for voter in ensemble.voters if not voter.active or facts.pod_of(voter) is None]
     if down:
         why = "; ".join(
-            f"{names([voter])}: {why_unavailable(facts, facts.state.pod(voter.pod)) or 'not responding'}"
+            f"{names([voter])}: {why_unavailable(facts, voter.pod) or 'not responding'}"
             for voter in down
         )
         return no(kind, R.MEMBER_DOWN, f"unavailable: {why}")
@@ -224,6 +243,8 @@ def _upgraded(facts: Facts) -> Verdict:
     for pod in facts.state.pods if untried else ():
         if pod.revision == target and pod.problem and not pod.ready:
             return no(C.UPGRADED, R.POD_NOT_RUNNING, f"{pod.name} is not running: {pod.problem}")
+    if untried and (rejected := rejected_pod(facts)) is not None:
+        return no(C.UPGRADED, R.POD_NOT_RUNNING, f"{rejected[0]} cannot be created: {rejected[1]}")
     not_running = pod_not_running(facts)
     tried = not_running is not None and target not in {facts.state.revisions.good, ""}
     if not_running is not None and (old or tried):
@@ -325,6 +346,8 @@ def _certificates(facts: Facts) -> Verdict:
 
 def _recovery(facts: Facts) -> Verdict:
     kind = C.RECOVERY_REQUIRED
+    if (moved := explain_moved_volumes(facts)) is not None:
+        return yes(kind, R.ADDRESS_CHANGED, moved.message)
     lost = facts.state.ensemble is None and bool(facts.cluster_id) and majority_is_lost(facts)
     if lost and not facts.desired.hibernate:
         return yes(kind, R.PERMANENT_QUORUM_LOSS, "; ".join(evidence(facts)))

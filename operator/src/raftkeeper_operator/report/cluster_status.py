@@ -113,11 +113,18 @@ def _member(
         "clients": node.clients if node else None,
         "revision": pod.revision if pod else None,
         "incarnation": member.incarnation,
+        "lastFailure": describe_crash(state.pod(member.pod)),
     }
     if not member.active:
         last_contact_ms = state.now_ms - member.last_contact_ms
         row["lastSeen"] = last_seen.get(member.id) or timestamp(last_contact_ms)
     return {key: value for key, value in row.items() if value not in (None, "")}
+
+
+def describe_crash(pod: Pod | None) -> str:
+    """Return the time and cause of the pod's last crash, or ''."""
+    crash = pod.last_crash if pod is not None else None
+    return f"{timestamp(crash.at_ms)}: {crash.cause}" if crash is not None else ""
 
 
 def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:

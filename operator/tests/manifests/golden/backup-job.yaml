@@ -4,7 +4,7 @@ kind: Job
 metadata:
   name: nightly-1-backup
   namespace: default
-  labels: &id001
+  labels:
     app.kubernetes.io/name: raftkeeper
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
@@ -25,12 +25,16 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: *id001
+      labels:
+        app.kubernetes.io/name: raftkeeper
+        app.kubernetes.io/instance: zoo
+        app.kubernetes.io/managed-by: raftkeeper-operator
+        raftkeeper.io/cluster: zoo
+        raftkeeper.io/cluster-uid: 0f0e0d0c
+        app.kubernetes.io/component: backup
+        raftkeeper.io/backup: nightly-1
+      annotations: {}
     spec:
-      serviceAccountName: zoo
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      restartPolicy: Never
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -39,50 +43,10 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      containers:
-      - name: backup
-        image: raftkeeper/raftkeeper:0.1.0
-        imagePullPolicy: IfNotPresent
-        args:
-        - backup
-        - create
-        - file:///backups/zoo
-        - --endpoints
-        - zoo-1.zoo-members.default.svc.cluster.local:8081,zoo-0.zoo-members.default.svc.cluster.local:8081
-        - --token-file
-        - /etc/raftkeeper/admin/token
-        - --ca
-        - /etc/raftkeeper/peer-tls/ca.crt
-        - --name
-        - nightly-1
-        - --result-file
-        - /dev/termination-log
-        env: []
-        terminationMessagePath: /dev/termination-log
-        terminationMessagePolicy: FallbackToLogsOnError
-        resources:
-          requests:
-            cpu: 100m
-            memory: 128Mi
-          limits:
-            memory: 1Gi
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop:
-            - ALL
-        volumeMounts:
-        - name: temporary
-          mountPath: /tmp
-        - name: admin
-          mountPath: /etc/raftkeeper/admin
-          readOnly: true
-        - name: authority
-          mountPath: /etc/raftkeeper/peer-tls
-          readOnly: true
-        - name: backups
-          mountPath: /backups
+      serviceAccountName: zoo
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      restartPolicy: Never
       volumes:
       - name: temporary
         emptyDir: {}
@@ -103,3 +67,47 @@ spec:
       - name: backups
         persistentVolumeClaim:
           claimName: backups
+      containers:
+      - name: backup
+        image: raftkeeper/raftkeeper:0.1.0
+        imagePullPolicy: IfNotPresent
+        resources:
+          requests:
+            cpu: 250m
+            memory: 512Mi
+          limits:
+            memory: 1Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop:
+            - ALL
+        args:
+        - backup
+        - create
+        - file:///backups/zoo
+        - --endpoints
+        - zoo-1.zoo-members.default.svc.cluster.local:8081,zoo-0.zoo-members.default.svc.cluster.local:8081
+        - --token-file
+        - /etc/raftkeeper/admin/token
+        - --ca
+        - /etc/raftkeeper/peer-tls/ca.crt
+        - --name
+        - nightly-1
+        - --result-file
+        - /dev/termination-log
+        env: []
+        volumeMounts:
+        - name: admin
+          mountPath: /etc/raftkeeper/admin
+          readOnly: true
+        - name: authority
+          mountPath: /etc/raftkeeper/peer-tls
+          readOnly: true
+        - name: backups
+          mountPath: /backups
+        - name: temporary
+          mountPath: /tmp
+        terminationMessagePath: /dev/termination-log
+        terminationMessagePolicy: FallbackToLogsOnError

@@ -452,7 +452,7 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: 9770fc8c0c
+        raftkeeper.io/revision: fb8cc78ec6
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -583,6 +583,7 @@ spec:
             memory: 2Gi
           limits:
             memory: 2Gi
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

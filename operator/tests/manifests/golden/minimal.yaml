@@ -211,7 +211,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 5c4d36cdae
+        raftkeeper.io/revision: 69e3c917e3
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -332,6 +332,7 @@ spec:
             memory: 512Mi
           limits:
             memory: 1Gi
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

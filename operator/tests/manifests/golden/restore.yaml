@@ -20,7 +20,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: f3a549278d
+    raftkeeper.io/stateful-set-digest: cd8367b304
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -45,7 +45,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 5c4d36cdae
+        raftkeeper.io/revision: 69e3c917e3
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -166,6 +166,7 @@ spec:
             memory: 512Mi
           limits:
             memory: 1Gi
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -206,6 +207,18 @@ spec:
       - name: restore
         image: raftkeeper/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
+        resources:
+          requests:
+            cpu: 250m
+            memory: 512Mi
+          limits:
+            memory: 1Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop:
+            - ALL
         args:
         - backup
         - restore
@@ -269,24 +282,12 @@ spec:
           value: eu-1
         - name: AWS_ENDPOINT_URL_S3
           value: https://s3.test
-        resources:
-          requests:
-            cpu: 250m
-            memory: 512Mi
-          limits:
-            memory: 1Gi
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop:
-            - ALL
-        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - name: data
           mountPath: /var/lib/raftkeeper
         - name: temporary
           mountPath: /tmp
+        terminationMessagePolicy: FallbackToLogsOnError
   volumeClaimTemplates:
   - apiVersion: v1
     kind: PersistentVolumeClaim

@@ -144,6 +144,7 @@ class PeerTransport:
         self._server: SnapshotServer | None = None
         self._fetcher: SnapshotFetcher | None = None
         self._why_no_snapshot: Callable[[], str] = lambda: ""
+        self._discovery_errors: dict[str, str] = {}
 
     # ---- lifecycle ----
 
@@ -309,6 +310,12 @@ class PeerTransport:
         """Return the status of the link to each peer."""
         return tuple(self._link_table.views()) if self._link_table is not None else ()
 
+    def errors(self) -> tuple[str, ...]:
+        """Return why members are unreachable or, before bootstrap, why listed nodes are."""
+        if self._link_table is None:
+            return tuple(error for _, error in sorted(self._discovery_errors.items()) if error)
+        return tuple(view.last_error for view in self.views() if view.last_error)
+
     async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
         """Ask the node at an address for its identity.
 
@@ -324,13 +331,16 @@ class PeerTransport:
                 )
         except (DialFailed, ConnectionClosed, CodecError, TimeoutError) as error:
             log.debug("peer.discovery_failed", address=address, reason=str(error))
+            self._note_discovery(address, str(error) or f"{address}: timed out")
             return None
         connection, response, by_us = result
         connection.abort()
         if isinstance(response, Rejection):
             self._rejections.record(address, response, by_us=by_us)
+            self._note_discovery(address, f"{address}: {response.reason}")
             return None
         self._rejections.clear(address)
+        self._note_discovery(address, "")
         return DiscoveredNode(
             response.cluster_id,
             response.member_id,
@@ -405,6 +415,11 @@ class PeerTransport:
         except BaseException:
             connection.abort()
             raise
+
+    def _note_discovery(self, address: str, error: str) -> None:
+        # Only before bootstrap, when the addresses are bounded by the configuration.
+        if self._link_table is None:
+            self._discovery_errors[address] = error
 
     async def _connect_for_snapshot(self, member: MemberId, attempt: int) -> PeerConnection:
         link_table, local = self._link_table, self._local

@@ -1,0 +1,124 @@
+"""Rules for volumes whose membership has other addresses than the pods that now use them.
+
+Addresses contain the cluster name, namespace and DNS domain. They become invalid when volumes are
+restored elsewhere, and the members then cannot elect the leader that a membership change needs.
+
+Rewriting the addresses on each disk would be unsafe: the volumes may be copies of an ensemble that
+is still running, and both would share an ID, session IDs and zxids. Instead, the administrator
+requests a forced recovery, which creates a new ensemble from the most recent log. If the volumes of
+a majority are present, that log has every committed write.
+"""
+
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.plan import Plan, UpdateMember, act, wait
+from raftkeeper_operator.observe.ensemble import Member, NodeStatus
+
+REASON = "AddressChanged"
+
+
+def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
+    """Return the members of a leaderless ensemble by pod name, most recent log first, if all have moved."""
+    epoch = facts.order.epoch if facts.order else 0
+    nodes = {
+        pod.name: pod.node
+        for pod in facts.state.pods
+        if pod.node is not None
+        and pod.node.config
+        and not pod.node.corruption
+        and pod.node.recovery_epoch >= epoch
+        and facts.cluster_id in {"", pod.node.cluster_id}
+    }
+    in_place = any(facts.is_ours(member) for node in nodes.values() for member in node.config)
+    if facts.state.ensemble is not None or in_place:
+        return {}
+    order = sorted(nodes, key=lambda name: (-nodes[name].last_term, -nodes[name].last_index, name))
+    return {name: nodes[name] for name in order}
+
+
+def explain_moved_volumes(facts: Facts) -> Plan | None:
+    """Report the old and new addresses of a leaderless ensemble, and the ways to proceed."""
+    nodes = moved_nodes(facts)
+    if not nodes:
+        return None
+    pod, newest = next(iter(nodes.items()))
+    voters = {member.id for member in newest.config if member.votes}
+    present = len(voters & {node.member_id for node in nodes.values()})
+    outcome = (
+        "keeps every write committed on these volumes"
+        if present >= quorum(len(voters))
+        else "may lose writes"
+    )
+    epoch = max(facts.recovered_epoch, *(node.recovery_epoch for node in nodes.values())) + 1
+    return wait(
+        REASON,
+        f"{_describe(facts, newest.config, pod)}. Move the volumes back, or set "
+        f"spec.recovery.forceQuorum to {{epoch: {epoch}, acknowledgeDataLoss: true}} to create a new "
+        f"ensemble from the most recent log. With {present} of {len(voters)} voters present, that "
+        f"{outcome}; all sessions expire",
+        "the members must be reachable at the addresses in their membership",
+    )
+
+
+def why_not_recoverable(facts: Facts, survivor: str) -> str:
+    """Explain why moved volumes cannot be recovered yet, or return ''. `survivor` is '' for Auto."""
+    nodes, state = moved_nodes(facts), facts.state
+    # A pod with the old address would not recognize itself as the survivor, and would set its data
+    # aside.
+    revisions = [(item.name, item.revision) for item in state.stateful_sets]
+    revisions += [(pod.name, pod.revision) for pod in state.pods]
+    if old := [name for name, revision in revisions if revision != facts.desired.revision]:
+        return f"waiting for {', '.join(old)} to be updated with the new addresses"
+    if survivor:
+        return "" if survivor in nodes else f"{survivor} is not a reachable member with intact data"
+    if len({node.cluster_id for node in nodes.values()}) > 1:
+        return "the volumes belong to different ensembles; set survivor to the pod to keep"
+    slots = {Slot(v.stateful_set, v.ordinal) for v in state.volumes if not v.retired_ms}
+    if silent := sorted(slot.pod for slot in slots if not _has_reported(facts, slot)):
+        return (
+            f"waiting for {', '.join(silent)}, which may have a more recent log; set survivor to "
+            "proceed without waiting"
+        )
+    return ""
+
+
+def update_sole_address(facts: Facts) -> Plan | None:
+    """Update the address of a single member, which elects itself wherever it runs."""
+    ensemble = facts.settled
+    if ensemble is None or len(ensemble.members) != 1 or facts.is_ours(ensemble.members[0]):
+        return None
+    member = ensemble.members[0]
+    for pod in facts.state.pods:
+        if pod.node is not None and pod.node.incarnation == member.incarnation:
+            address = facts.address(Slot.of(pod.name))
+            return act(
+                UpdateMember(member.id, member.zone, ensemble.config_index, address),
+                "UpdatingMemberAddress",
+                f"changing the address of member {member.id} from {member.address} to {address}",
+                pod.name,
+            )
+    return None
+
+
+def protect_running_members(facts: Facts) -> Plan | None:
+    """Block all changes while the old addresses still work, since new certificates would break them."""
+    ensemble = facts.state.ensemble
+    if ensemble is None or len(ensemble.members) == 1:
+        return None
+    if any(facts.is_ours(member) for member in ensemble.members):
+        return None
+    return wait(
+        REASON,
+        f"{_describe(facts, ensemble.members, ensemble.members[0].pod)}. The ensemble is serving, "
+        "so the operator makes no changes; check the operator's clusterDomain",
+    )
+
+
+def _describe(facts: Facts, members: tuple[Member, ...], pod: str) -> str:
+    old = ", ".join(member.address for member in members)
+    return f"the membership has the addresses {old}, but {pod} is at {facts.address(Slot.of(pod))}"
+
+
+def _has_reported(facts: Facts, slot: Slot) -> bool:
+    pod = facts.pod_at(slot)
+    node = pod.node if pod is not None else None
+    return node is not None and bool(node.config or node.corruption or node.state == "waiting")

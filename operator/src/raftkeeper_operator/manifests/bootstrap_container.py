@@ -1,0 +1,58 @@
+"""Init containers that fill the first member's empty disk, for example from a backup.
+
+They are present only before bootstrap and are not part of the revision. Their command must do
+nothing if the disk has data or the pod is not allowed to bootstrap.
+
+Their volumes may be attachable to only one node. A StatefulSet is therefore not scaled up until the
+container has been removed from its template (`decide/scale.py`), and a first pod that mounted a
+claim is restarted once to release it (`observe/workloads.py`).
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.backup import BackupSource
+from raftkeeper_operator.manifests.backup_storage import backup_storage_of
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.data_volumes import DATA_DIR, data_mounts
+from raftkeeper_operator.manifests.overlay import node_container
+from raftkeeper_operator.manifests.tool_container import build_tool_container
+
+RESTORE_CONTAINER: Final = "restore"
+
+
+def add_bootstrap_container(
+    template: Object, cluster: ClusterContext, container: Object, volumes: Sequence[Object]
+) -> None:
+    """Add an init container with the member's data volumes to a StatefulSet's pod template.
+
+    `container` has the name, args, env and volumeMounts, and `volumes` are the volumes it mounts.
+    """
+    spec = template["spec"]
+    mounts = [*data_mounts(cluster), *container.get("volumeMounts", ())]
+    tool, user_volumes = build_tool_container(
+        cluster, node_container(template), container | {"volumeMounts": mounts}
+    )
+    # Run last, because a native sidecar such as a mesh proxy may provide the network.
+    spec.setdefault("initContainers", []).append(tool)
+    taken = {volume["name"] for volume in spec["volumes"]}
+    spec["volumes"] += [*(item for item in user_volumes if item["name"] not in taken), *volumes]
+    if any("persistentVolumeClaim" in volume for volume in volumes):
+        template["metadata"]["annotations"][labels.BOOTSTRAP_CLAIMS] = "true"
+
+
+def add_restore(
+    template: Object, cluster: ClusterContext, source: BackupSource, environment: list[Object]
+) -> None:
+    """Add the container that restores a backup to a StatefulSet's pod template."""
+    storage = backup_storage_of(source, read_only=True)
+    url = f"{storage.address}/{source.file}"
+    container = {
+        "name": RESTORE_CONTAINER,
+        "args": ["backup", "restore", url, "--data-dir", DATA_DIR, "--bootstrap-only"],
+        "env": [*environment, *storage.environment],
+        "volumeMounts": storage.mounts,
+    }
+    add_bootstrap_container(template, cluster, container, storage.volumes)
+    template["metadata"]["labels"] |= storage.pod_labels

@@ -1,0 +1,92 @@
+"""Extraction of the cause of a failure from a pod's container statuses."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from raftkeeper_operator.observe.fields import get_field
+
+MESSAGE_LENGTH_MAX = 500
+"""Maximum length kept of a message, which may include a full command line."""
+OOM_KILLED = "OOMKilled"
+ERROR_PREFIX = "raftkeeper: "
+"""Prefix of the errors that the `raftkeeper` command prints."""
+STARTING = frozenset({"", "ContainerCreating", "PodInitializing"})
+
+
+def pod_error(pod: Mapping[str, Any]) -> str:
+    """Describe the first failing container, checking init containers first, or return ''."""
+    failed = get_field(pod, "status", "phase") == "Failed"
+    why = get_field(pod, "status", "message") or get_field(pod, "status", "reason")
+    if failed and why:
+        return str(why)[:MESSAGE_LENGTH_MAX]
+    for kind in ("initContainerStatuses", "containerStatuses"):
+        for status in get_field(pod, "status", kind) or []:
+            if message := _container_error(pod, status):
+                return message[:MESSAGE_LENGTH_MAX]
+    return "Failed" if failed else ""
+
+
+def container_status(pod: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    """Return the status of a pod's container, or an empty mapping."""
+    statuses = get_field(pod, "status", "containerStatuses") or []
+    return next((status for status in statuses if status.get("name") == name), {})
+
+
+def describe_exit(pod: Mapping[str, Any], container: str, ended: Mapping[str, Any]) -> str:
+    """Describe a container's `terminated` state, or return '' if it exited successfully."""
+    if ended.get("reason") == OOM_KILLED:
+        limit = _memory_limit(pod, container)
+        why = f"exceeded its memory limit of {limit}" if limit else "ran out of memory"
+        return f"{OOM_KILLED}: container {container} {why}"
+    if not ended.get("exitCode"):
+        return ""
+    error = last_error(str(ended.get("message") or ""))
+    return (f"exit code {ended['exitCode']}" + (f": {error}" if error else ""))[:MESSAGE_LENGTH_MAX]
+
+
+def last_error(message: str) -> str:
+    """Return the last error in a termination message, which is a JSON result or the tail of a log.
+
+    If no line is recognized as an error, return the last line unless it is a routine log record.
+    """
+    lines = [line.strip() for line in message.splitlines() if line.strip()]
+    for line in reversed(lines):
+        if line.startswith(ERROR_PREFIX):
+            return line.removeprefix(ERROR_PREFIX)
+        record = _parse_record(line)
+        if record.get("level") in ("error", "critical"):
+            return str(record.get("reason") or record.get("error") or record.get("event") or line)
+        if "level" not in record and record.get("error"):
+            return str(record["error"])
+    return lines[-1] if lines and not _parse_record(lines[-1]) else ""
+
+
+def _container_error(pod: Mapping[str, Any], status: Mapping[str, Any]) -> str:
+    name = str(status.get("name") or "")
+    waiting = get_field(status, "state", "waiting") or {}
+    reason = str(waiting.get("reason") or "")
+    if reason in STARTING:
+        return describe_exit(pod, name, get_field(status, "state", "terminated") or {})
+    # In CrashLoopBackOff, the last state holds the cause of the crash. For other waiting reasons it
+    # is irrelevant.
+    crash = get_field(status, "lastState", "terminated") if reason == "CrashLoopBackOff" else None
+    detail = describe_exit(pod, name, crash or {})
+    detail = detail or str(waiting.get("message") or "").strip().partition("\n")[0]
+    return f"{reason}: {detail}" if detail else reason
+
+
+def _memory_limit(pod: Mapping[str, Any], container: str) -> str:
+    for kind in ("containers", "initContainers"):
+        for item in get_field(pod, "spec", kind) or []:
+            if item.get("name") == container:
+                return str(get_field(item, "resources", "limits", "memory") or "")
+    return ""
+
+
+def _parse_record(line: str) -> dict[str, Any]:
+    try:
+        record = json.loads(line)
+    except ValueError:
+        return {}
+    return record if isinstance(record, dict) else {}

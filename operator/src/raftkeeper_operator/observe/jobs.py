@@ -1,0 +1,79 @@
+"""Observation of a Job's outcome, and of the reason why it has none yet.
+
+The outcome is that of the main container. An injected sidecar may never exit, in which case the Job
+itself never completes.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.clients.resources import PODS
+from raftkeeper_operator.observe.container_errors import container_status, describe_exit, pod_error
+from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
+from raftkeeper_operator.observe.observed_backups import ObservedJob
+from raftkeeper_operator.observe.pod_scheduling import why_unschedulable
+from raftkeeper_operator.observe.warning_events import creation_error, latest_warning
+
+SETUP_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
+"""Reasons of the Events that explain why a scheduled pod does not start."""
+
+
+async def read_job(kube: Kube, job: Object, container: str) -> ObservedJob:
+    """Observe a Job whose result is reported by the container of this name."""
+    namespace = str(get_field(job, "metadata", "namespace"))
+    selector = f"batch.kubernetes.io/controller-uid={uid_of(job)}"
+    pods = await kube.list_objects(PODS, namespace, labels=selector)
+    pods.sort(key=lambda pod: str(get_field(pod, "metadata", "creationTimestamp")), reverse=True)
+    ended = terminal_condition(job)
+    held = not ended and any(_is_held_by_sidecar(pod, container) for pod in pods)
+    exits = [state for pod in pods if (state := _exit_of(pod, container))]
+    success = next((state for state in exits if state.get("exitCode") == 0), None)
+    succeeded = success is not None or ended.get("type") == "Complete"
+    done = succeeded or bool(ended) or held
+    return ObservedJob(
+        name_of(job),
+        uid_of(job),
+        done,
+        succeeded,
+        termination_message=str((success or next(iter(exits), {})).get("message") or ""),
+        problem="" if succeeded else await _problem(kube, job, pods, container),
+        held_by_sidecar=held,
+        failure=str(ended.get("message") or "") if not succeeded else "",
+    )
+
+
+def terminal_condition(job: Object) -> Mapping[str, Any]:
+    """Return the condition that makes a Job's outcome final, or an empty mapping."""
+    # FailureTarget precedes Failed while Kubernetes deletes the pods.
+    conditions = (condition(job, kind) for kind in ("Complete", "Failed", "FailureTarget"))
+    return next((item for item in conditions if item.get("status") == "True"), {})
+
+
+def _exit_of(pod: Object, container: str) -> Mapping[str, Any]:
+    return get_field(container_status(pod, container), "state", "terminated") or {}
+
+
+def _is_held_by_sidecar(pod: Object, container: str) -> bool:
+    if not _exit_of(pod, container) or get_field(pod, "metadata", "deletionTimestamp"):
+        return False
+    statuses = get_field(pod, "status", "containerStatuses") or []
+    return any("terminated" not in (status.get("state") or {}) for status in statuses)
+
+
+async def _problem(kube: Kube, job: Object, pods: list[Object], container: str) -> str:
+    """Return the most recent reason why a pod of the Job was rejected, is stuck or has failed."""
+    phases = {get_field(pod, "status", "phase") for pod in pods}
+    if not phases & {"Pending", "Running"} and (error := await creation_error(kube, job, pods)):
+        return f"its pod cannot be created: {error}"
+    for pod in pods:
+        if why := why_unschedulable(pod):
+            return f"its pod is unschedulable: {why}"
+        evicted = get_field(pod, "status", "reason") == "Evicted"
+        error = "" if evicted else describe_exit(pod, container, _exit_of(pod, container))
+        if error := error or pod_error(pod):
+            return error
+        pending = get_field(pod, "status", "phase") == "Pending"
+        if pending and (error := await latest_warning(kube, pod, SETUP_FAILURES)):
+            return f"its pod cannot start: {error}"
+    return ""

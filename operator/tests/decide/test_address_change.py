@@ -1,0 +1,94 @@
+"""Tests for volumes whose membership has the addresses of another namespace or DNS domain."""
+
+from dataclasses import replace
+
+import pytest
+from tests.decide.states import (
+    CLUSTER_ID,
+    SUFFIX,
+    change_node,
+    change_pod,
+    leaderless,
+    want,
+    well,
+)
+
+from raftkeeper_operator.decide.plan import StartRecovery, UpdateMember
+from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.observe.desired_state import ForceQuorum
+from raftkeeper_operator.observe.observed_state import (
+    BootstrapConfig,
+    ObservedState,
+    PreviousStatus,
+)
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
+
+NEW = ".x-members.new.svc.cluster.local:2888"
+
+
+def moved() -> ObservedState:
+    """Return a new cluster on the volumes of an old one, where x-1 has the most recent log."""
+    old = well()
+    assert old.ensemble is not None
+    state = want(leaderless(old), address_suffix=NEW)
+    for pod, index in (("x-0", 90), ("x-1", 100), ("x-2", 95)):
+        state = change_node(state, pod, config=old.ensemble.members, last_term=3, last_index=index)
+    return replace(state, bootstrap=BootstrapConfig(False, "rv"), previous=PreviousStatus())
+
+
+def forced(state: ObservedState, survivor: str = "") -> ObservedState:
+    return want(state, force_quorum=ForceQuorum(1, survivor, acknowledged=True))
+
+
+def test_old_and_new_addresses_are_reported_without_acting() -> None:
+    plan = decide(moved())
+    assert (plan.action, plan.reason) == (None, "AddressChanged")
+    for part in (f"x-0{SUFFIX}", f"x-1{NEW}", "{epoch: 1,", "3 of 3 voters", "keeps every write"):
+        assert part in plan.message
+    phase, conditions = evaluate_cluster(moved(), plan)
+    assert phase == "Blocked"
+    assert {c[0] for c in conditions if c[2] == "AddressChanged"} == {"Ready", "RecoveryRequired"}
+
+
+def test_recovery_keeps_the_most_recent_log_at_its_new_address() -> None:
+    action = decide(forced(moved())).action
+    assert isinstance(action, StartRecovery)
+    assert (action.survivor, action.cluster_id) == (f"x-1{NEW}", CLUSTER_ID)
+
+
+@pytest.mark.parametrize(
+    ("state", "why"),
+    [
+        (change_pod(moved(), "x-1", node=None), "x-1, which may have a more recent log"),
+        (change_pod(moved(), "x-1", revision="old"), "x-1 to be updated with the new addresses"),
+        (change_node(moved(), "x-1", cluster_id="other"), "different ensembles"),
+    ],
+)
+def test_recovery_waits_until_it_is_safe(state: ObservedState, why: str) -> None:
+    plan = decide(forced(state))
+    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
+    assert why in plan.message
+
+
+def test_named_survivor_does_not_wait_for_other_pods() -> None:
+    action = decide(forced(change_pod(moved(), "x-1", node=None), "x-2")).action
+    assert isinstance(action, StartRecovery)
+    assert action.survivor == f"x-2{NEW}"
+
+
+def test_epoch_of_an_earlier_recovery_is_not_reused() -> None:
+    plan = decide(forced(change_node(moved(), "x-1", recovery_epoch=1)))
+    assert plan.action is None
+    assert "{epoch: 2," in plan.message
+
+
+def test_sole_member_gets_its_new_address() -> None:
+    action = decide(want(well(replicas=1), address_suffix=NEW)).action
+    assert isinstance(action, UpdateMember)
+    assert action.address == f"x-0{NEW}"
+
+
+def test_serving_ensemble_is_left_alone_if_the_operator_has_another_domain() -> None:
+    plan = decide(want(well(), address_suffix=NEW, revision="v2"))
+    assert (plan.action, plan.reason) == (None, "AddressChanged")
+    assert "clusterDomain" in plan.message

@@ -1,0 +1,60 @@
+"""Flow tests for restores, rejected pods and changed addresses."""
+
+import pytest
+from tests.fake_api.objects import Object
+from tests.flow.test_flow import World, world
+
+__all__ = ["world"]
+
+RESTORE = {"restore": {"source": {"volume": {"claimName": "backups"}, "file": "one.snap"}}}
+
+
+def mounts_backup(pod: Object) -> bool:
+    return any(volume["name"] == "backups" for volume in pod["spec"]["volumes"])
+
+
+@pytest.mark.parametrize("zones", [[], ["zone-1", "zone-2", "zone-3"]])
+async def test_only_the_first_pod_mounts_the_backup_and_then_releases_it(
+    world: World, zones: list[str]
+) -> None:
+    world.want(bootstrap=RESTORE, placement={"zones": zones})
+    await world.settle()
+    await world.controllers.tick()
+    await world.settle()
+    assert world.cluster()["status"]["ready"] == "3/3"
+    created = world.controllers.created_pods
+    assert [mounts_backup(pod) for pod in created] == [True, False, False, False]
+    assert created[0]["metadata"]["name"] == created[-1]["metadata"]["name"]
+
+
+async def test_rejected_pods_are_quoted_at_bootstrap_and_when_scaling(world: World) -> None:
+    for replicas, prefix in ((3, "zoo-0: its pod"), (5, "zoo-3")):
+        world.want(replicas=replicas)
+        world.controllers.admission_error = f"exceeded quota {replicas}"
+        await world.run_until(f"{prefix} cannot be created: exceeded quota {replicas}")
+        world.controllers.admission_error = ""
+        await world.settle("")
+
+
+async def test_cluster_bootstraps_after_the_domain_is_corrected(world: World) -> None:
+    world.domain = "wrong.test"
+    await world.run_until("zoo-2: waits")
+    world.domain = "cluster.local"
+    await world.settle()
+    assert all(row.address.endswith(".cluster.local:2888") for row in world.keepers.rows)
+
+
+async def test_cluster_is_recovered_after_its_domain_has_changed(world: World) -> None:
+    # Keep the simulated clock behind the real one, or OpenSSL would reject the renewed certificate.
+    world.controllers.now_ms -= 3 * 3_600_000
+    await world.settle("")
+    world.domain = world.keepers.domain = "new.test"
+    await world.controllers.tick()
+    await world.run_until("the membership has the addresses zoo-0.zoo-members.ns.svc.cluster.local")
+    world.failed_voters = 3
+    world.want(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
+    await world.settle()
+    assert world.keepers.recovery_epoch == 1
+    assert [row.address.partition(".svc.")[2] for row in world.keepers.rows] == [
+        "new.test:2888"
+    ] * 3

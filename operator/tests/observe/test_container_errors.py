@@ -1,0 +1,38 @@
+"""Tests for extracting the cause of a failure from container statuses."""
+
+import pytest
+
+from raftkeeper_operator.observe.container_errors import last_error
+from raftkeeper_operator.observe.workloads import read_pod
+
+STARTING = '{"event": "node.starting", "level": "info"}'
+FAILED = '{"reason": "cannot bind port 2181", "event": "node.failed", "level": "error"}'
+
+
+@pytest.mark.parametrize(
+    ("message", "error"),
+    [
+        (f'ncated"}}\n{STARTING}\n{FAILED}\n{STARTING}\n', "cannot bind port 2181"),
+        ("raftkeeper: no such bucket\nhint: create it\n", "no such bucket"),
+        ('{"error": "the volume is full"}', "the volume is full"),
+        ('Traceback:\n  File "x.py"\nKeyError: 3\n', "KeyError: 3"),
+        (STARTING, ""),
+        ("", ""),
+    ],
+)
+def test_last_error_is_found_in_the_termination_message(message: str, error: str) -> None:
+    assert last_error(message) == error
+
+
+@pytest.mark.parametrize("state", [{"running": {}}, {"waiting": {"reason": "CrashLoopBackOff"}}])
+def test_oom_kill_is_reported_with_the_limit_even_after_a_restart(state: dict[str, object]) -> None:
+    killed = {"reason": "OOMKilled", "exitCode": 137, "finishedAt": "1970-01-01T00:00:05Z"}
+    status = {"name": "raftkeeper", "state": state, "lastState": {"terminated": killed}}
+    container = {"name": "raftkeeper", "resources": {"limits": {"memory": "256Mi"}}}
+    body = {"spec": {"containers": [container]}, "status": {"containerStatuses": [status]}}
+    pod = read_pod(body, {}, None)
+    cause = "OOMKilled: container raftkeeper exceeded its memory limit of 256Mi"
+    assert pod.last_crash is not None
+    assert (pod.last_crash.at_ms, pod.last_crash.cause) == (5_000, cause)
+    assert pod.last_crash.out_of_memory
+    assert pod.problem == (f"CrashLoopBackOff: {cause}" if "waiting" in state else "")
