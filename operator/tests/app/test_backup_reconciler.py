@@ -5,8 +5,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tests.decide.states import healthy_cluster, leaderless
 import pytest
+from tests.decide.states import healthy_cluster, leaderless
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 

@@ -8,9 +8,9 @@ from tests.decide.states import (
     SUFFIX,
     change_node,
     change_pod,
+    healthy_cluster,
     leaderless,
     want,
-    well,
 )
 
 from raftkeeper_operator.decide.plan import StartRecovery, UpdateMember
@@ -28,7 +28,7 @@ NEW = ".x-members.new.svc.cluster.local:2888"
 
 def moved() -> ObservedState:
     """Return a new cluster on the volumes of an old one, where x-1 has the most recent log."""
-    old = well()
+    old = healthy_cluster()
     assert old.ensemble is not None
     state = want(leaderless(old), address_suffix=NEW)
     for pod, index in (("x-0", 90), ("x-1", 100), ("x-2", 95)):
@@ -83,12 +83,12 @@ def test_epoch_of_an_earlier_recovery_is_not_reused() -> None:
 
 
 def test_sole_member_gets_its_new_address() -> None:
-    action = decide(want(well(replicas=1), address_suffix=NEW)).action
+    action = decide(want(healthy_cluster(replicas=1), address_suffix=NEW)).action
     assert isinstance(action, UpdateMember)
     assert action.address == f"x-0{NEW}"
 
 
 def test_serving_ensemble_is_left_alone_if_the_operator_has_another_domain() -> None:
-    plan = decide(want(well(), address_suffix=NEW, revision="v2"))
+    plan = decide(want(healthy_cluster(), address_suffix=NEW, revision="v2"))
     assert (plan.action, plan.reason) == (None, "AddressChanged")
     assert "clusterDomain" in plan.message

@@ -118,7 +118,9 @@ def test_available_voter_is_not_listed_as_evidence() -> None:
 
 
 def test_unresolved_name_is_quoted() -> None:
-    state = change_node(leaderless(well()), "x-0", peer_errors=("cannot resolve x-1.wrong",))
+    state = change_node(
+        leaderless(healthy_cluster()), "x-0", peer_errors=("cannot resolve x-1.wrong",)
+    )
     message = decide(state).message
     assert "x-0 reports: cannot resolve x-1.wrong" in message
     assert "clusterDomain" in message

@@ -417,7 +417,7 @@ def test_memory_alarm_names_the_field_to_change() -> None:
     ("age_ms", "reason"), [(0, "OutOfMemory"), (3_600_000, "MemorySufficient")]
 )
 def test_oom_kill_is_reported_for_an_hour(age_ms: int, reason: str) -> None:
-    state = well()
+    state = healthy_cluster()
     crash = Crash(state.now_ms - age_ms, "OOMKilled", out_of_memory=True)
     state = change_pod(state, "x-1", last_crash=crash)
     _, conditions = evaluate_cluster(state, decide(state))
