@@ -273,6 +273,28 @@ def test_zone_and_priority_come_from_settings_until_updated(tmp_path: Path) -> N
         assert [row["priority"] for row in ensemble.status(2)["config"]] == [1, 9, 3, 4]
 
 
+def test_client_address_set_by_an_administrator_survives_a_restart(tmp_path: Path) -> None:
+    ensemble = AdminEnsemble(tmp_path)
+    for node in ensemble.nodes.values():
+        node.settings |= {"client_advertise": False}
+    with ensemble:
+        admin = ensemble.client()
+
+        def advertised() -> list[str]:
+            return [row["client_address"] for row in admin.members()["members"]]
+
+        assert advertised() == ["", "", ""]
+        admin.change("PATCH", "/v1/members/2", {"client_address": "zk.example.com:32181"}, None)
+        ensemble.nodes[2].terminate()
+        ensemble.nodes[2].launch()
+        admin.change("PATCH", "/v1/members/2", {"priority": 9}, None)
+        assert advertised() == ["", "zk.example.com:32181", ""]
+        with pytest.raises(AdminError, match="not a valid client address"):
+            admin.change("PATCH", "/v1/members/2", {"client_address": "no port"}, None)
+        admin.change("PATCH", "/v1/members/2", {"client_address": ""}, None)
+        assert advertised() == ["", "", ""]
+
+
 def test_status_is_served_without_a_quorum(ensemble: AdminEnsemble) -> None:
     survivor = ensemble.leader()
     for number, node in ensemble.nodes.items():

@@ -4,7 +4,7 @@
     POST   /v1/members                 {address, incarnation?, zone?, priority?}: add a learner
     POST   /v1/members/{id}/promote    {force?}
     DELETE /v1/members/{id}            ?force=1
-    PATCH  /v1/members/{id}            {address?, zone?, priority?}
+    PATCH  /v1/members/{id}            {address?, client_address?, zone?, priority?}
     POST   /v1/members/replace         {old, new, force?}
     POST   /v1/leader/transfer         {to?, from?}
 
@@ -157,7 +157,12 @@ class MembershipApi:
 
     async def _update(self, request: web.Request) -> web.Response:
         member, index = member_id_of(request), config_index_of(request)
-        fields = {"address": (str, OPTIONAL), "zone": (str, OPTIONAL), "priority": (int, OPTIONAL)}
+        fields = {
+            "address": (str, OPTIONAL),
+            "client_address": (str, OPTIONAL),
+            "zone": (str, OPTIONAL),
+            "priority": (int, OPTIONAL),
+        }
         body = await read_body(request, {**fields, **TIMEOUT_FIELD})
         details = {name: body[name] for name in fields if name in body}
         changes = self.changes()

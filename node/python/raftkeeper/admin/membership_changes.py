@@ -175,7 +175,7 @@ class MembershipChanges:
         *,
         timeout_s: float,
     ) -> Result:
-        """Change a member's address, zone or priority to the values in `details`."""
+        """Change a member's addresses, zone or priority to the values in `details`."""
         self._require_leader()
         now = self._member(member)
         if now is None:
@@ -190,7 +190,14 @@ class MembershipChanges:
         for name, check in CHECKS.items():
             if wanted[name] != known[name]:
                 check(wanted[name])
-        await self._commit_change(Update(member, **wanted), config_index, timeout_s)
+        change = Update(
+            member,
+            wanted["address"],
+            wanted["zone"],
+            wanted["priority"],
+            details.get("client_address"),
+        )
+        await self._commit_change(change, config_index, timeout_s)
         after = self._member(member)
         self._check_committed(committed=after is not None and _details(after) == wanted)
         return self._done("update", member)
@@ -378,6 +385,15 @@ def check_address(address: str) -> None:
         )
 
 
+def check_client_address(address: str) -> None:
+    """Raise AdminApiError unless `address` is empty or has the form host:port."""
+    if address and not is_address(address):
+        raise _bad_request(
+            f"{_abbreviate(address)} is not a valid client address",
+            "use host:port, or an empty string to advertise no address",
+        )
+
+
 def check_zone(zone: str) -> None:
     """Raise AdminApiError unless `zone` is empty or a valid zone name."""
     if len(zone) > ZONE_CHARACTERS_MAX or not zone.isprintable():
@@ -398,6 +414,7 @@ def check_priority(priority: int) -> None:
 
 CHECKS: dict[str, Callable[[Any], None]] = {
     "address": check_address,
+    "client_address": check_client_address,
     "zone": check_zone,
     "priority": check_priority,
 }

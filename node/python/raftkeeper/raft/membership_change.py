@@ -79,12 +79,14 @@ class SetMembers:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """A request to update a member's address, zone and priority."""
+    """A request to update a member's addresses, zone and priority."""
 
     member: MemberId
     address: str
     zone: str
     priority: int
+    client_address: str | None = None
+    """The address to advertise to clients: empty for no address, or None to keep the current one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,10 +181,16 @@ def decide_change(current: Membership, change: Change) -> Membership:
             if not voters:
                 raise ChangeRejected(ChangeRejection.LAST_VOTER)
             return _build(current, voters, learners - voters)
-        case Update(member_id, address, zone, priority):
+        case Update(member_id, address, zone, priority, advertise):
             _check_role(current, member_id, current.member_ids)
             details = tuple(
-                replace(member, address=address, zone=zone, priority=priority)
+                replace(
+                    member,
+                    address=address,
+                    zone=zone,
+                    priority=priority,
+                    client_address=member.client_address if advertise is None else advertise,
+                )
                 if member.id == member_id
                 else member
                 for member in current.members

@@ -31,6 +31,12 @@ class Client(Section):
         "is false). No address is advertised if the node listens on all interfaces and "
         "peer.address is a loopback address.",
     )
+    advertise: bool = Field(
+        True,
+        description="Advertise client.address in /zookeeper/config. If false, the member has no client "
+        "address there until one is set through the admin API (`PATCH /v1/members/{id}`), and "
+        "an address that is already recorded is kept.",
+    )
     plaintext: bool = Field(
         True,
         description="Accept plaintext connections on client.port. If false, clients must use client.tls_port.",

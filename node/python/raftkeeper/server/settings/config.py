@@ -256,8 +256,10 @@ class Config(Section):
     @computed_field  # type: ignore[prop-decorator]
     @property
     def client_address(self) -> str:
-        """The address advertised to clients, or empty if it cannot be determined."""
+        """The address advertised to clients, or empty if it is disabled or cannot be determined."""
         client = self.client
+        if not client.advertise:
+            return ""
         host = client.listen
         if host in {ANY_ADDRESS, ANY_ADDRESS_V4} and self.has_peer_port:
             host = self.peer_address.rpartition(":")[0]
