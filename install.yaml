@@ -854,11 +854,75 @@ spec:
                 - rule: '!(''default'' in self.zones)'
                   message: the zone name default is reserved for clusters without zones
                   fieldPath: .zones
+                - rule: '!(''observer'' in self.zones)'
+                  message: the zone name observer is reserved for the observers' StatefulSet
+                  fieldPath: .zones
                 default:
                   zones: []
                   topologyKey: topology.kubernetes.io/zone
                   nodeAntiAffinity: Required
                   leaderZones: []
+              observers:
+                type: object
+                description: Non-voting members, which add read and connection capacity without enlarging
+                  the quorum. Observers hold a full copy of the data, so they use the same resources and
+                  storage as voters.
+                properties:
+                  replicas:
+                    type: integer
+                    minimum: 0
+                    maximum: 15
+                    description: Number of observers. Their pods are named `<cluster>-observer-<ordinal>`.
+                    default: 0
+                  placement:
+                    type: object
+                    description: Placement of the observers. Changing it restarts the observers, but not
+                      the voters.
+                    properties:
+                      zones:
+                        type: array
+                        maxItems: 9
+                        description: Zones in which observers may run, identified by `placement.topologyKey`.
+                          They need not be the voters' zones. If empty, any zone is allowed. The scheduler
+                          spreads the observers across zones where possible.
+                        x-kubernetes-list-type: set
+                        items:
+                          type: string
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          minLength: 1
+                          maxLength: 40
+                        default: []
+                      nodeAntiAffinity:
+                        type: string
+                        enum:
+                        - Required
+                        - Preferred
+                        - Disabled
+                        description: Whether an observer may share a node with another member. Required
+                          forbids two observers on one node. Both Required and Preferred favor nodes that
+                          run no other member. An observer never prevents a voter from being scheduled
+                          on its node.
+                        default: Preferred
+                      nodeSelector:
+                        type: object
+                        maxProperties: 64
+                        description: Labels of the nodes on which observers may run. If set, it replaces
+                          the node selector and node affinity from `podTemplate`.
+                        additionalProperties:
+                          type: string
+                          maxLength: 1024
+                        default: {}
+                      tolerations:
+                        type: array
+                        maxItems: 16
+                        description: Tolerations of the observers. If set, they replace those from `podTemplate`.
+                        x-kubernetes-list-type: atomic
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        default: []
+                    default: {}
+                default: {}
               raft:
                 type: object
                 description: Raft timing and snapshot settings.
@@ -985,8 +1049,8 @@ spec:
                   fieldPath: .minSessionTimeout
                 - rule: self.extra.all(k, !k.startsWith('admin.') && !k.startsWith('ensemble.') && !k.startsWith('http.')
                     && !k.startsWith('peer.') && !k.startsWith('client.tls_') && k != 'auth.super_digest'
-                    && k != 'client.listen' && k != 'client.plaintext' && k != 'client.port' && k != 'storage.data_dir'
-                    && k != 'storage.log_dir')
+                    && k != 'client.address' && k != 'client.advertise' && k != 'client.listen' && k !=
+                    'client.plaintext' && k != 'client.port' && k != 'storage.data_dir' && k != 'storage.log_dir')
                   message: contains a setting that is managed by the operator; addresses, ports, TLS,
                     paths and membership are derived from other spec fields
                   fieldPath: .extra
@@ -1137,14 +1201,102 @@ spec:
                   peer: {}
               auth:
                 type: object
-                description: Authentication settings.
+                description: Client authentication.
                 properties:
+                  sasl:
+                    type: object
+                    description: SASL mechanisms. Both can be enabled at the same time.
+                    properties:
+                      digest:
+                        type: object
+                        description: SASL DIGEST-MD5 authentication with passwords. Use it together with
+                          client TLS.
+                        required:
+                        - users
+                        properties:
+                          users:
+                            type: object
+                            description: Secret key that holds one `user:password` line per user. Changes
+                              take effect without a restart.
+                            required:
+                            - key
+                            - name
+                            properties:
+                              name:
+                                type: string
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                minLength: 1
+                                maxLength: 253
+                              key:
+                                type: string
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                minLength: 1
+                                maxLength: 253
+                      kerberos:
+                        type: object
+                        description: SASL GSSAPI authentication with Kerberos tickets.
+                        required:
+                        - keytab
+                        properties:
+                          keytab:
+                            type: object
+                            description: 'Secret key that holds the keytab. Changes take effect without
+                              a restart.
+
+
+                              It needs the principal `zookeeper/HOST@REALM` for each host name that clients
+                              connect to, such
+
+                              as `<cluster>.<namespace>.svc.cluster.local`.'
+                            required:
+                            - key
+                            - name
+                            properties:
+                              name:
+                                type: string
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                minLength: 1
+                                maxLength: 253
+                              key:
+                                type: string
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                minLength: 1
+                                maxLength: 253
+                          removeHost:
+                            type: boolean
+                            description: Strip the host from principals, so that `hbase/host@REALM` matches
+                              ACLs as `hbase@REALM`.
+                            default: false
+                          removeRealm:
+                            type: boolean
+                            description: Strip the members' own realm from principals, so that `hbase@REALM`
+                              matches ACLs as `hbase`.
+                            default: false
+                          nameRules:
+                            type: string
+                            minLength: 1
+                            maxLength: 4096
+                            description: Rules that map principals to short names, in the syntax of Hadoop's
+                              `auth_to_local`.
+                            default: DEFAULT
+                    default: {}
+                  requireSasl:
+                    type: boolean
+                    description: Disconnect clients that send a request before they have authenticated
+                      with SASL.
+                    default: false
+                  superUser:
+                    type: string
+                    minLength: 1
+                    maxLength: 255
+                    description: Name of the SASL user that bypasses all ACLs.
                   superDigest:
                     type: object
                     description: 'Secret key that holds the superuser digest, `user:base64(sha1(user:password))`.
 
 
-                      The superuser bypasses all ACLs.'
+                      The superuser bypasses all ACLs. Changing the value in the Secret starts a rolling
+                      restart.'
                     required:
                     - key
                     - name
@@ -1159,14 +1311,23 @@ spec:
                         pattern: ^[-._a-zA-Z0-9]+$
                         minLength: 1
                         maxLength: 253
-                default: {}
+                x-kubernetes-validations:
+                - rule: '!self.requireSasl || (has(self.sasl.digest) || has(self.sasl.kerberos))'
+                  message: requires sasl.digest or sasl.kerberos; otherwise no client could connect
+                  fieldPath: .requireSasl
+                - rule: '!has(self.superUser) || (has(self.sasl.digest) || has(self.sasl.kerberos))'
+                  message: names a SASL user, so it has no effect without sasl.digest or sasl.kerberos
+                  fieldPath: .superUser
+                default:
+                  sasl: {}
+                  requireSasl: false
               services:
                 type: object
                 description: Services of the cluster.
                 properties:
                   client:
                     type: object
-                    description: The Service that routes client connections to ready members.
+                    description: The Service that routes client connections to any ready member.
                     properties:
                       type:
                         type: string
@@ -1212,12 +1373,97 @@ spec:
                       annotations: {}
                       labels: {}
                       loadBalancerSourceRanges: []
+                  members:
+                    type: object
+                    description: Create a Service for each member, named after its pod. In annotation
+                      values, `{pod}` is replaced with that name.
+                    properties:
+                      type:
+                        type: string
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        default: ClusterIP
+                      annotations:
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: string
+                          maxLength: 1024
+                        default: {}
+                      labels:
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: string
+                          maxLength: 1024
+                        default: {}
+                      externalTrafficPolicy:
+                        type: string
+                        enum:
+                        - Cluster
+                        - Local
+                      loadBalancerSourceRanges:
+                        type: array
+                        maxItems: 64
+                        description: Networks (CIDR) from which the load balancer accepts connections.
+                        x-kubernetes-list-type: set
+                        items:
+                          type: string
+                          maxLength: 43
+                        default: []
+                    x-kubernetes-validations:
+                    - rule: '!has(self.externalTrafficPolicy) || self.type != ''ClusterIP'''
+                      message: can be used only with type LoadBalancer or NodePort
+                      fieldPath: .externalTrafficPolicy
+                  advertise:
+                    type: object
+                    description: The addresses that members publish in /zookeeper/config. Some clients,
+                      such as Curator, replace their connection string with these addresses, so all clients
+                      must be able to reach them. Changes take effect without a restart.
+                    properties:
+                      mode:
+                        type: string
+                        enum:
+                        - Auto
+                        - PodName
+                        - MemberService
+                        - Address
+                        - None
+                        description: Source of the addresses. PodName advertises the pods' DNS names,
+                          which resolve only inside Kubernetes. MemberService advertises the address of
+                          each member's Service. Address advertises `address`. With None, clients keep
+                          the connection string that they were given. Auto selects Address if `address`
+                          is set, MemberService if `services.members` is set, None if the client Service
+                          is a NodePort or LoadBalancer, and PodName otherwise.
+                        default: Auto
+                      address:
+                        type: string
+                        pattern: ^(([-.a-z0-9]|\{pod\})+|\[[0-9a-f:]+\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$
+                        maxLength: 200
+                        description: The `host:port` to advertise. `{pod}` is replaced with the pod's
+                          name, as in `{pod}.zk.example.com:2181`. Client certificates from the operator's
+                          CA or from cert-manager include this host name.
+                    x-kubernetes-validations:
+                    - rule: 'has(self.address) ? self.mode in [''Auto'', ''Address''] : self.mode != ''Address'''
+                      message: must be set if mode is Address, and has no effect unless mode is Address
+                        or Auto
+                      fieldPath: .address
+                    default:
+                      mode: Auto
+                x-kubernetes-validations:
+                - rule: self.advertise.mode != 'MemberService' || has(self.members)
+                  message: mode MemberService requires services.members
+                  fieldPath: .advertise
                 default:
                   client:
                     type: ClusterIP
                     annotations: {}
                     labels: {}
                     loadBalancerSourceRanges: []
+                  advertise:
+                    mode: Auto
               podTemplate:
                 type: object
                 description: Overrides for the members' pods, applied like a strategic merge patch. Containers,
@@ -1832,6 +2078,13 @@ spec:
                 topologyKey: topology.kubernetes.io/zone
                 nodeAntiAffinity: Required
                 leaderZones: []
+              observers:
+                replicas: 0
+                placement:
+                  zones: []
+                  nodeAntiAffinity: Preferred
+                  nodeSelector: {}
+                  tolerations: []
               raft:
                 heartbeatInterval: 50ms
                 electionTimeout: 1s
@@ -1852,13 +2105,17 @@ spec:
                   mode: Disabled
                   clientAuth: None
                 peer: {}
-              auth: {}
+              auth:
+                sasl: {}
+                requireSasl: false
               services:
                 client:
                   type: ClusterIP
                   annotations: {}
                   labels: {}
                   loadBalancerSourceRanges: []
+                advertise:
+                  mode: Auto
               podTemplate:
                 metadata:
                   labels: {}
@@ -1949,6 +2206,9 @@ spec:
                 type: integer
               learners:
                 type: integer
+                description: Number of members that are catching up in order to become voters.
+              observers:
+                type: integer
               readyReplicas:
                 type: integer
               updatedReplicas:
@@ -1998,6 +2258,7 @@ spec:
                       - leader
                       - follower
                       - learner
+                      - observer
                       - outgoing
                     state:
                       type: string
@@ -2157,6 +2418,13 @@ spec:
                     type: array
                     maxItems: 32
                     description: Address of each member, for clients that need a server list.
+                    x-kubernetes-list-type: atomic
+                    items:
+                      type: string
+                  advertised:
+                    type: array
+                    maxItems: 32
+                    description: Addresses that the members advertise to clients. See spec.services.advertise.
                     x-kubernetes-list-type: atomic
                     items:
                       type: string
@@ -2389,8 +2657,12 @@ rules:
 # Server-side apply of a new object requires both create and patch. No delete is needed, because
 # these objects are garbage-collected with the cluster.
 - apiGroups: [""]
-  resources: [services, serviceaccounts]
+  resources: [serviceaccounts]
   verbs: [get, list, watch, create, patch]
+# A member's own Service is deleted when the member is removed.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, update, patch, delete]

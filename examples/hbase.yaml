@@ -9,22 +9,16 @@ spec:
     # HBase requests a 90s session timeout, which exceeds the default maximum of 40s.
     maxSessionTimeout: 2m
 ---
-# Merge these properties into hbase-site.xml.
+# The operator writes the quorum and port to the ConfigMap hbase-keeper-discovery. Mount that at /etc/hbase/keeper
+# in the HBase pods, and merge the following into hbase-site.xml.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: hbase-zookeeper
 data:
   hbase-site.xml: |
-    <configuration>
-      <property>
-        <name>hbase.zookeeper.quorum</name>
-        <value>hbase-keeper</value>
-      </property>
-      <property>
-        <name>hbase.zookeeper.property.clientPort</name>
-        <value>2181</value>
-      </property>
+    <configuration xmlns:xi="http://www.w3.org/2001/XInclude">
+      <xi:include href="/etc/hbase/keeper/hbase-site.xml"/>
       <property>
         <name>zookeeper.session.timeout</name>
         <value>90000</value>

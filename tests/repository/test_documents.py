@@ -10,6 +10,8 @@ from tree import ROOT, files, lines_of, name_of, tracked
 UNTRACKED_PATHS = {
     "operator/__init__.py": "must not exist",
     "build/e2e/": "written by the end-to-end tests",
+    "clickhouse.xml": "a key of the discovery ConfigMap",
+    "hbase-site.xml": "a key of the discovery ConfigMap",
 }
 CODE_SUFFIXES = {
     ".py",

@@ -50,8 +50,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 # Server-side apply of a new object requires both create and patch. No delete is needed, because
 # these objects are garbage-collected with the cluster.
 - apiGroups: [""]
-  resources: [services, serviceaccounts]
+  resources: [serviceaccounts]
   verbs: [get, list, watch, create, patch]
+# A member's own Service is deleted when the member is removed.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, update, patch, delete]

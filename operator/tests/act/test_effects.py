@@ -537,6 +537,7 @@ async def test_membership_actions_fail_without_a_leader(env: Harness) -> None:
         plans.PromoteLearner(1, 1),
         plans.ReplaceMember(1, 2, 1),
         plans.UpdateMember(1, "z", 1),
+        plans.SetClientAddress(1, "a:1", 1),
         plans.TransferLeadership(1, 2, 1),
         plans.AddLearner("zoo-0", "a:1", "00", "z", 1),
     ):

@@ -201,6 +201,7 @@ class Controllers:
                 **pod["status"],
                 "phase": "Running",
                 "podIP": ip,
+                "hostIP": f"192.0.2.{pod['spec']['nodeName'].removeprefix('node')}",
                 "containerStatuses": state,
             }
             self.api.objects.touch(("pods", SPACE, name))

@@ -47,6 +47,7 @@ class Row:
     incarnation: str
     role: str
     zone: str = ""
+    client_address: str = ""
 
 
 class Rejected(Exception):
@@ -186,6 +187,7 @@ class Keepers:
                 "incarnation": row.incarnation,
                 "zone": row.zone,
                 "priority": 1,
+                "client_address": row.client_address,
                 "match_index": 100,
                 "caught_up": self.running(row) is not None,
                 "active": self.running(row) is not None,
@@ -236,7 +238,9 @@ class Keepers:
         self.row(body["new"]).role = "voter"
 
     def _update(self, body: dict[str, Any]) -> None:
-        self.row(body["id"]).zone = body["zone"]
+        row = self.row(body["id"])
+        row.zone = body.get("zone", row.zone)
+        row.client_address = body.get("client_address", row.client_address)
 
     def row(self, member: int) -> Row:
         found = next((row for row in self.rows if row.id == member), None)

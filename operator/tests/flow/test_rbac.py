@@ -45,12 +45,14 @@ ELSEWHERE: dict[Right, str] = {
 
 EVERYTHING: Object = {
     "networkPolicy": {"enabled": True},
+    "services": {"members": {}, "advertise": {"mode": "None"}},
     "monitoring": {"serviceMonitor": True, "prometheusRule": True},
     "tls": {"client": {"mode": "Permissive", "issuerRef": {"name": "ours"}}},
     "storage": {"data": {"size": "1Gi"}, "retention": {"whenScaled": "Delete"}},
 }
 NOTHING: Object = {
     "networkPolicy": {"enabled": False},
+    "services": {},
     "monitoring": {},
     "tls": {},
     "disruption": {"podDisruptionBudget": False},

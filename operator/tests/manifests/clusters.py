@@ -25,14 +25,32 @@ EVERYTHING: dict[str, Any] = {
         "extra": {"client.outstanding_max": "1000", "features.reconfig": "true"},
     },
     "tls": {"client": {"mode": "Required", "secretName": "client-cert", "clientAuth": "Need"}},
-    "auth": {"superDigest": {"name": "super", "key": "digest"}},
+    "observers": {
+        "replicas": 1,
+        "placement": {
+            "zones": ["c", "d"],
+            "nodeAntiAffinity": "Required",
+            "nodeSelector": {"pool": "reads"},
+            "tolerations": [{"key": "spot", "operator": "Exists"}],
+        },
+    },
+    "auth": {
+        "superDigest": {"name": "super", "key": "digest"},
+        "superUser": "admin",
+        "requireSasl": True,
+        "sasl": {
+            "digest": {"users": {"name": "sasl", "key": "users"}},
+            "kerberos": {"keytab": {"name": "sasl", "key": "keytab"}, "removeHost": True},
+        },
+    },
     "services": {
+        "members": {"type": "NodePort", "annotations": {"example.test/host": "{pod}.zk.test"}},
         "client": {
             "type": "LoadBalancer",
             "annotations": {"example.test/internal": "true"},
             "externalTrafficPolicy": "Local",
             "loadBalancerSourceRanges": ["192.0.2.0/24"],
-        }
+        },
     },
     "podTemplate": {
         "metadata": {"labels": {"team": "storage"}},

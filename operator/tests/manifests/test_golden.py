@@ -46,6 +46,7 @@ def golden_objects() -> dict[str, tuple[Object, ...]]:
     return {
         "minimal.yaml": (*wanted_objects(small), stateful_set(small, None)),
         "everything.yaml": (*wanted_objects(large), stateful_set(large, "b")),
+        "observers.yaml": (stateful_set(large, "observer"),),
         "restore.yaml": (stateful_set(make_cluster(restore=restore), None),),
         "backup-job.yaml": (
             build_backup_job(small, template, "nightly-1", "b1", backup, pods=("zoo-1", "zoo-0")),

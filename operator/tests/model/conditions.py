@@ -52,8 +52,13 @@ def _replicated(world: "World") -> bool:
 
 
 def _has_desired_members(world: "World") -> bool:
-    wanted = sorted(slot.pod for slot in Facts(world.observe()).wanted_slots)
+    wanted = sorted(slot.pod for slot in Facts(world.observe()).all_wanted_slots)
     return sorted(member.pod for member in world.ensemble.members) == wanted
+
+
+def _observers_serve(world: "World") -> bool:
+    up = {member.pod for member in world.ensemble.members if member.id in world.ensemble.up}
+    return all(slot.pod in up for slot in Facts(world.observe()).observer_slots)
 
 
 def _upgraded(world: "World") -> bool:
@@ -85,6 +90,7 @@ PREDICATES = {
     C.READY: (_serves, False),
     C.FULLY_REPLICATED: (_replicated, True),
     C.SIZE_ALIGNED: (_has_desired_members, True),
+    C.OBSERVERS_READY: (_observers_serve, True),
     C.UPGRADED: (_upgraded, True),
     C.DISRUPTION_ALLOWED: (_tolerates_member_failure, True),
     C.ZONE_FAULT_TOLERANT: (_tolerates_zone_failure, True),

@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from tests.model.ensemble import InvariantViolation, Rejected
-from tests.model.kubernetes import ModelClaim, ModelPod, corruption_reason
+from tests.model.kubernetes import OBSERVER_SET, ModelClaim, ModelPod, corruption_reason
 
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.observe.desired_state import WhenScaled
@@ -27,6 +27,37 @@ def check_removal(world: "World", member: Member) -> None:
         raise InvariantViolation(
             f"member {member.id} of {member.pod} is removed although its disk is intact"
         )
+
+
+def check_roles(world: "World") -> None:
+    """Check that no observer votes or counts toward the disruption budget."""
+    for member in world.ensemble.members:
+        if member.votes and Slot.of(member.pod).stateful_set == OBSERVER_SET:
+            raise InvariantViolation(f"observer {member.pod} was promoted")
+    for pod in world.kube.pods.values():
+        if pod.counted and pod.stateful_set == OBSERVER_SET:
+            raise InvariantViolation(f"observer {pod.name} counts toward the budget")
+
+
+def check_observer_removal(world: "World", member: Member) -> None:
+    """Check that a desired observer is removed only if it cannot run on its disk."""
+    if Slot.of(member.pod) not in Facts(world.observe()).observer_slots:
+        return
+    zones, claim = world.desired.observer_zones, world.kube.claims.get(f"data-{member.pod}")
+    is_misplaced = bool(zones) and claim is not None and claim.zone not in zones
+    if is_intact(world, member) and (member.id in world.ensemble.up or not is_misplaced):
+        raise InvariantViolation(f"observer {member.pod} is removed although its disk is intact")
+
+
+def check_observer_restart(world: "World", pod: ModelPod) -> None:
+    """Check that a serving observer is stopped only while the other desired observers serve."""
+    if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or not world.ensemble.leader_id:
+        return
+    wanted = {slot.pod for slot in Facts(world.observe()).observer_slots}
+    for name in sorted(wanted & {member.pod for member in world.ensemble.members}):
+        other = world.kube.pods.get(name)
+        if other is None or not other.ready_since_ms:
+            raise InvariantViolation(f"{pod.name} was taken down while {name} was unavailable")
 
 
 def check_commitment(world: "World", pod: ModelPod) -> None:

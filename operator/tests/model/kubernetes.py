@@ -8,6 +8,10 @@ from dataclasses import dataclass, field
 
 from tests.model.ensemble import Disk, Rejected
 
+OBSERVER_SET = "x-observer"
+OBSERVER_ZONE = "d"
+"""The zone in which the scheduler places an observer that may run anywhere."""
+
 
 @dataclass
 class ModelStatefulSet:
@@ -25,6 +29,8 @@ class ModelStatefulSet:
     """Whether the retention policy deletes the volumes with the StatefulSet."""
     observed: bool = True
     """Whether the controller has observed the latest change."""
+    allowed_zones: tuple[str, ...] = ()
+    """The observers' placement."""
 
     def touch(self, expected_version: str) -> None:
         """Increment the resource version, or raise `Rejected` if it does not match."""
@@ -55,6 +61,8 @@ class ModelClaim:
     owner_uids: frozenset[str] = frozenset()
     """The UIDs of the StatefulSets that own the claim. It is deleted with them."""
     is_log: bool = False
+    zone: str = ""
+    """The zone of the pod that the claim was bound for."""
     written_by: str = ""
     """For a log volume, the incarnation of the matching data volume, or '' if it is empty."""
 
@@ -101,6 +109,7 @@ class ModelPod:
     """The initial member list that the container started with, or '' if it may not bootstrap."""
     order: str = ""
     """The recovery setting that the container started with."""
+    allowed_zones: tuple[str, ...] = ()
 
 
 @dataclass
@@ -176,6 +185,11 @@ class ModelKubernetes:
                     now_ms,
                 )
                 self.pods[name].unready_since_ms = now_ms
+                self.pods[name].allowed_zones = stateful_set.allowed_zones
+            pod = self.pods[name]
+            if stateful_set.name == OBSERVER_SET and not pod.scheduled_ms:
+                volume_zone = self.claims[f"data-{name}"].zone
+                pod.zone = volume_zone or (*pod.allowed_zones, OBSERVER_ZONE)[0]
 
     def _claim(self, stateful_set: ModelStatefulSet, name: str, ordinal: int) -> None:
         if name not in self.claims:
@@ -219,6 +233,8 @@ class ModelKubernetes:
             return ""
         if any(claim and self.has_no_class(claim) for claim in self.claims_of(pod)):
             return "unbound PersistentVolumeClaims"
+        if pod.allowed_zones and pod.zone not in pod.allowed_zones:
+            return "volume node affinity conflict"
         if pod.revision in self.oversized_revisions:
             return "insufficient memory"
         return "the nodes are full" if pod.zone in self.full_zones else ""
@@ -230,7 +246,7 @@ class ModelKubernetes:
             return
         for claim in self.claims_of(pod):
             if claim is not None:
-                claim.bound = True
+                claim.bound, claim.zone = True, pod.zone
         if not pod.runnable_since_ms:
             pod.runnable_since_ms = now_ms
         pod.scheduled_ms = pod.scheduled_ms or now_ms

@@ -83,6 +83,13 @@ VOLUMES: tuple[dict[str, object], ...] = (
 )
 """Changes to the storage spec. The class `fst` does not exist."""
 
+OBSERVERS: tuple[dict[str, object], ...] = (
+    *({"observers": count} for count in range(4)),
+    {"observer_zones": ()},
+    {"observer_zones": ("a",)},
+    {"observer_zones": ("c", "d")},
+)
+
 RELEASES: tuple[dict[str, object], ...] = ({"revision": "next"}, {"revision": "far"})
 """Releases with other feature levels. Only some worlds use them, because they can mask other faults."""
 
@@ -198,6 +205,8 @@ class Run:
             case "spec":
                 specs = (*SPECS, *RELEASES) if world.has_releases else SPECS
                 want(world, **specs[number % len(specs)])
+            case "observers":
+                want(world, **OBSERVERS[number % len(OBSERVERS)])
             case "volumes":
                 self._apply(VOLUMES[number % len(VOLUMES)])
             case _:
@@ -382,12 +391,21 @@ class Run:
         facts = Facts(world.observe())
         wanted = sorted(slot.pod for slot in facts.wanted_slots)
         members = sorted(m.pod for m in world.ensemble.members if m.votes)
-        if members != wanted or len(world.ensemble.members) != len(wanted):
+        if members != wanted:
+            raise InvariantViolation(f"members {members}, wanted {wanted}")
+        wanted = sorted(slot.pod for slot in facts.all_wanted_slots)
+        members = sorted(m.pod for m in world.ensemble.members)
+        if members != wanted:
             raise InvariantViolation(f"members {members}, wanted {wanted}")
         if sorted(world.kube.pods) != wanted:
             raise InvariantViolation(f"pods {sorted(world.kube.pods)}, wanted {wanted}")
         for pod in world.kube.pods.values():
-            if pod.revision != world.desired.revision or not pod.ready_since_ms or pod.draining:
+            template = (world.desired.revision, world.allowed_zones(pod.stateful_set))
+            if (
+                (pod.revision, pod.allowed_zones) != template
+                or not pod.ready_since_ms
+                or pod.draining
+            ):
                 raise InvariantViolation(f"{pod.name} does not match the spec: {pod}")
         if sorted(world.kube.stateful_sets) != sorted(facts.sizes):
             raise InvariantViolation(

@@ -3,7 +3,13 @@
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from tests.model.kubernetes import ModelClaim, ModelPod, ModelStatefulSet, corruption_reason
+from tests.model.kubernetes import (
+    OBSERVER_SET,
+    ModelClaim,
+    ModelPod,
+    ModelStatefulSet,
+    corruption_reason,
+)
 from tests.model.releases import level_of
 
 from raftkeeper_operator.observe.ensemble import NodeStatus
@@ -83,7 +89,9 @@ def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> Sta
         stateful_set.revision,
         stateful_set.storage_bytes,
         stateful_set.log_bytes,
-        current=stateful_set.deletes_volumes == world.desired.delete_volumes,
+        current=stateful_set.deletes_volumes == world.desired.delete_volumes
+        and stateful_set.allowed_zones == world.allowed_zones(stateful_set.name),
+        placement=",".join(stateful_set.allowed_zones),
         deletes_volumes=stateful_set.deletes_volumes,
         observed=stateful_set.observed,
         data_class=stateful_set.storage_class,
@@ -111,6 +119,7 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         runnable_since_ms=pod.runnable_since_ms,
         problem="ImagePullBackOff" if bad else "",
         zone=pod.zone,
+        placement=",".join(pod.allowed_zones),
         node=_observe_node(world, pod) if pod.running and not world.unreachable_ticks else None,
     )
 
@@ -151,7 +160,9 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
         claim.bytes if claim.bound else 0,
         claim.retired_ms,
         claim.terminating,
-        zone=claim.stateful_set.partition("-")[2],
+        zone=claim.zone
+        if claim.stateful_set == OBSERVER_SET
+        else claim.stateful_set.partition("-")[2],
         lost=bool(claim.lost_since_ms),
         lost_since_ms=claim.lost_since_ms,
         expandable=True,

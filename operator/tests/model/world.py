@@ -13,9 +13,13 @@ from tests.model.invariants import (
     check_deletion,
     check_drains,
     check_empty_deletion,
+    check_observer_removal,
+    check_observer_restart,
     check_removal,
+    check_roles,
 )
 from tests.model.kubernetes import (
+    OBSERVER_SET,
     ModelClaim,
     ModelKubernetes,
     ModelPod,
@@ -275,6 +279,10 @@ class World:
         """Return the current observed state."""
         return observe(self)
 
+    def allowed_zones(self, stateful_set: str) -> tuple[str, ...]:
+        """Return the zones that the spec allows for the observers' StatefulSet, or () for any other."""
+        return self.desired.observer_zones if stateful_set == OBSERVER_SET else ()
+
     def allowed(self) -> int:
         """Return the number of disruptions that the budget allows, counting ready pods that are labeled as voters."""
         pods = self.kube.pods.values()
@@ -342,6 +350,7 @@ class World:
         if key_of(action).startswith(tuple(self.rejected_actions)):
             raise Rejected("the object belongs to another owner")
         self._do(action, late=late, fresh=fresh)
+        check_roles(self)
         check_drains(self)
 
     def _do(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
@@ -366,7 +375,7 @@ class World:
                 self.kube.pod_with(pod, uid).draining = False
             case acts.EvictPod(name, uid):
                 pod = self.kube.pod_with(name, uid)
-                if pod.ready_since_ms and not self.allowed():
+                if pod.ready_since_ms and pod.stateful_set != OBSERVER_SET and not self.allowed():
                     raise Rejected("TooManyRequests: the budget allows nothing")
                 self._take_down(pod, fresh=fresh)
             case acts.DeletePod(name, uid):
@@ -416,6 +425,8 @@ class World:
                     raise InvariantViolation(f"member {member_id} is removed while it leads")
                 if fresh and found[member_id].votes:
                     check_removal(self, found[member_id])
+                elif fresh:
+                    check_observer_removal(self, found[member_id])
                 self.ensemble.change(index, [m for m in members if m.id != member_id])
 
     def _check_role(self, found: dict[int, Member], member_id: int, role: str) -> None:
@@ -429,6 +440,7 @@ class World:
         healthy = bool(pod.ready_since_ms)
         if fresh:
             check_commitment(self, pod)
+            check_observer_restart(self, pod)
         self.kube.stop(pod)
         if not serving:
             return
@@ -470,13 +482,21 @@ class World:
                     raise Rejected(f"AlreadyExists: {name}")
                 uid = kube.fresh("stateful_set")
                 kube.stateful_sets[name] = ModelStatefulSet(
-                    name, zone, uid, replicas, revision, size, kube.made
+                    name,
+                    "" if name == OBSERVER_SET else zone,
+                    uid,
+                    replicas,
+                    revision,
+                    size,
+                    kube.made,
                 )
+                kube.stateful_sets[name].allowed_zones = self.allowed_zones(name)
                 kube.stateful_sets[name].deletes_volumes = self.desired.delete_volumes
                 kube.stateful_sets[name].storage_class = self.desired.data_class
                 kube.stateful_sets[name].log_bytes = log_size
             case acts.UpdateStatefulSet(name, seen):
                 kube.stateful_set_with(name, seen).deletes_volumes = self.desired.delete_volumes
+                kube.stateful_sets[name].allowed_zones = self.allowed_zones(name)
             case acts.RetainVolumes(name, seen):
                 kube.stateful_set_with(name, seen).deletes_volumes = False
             case acts.ScaleStatefulSet(name, replicas, seen):

@@ -40,10 +40,8 @@ async def test_missing_secret_or_key_is_reported(api: FakeApi, kube: Kube) -> No
     cluster = make_cluster(EVERYTHING)
     assert (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing == (
         "Secret client-cert (spec.tls.client.secretName) does not exist",
-        "Secret super (spec.auth.superDigest) does not exist",
     )
     put_secret(api, "client-cert", "tls.crt", "tls.key")
-    put_secret(api, "super", "digest")
     assert (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing == (
         "Secret client-cert (spec.tls.client.secretName) is missing ca.crt",
     )

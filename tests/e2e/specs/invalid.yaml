@@ -36,6 +36,30 @@
   kind: RaftKeeperCluster
   spec: {placement: {zones: [a, b, a]}}
   message: Duplicate value
+- case: zone named observer
+  kind: RaftKeeperCluster
+  spec: {placement: {zones: [observer]}}
+  message: reserved for the observers' StatefulSet
+- case: SASL required without a mechanism
+  kind: RaftKeeperCluster
+  spec: {auth: {requireSasl: true}}
+  message: otherwise no client could connect
+- case: SASL superuser without a mechanism
+  kind: RaftKeeperCluster
+  spec: {auth: {superUser: admin}}
+  message: names a SASL user
+- case: advertised address missing
+  kind: RaftKeeperCluster
+  spec: {services: {advertise: {mode: Address}}}
+  message: must be set if mode is Address
+- case: advertised address without a port
+  kind: RaftKeeperCluster
+  spec: {services: {advertise: {address: zk.example.com}}}
+  message: should match
+- case: member Services advertised but not enabled
+  kind: RaftKeeperCluster
+  spec: {services: {advertise: {mode: MemberService}}}
+  message: requires services.members
 - case: zone named default
   kind: RaftKeeperCluster
   spec: {placement: {zones: [default]}}

@@ -93,6 +93,7 @@ EFFECTS: dict[type, Effect] = {
     plans.ReplaceMember: member_actions.replace,
     plans.RemoveMember: member_actions.remove,
     plans.UpdateMember: member_actions.update,
+    plans.SetClientAddress: member_actions.set_client_address,
     plans.TransferLeadership: member_actions.transfer,
     plans.DrainMember: member_actions.drain,
     plans.UndrainMember: member_actions.undrain,

@@ -13,6 +13,7 @@ from raftkeeper_operator.decide.plan import (
     PromoteLearner,
     RemoveMember,
     ReplaceMember,
+    SetClientAddress,
     TransferLeadership,
     UndrainMember,
     UpdateMember,
@@ -56,6 +57,13 @@ async def update(context: ActionContext, action: UpdateMember) -> None:
     access, leader = _leader(context)
     change = _change(context, action, action.config_index)
     details = {"zone": action.zone} | ({"address": action.address} if action.address else {})
+    await context.clients.keeper.update(access, leader, change, action.member_id, details)
+
+
+async def set_client_address(context: ActionContext, action: SetClientAddress) -> None:
+    access, leader = _leader(context)
+    change = _change(context, action, action.config_index)
+    details = {"client_address": action.address}
     await context.clients.keeper.update(access, leader, change, action.member_id, details)
 
 

@@ -71,7 +71,7 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
         before = authority_now
     elif action.secret == names.tls_secret:
         before = await get_owned(context, SECRETS, names.tls_secret)
-        data = renew_leaf(decode(before), authority, names.certificate_names(), now_ms)
+        data = renew_leaf(decode(before), authority, cluster.certificate_names(), now_ms)
         desired = build_certificate_secret(cluster, data)
     else:
         raise PreconditionFailed(

@@ -7,6 +7,7 @@ from pydantic import Field
 from raftkeeper_operator.api.immutable_fields import IMMUTABLE_FIELDS
 from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.node_settings import KeeperSpec, LoggingSpec, RaftSpec
+from raftkeeper_operator.api.observers import ObserversSpec
 from raftkeeper_operator.api.operations import (
     BootstrapSpec,
     DisruptionSpec,
@@ -57,6 +58,7 @@ class ClusterSpec(ApiModel):
     resources: ResourcesSpec = ResourcesSpec()
     storage: StorageSpec = StorageSpec()
     placement: PlacementSpec = PlacementSpec()
+    observers: ObserversSpec = ObserversSpec()
     raft: RaftSpec = RaftSpec()
     keeper: KeeperSpec = KeeperSpec()
     tls: TlsSpec = TlsSpec()

@@ -20,6 +20,7 @@ class ConditionType(StrEnum):
     PROGRESSING = "Progressing"
     FULLY_REPLICATED = "FullyReplicated"
     SIZE_ALIGNED = "SizeAligned"
+    OBSERVERS_READY = "ObserversReady"
     UPGRADED = "Upgraded"
     DISRUPTION_ALLOWED = "DisruptionAllowed"
     ZONE_FAULT_TOLERANT = "ZoneFaultTolerant"
@@ -73,13 +74,18 @@ class Reason(StrEnum):
     """A voter is missing committed entries."""
     # SizeAligned
     SIZE_REACHED = "SizeReached"
-    """The number and placement of voters match the spec."""
+    """The number and placement of members match the spec."""
     SCALING_UP = "ScalingUp"
     """A member is being added."""
     SCALING_DOWN = "ScalingDown"
     """A member is being removed."""
     LEARNER_STALLED = "LearnerStalled"
     """A new member is not catching up with the leader."""
+    # ObserversReady
+    ALL_OBSERVERS_HEALTHY = "AllObserversHealthy"
+    """Every observer in the spec is serving clients, or the spec has none."""
+    OBSERVER_UNAVAILABLE = "ObserverUnavailable"
+    """An observer is not serving clients. Quorum is unaffected."""
     # Upgraded
     UP_TO_DATE = "UpToDate"
     """Every pod runs the current revision."""
@@ -187,6 +193,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.ALL_VOTERS_CAUGHT_UP,
         Reason.SIZE_REACHED,
         Reason.SCALING_DOWN,
+        Reason.ALL_OBSERVERS_HEALTHY,
         Reason.UP_TO_DATE,
         Reason.ROLLING_OUT,
         Reason.ALL_VOTERS_HEALTHY,
@@ -232,6 +239,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
     C.PROGRESSING: (R.RECONCILED, R.RECONCILING, R.BLOCKED, R.PAUSED),
     C.FULLY_REPLICATED: (R.ALL_VOTERS_CAUGHT_UP, R.MEMBER_DOWN, R.MEMBER_LAGGING),
     C.SIZE_ALIGNED: (R.SIZE_REACHED, R.SCALING_UP, R.SCALING_DOWN, R.LEARNER_STALLED),
+    C.OBSERVERS_READY: (R.ALL_OBSERVERS_HEALTHY, R.OBSERVER_UNAVAILABLE),
     C.UPGRADED: (
         R.UP_TO_DATE,
         R.ROLLING_OUT,

@@ -15,6 +15,8 @@ ADMIN_PORT = 8081
 
 DEFAULT_ZONE = "default"
 """Value of the zone label in a cluster without zones, because a selector needs a value."""
+OBSERVERS = "observer"
+"""Takes the place of the zone in the name and the zone label of the observers' StatefulSet."""
 DATA_CLAIM = "data"
 """Name of the data volume claim template, and therefore the prefix of its claims."""
 LOG_CLAIM = "log"
@@ -96,6 +98,11 @@ class Names:
     def revisions_config(self) -> str:
         return f"{self.cluster}-revisions"
 
+    @property
+    def discovery_config(self) -> str:
+        """Name of the ConfigMap that tells applications how to connect."""
+        return f"{self.cluster}-discovery"
+
     def node_config(self, digest: str) -> str:
         """Return the name of the ConfigMap for one revision of the node configuration."""
         return f"{self.cluster}-config-{digest}"
@@ -140,9 +147,14 @@ class Names:
         members = f"{self.members_service}.{self.namespace}.svc"
         return (f"*.{members}", f"*.{members}.{self.domain}", members)
 
+    @property
+    def client_host(self) -> str:
+        """DNS name of the client Service."""
+        return f"{self.client_service}.{self.namespace}.svc.{self.domain}"
+
     def connection_string(self, port: int = CLIENT_PORT) -> str:
         """Return the address that clients connect to."""
-        return f"{self.client_service}.{self.namespace}.svc.{self.domain}:{port}"
+        return f"{self.client_host}:{port}"
 
 
 def zone_label(zone: str | None) -> str:

@@ -15,6 +15,8 @@ OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
 """Node configuration sections that are managed entirely by the operator."""
 OWNED_KEYS = (
     "auth.super_digest",
+    "client.address",
+    "client.advertise",
     "client.listen",
     "client.plaintext",
     "client.port",

@@ -17,6 +17,12 @@ Zones = Annotated[
 ]
 
 
+def members_per_zone(replicas: int, zones: tuple[str, ...]) -> dict[str, int]:
+    """Spread members evenly, giving any remainder to the first zones. Without zones, the only key is ''."""
+    share, rest = divmod(replicas, len(zones) or 1)
+    return {zone: share + (position < rest) for position, zone in enumerate(zones or ("",))}
+
+
 class PlacementSpec(ApiModel):
     """Placement of members across nodes and zones."""
 
@@ -29,6 +35,11 @@ class PlacementSpec(ApiModel):
         Rule(
             "!('default' in self.zones)",
             "the zone name default is reserved for clusters without zones",
+            ".zones",
+        ),
+        Rule(
+            "!('observer' in self.zones)",
+            "the zone name observer is reserved for the observers' StatefulSet",
             ".zones",
         ),
     )

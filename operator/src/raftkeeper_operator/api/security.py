@@ -1,4 +1,4 @@
-"""Spec fields for TLS, the superuser and network policy."""
+"""Spec fields for TLS, authentication and network policy."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -107,13 +107,65 @@ class SecretReference(ApiModel):
     key: SecretKey
 
 
-class AuthSpec(ApiModel):
-    """Authentication settings."""
+class DigestAuth(ApiModel):
+    """SASL DIGEST-MD5 authentication with passwords. Use it together with client TLS."""
 
+    users: SecretReference
+    """Secret key that holds one `user:password` line per user. Changes take effect without a restart."""
+
+
+class KerberosAuth(ApiModel):
+    """SASL GSSAPI authentication with Kerberos tickets."""
+
+    keytab: SecretReference
+    """Secret key that holds the keytab. Changes take effect without a restart.
+
+    It needs the principal `zookeeper/HOST@REALM` for each host name that clients connect to, such
+    as `<cluster>.<namespace>.svc.cluster.local`.
+    """
+    remove_host: bool = False
+    """Strip the host from principals, so that `hbase/host@REALM` matches ACLs as `hbase@REALM`."""
+    remove_realm: bool = False
+    """Strip the members' own realm from principals, so that `hbase@REALM` matches ACLs as `hbase`."""
+    name_rules: Annotated[str, Field(min_length=1, max_length=4096)] = "DEFAULT"
+    """Rules that map principals to short names, in the syntax of Hadoop's `auth_to_local`."""
+
+
+class SaslSpec(ApiModel):
+    """SASL mechanisms. Both can be enabled at the same time."""
+
+    digest: DigestAuth | None = None
+    kerberos: KerberosAuth | None = None
+
+
+HAS_SASL = "(has(self.sasl.digest) || has(self.sasl.kerberos))"
+
+
+class AuthSpec(ApiModel):
+    """Client authentication."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            f"!self.requireSasl || {HAS_SASL}",
+            "requires sasl.digest or sasl.kerberos; otherwise no client could connect",
+            ".requireSasl",
+        ),
+        Rule(
+            f"!has(self.superUser) || {HAS_SASL}",
+            "names a SASL user, so it has no effect without sasl.digest or sasl.kerberos",
+            ".superUser",
+        ),
+    )
+
+    sasl: SaslSpec = SaslSpec()
+    require_sasl: bool = False
+    """Disconnect clients that send a request before they have authenticated with SASL."""
+    super_user: Annotated[str, Field(min_length=1, max_length=255)] | None = None
+    """Name of the SASL user that bypasses all ACLs."""
     super_digest: SecretReference | None = None
     """Secret key that holds the superuser digest, `user:base64(sha1(user:password))`.
 
-    The superuser bypasses all ACLs.
+    The superuser bypasses all ACLs. Changing the value in the Secret starts a rolling restart.
     """
 
 

@@ -46,8 +46,8 @@ class ResourcesSpec(ApiModel):
     limits: Amounts = {"memory": "1Gi"}
 
 
-class ClientService(ApiModel):
-    """The Service that routes client connections to ready members."""
+class ServiceSpec(ApiModel):
+    """Settings of a Service for client connections."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
@@ -68,10 +68,78 @@ class ClientService(ApiModel):
     """Networks (CIDR) from which the load balancer accepts connections."""
 
 
+POD_PLACEHOLDER = "{pod}"
+"""Stands for a member's pod name in advertised addresses and in the annotations of member Services."""
+
+
+class AdvertiseSpec(ApiModel):
+    """The addresses that members publish in /zookeeper/config.
+
+    Some clients, such as Curator, replace their connection string with these addresses, so all
+    clients must be able to reach them. Changes take effect without a restart.
+    """
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "has(self.address) ? self.mode in ['Auto', 'Address'] : self.mode != 'Address'",
+            "must be set if mode is Address, and has no effect unless mode is Address or Auto",
+            ".address",
+        ),
+    )
+
+    mode: Literal["Auto", "PodName", "MemberService", "Address", "None"] = "Auto"
+    """Source of the addresses.
+
+    PodName advertises the pods' DNS names, which resolve only inside Kubernetes. MemberService
+    advertises the address of each member's Service. Address advertises `address`. With None,
+    clients keep the connection string that they were given. Auto selects Address if `address` is
+    set, MemberService if `services.members` is set, None if the client Service is a NodePort or
+    LoadBalancer, and PodName otherwise.
+    """
+    address: (
+        Annotated[
+            str,
+            Field(
+                max_length=200,
+                pattern=r"^(([-.a-z0-9]|\{pod\})+|\[[0-9a-f:]+\]):"
+                r"([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$",
+            ),
+        ]
+        | None
+    ) = None
+    """The `host:port` to advertise. `{pod}` is replaced with the pod's name, as in `{pod}.zk.example.com:2181`.
+
+    Client certificates from the operator's CA or from cert-manager include this host name.
+    """
+
+
 class ServicesSpec(ApiModel):
     """Services of the cluster."""
 
-    client: ClientService = ClientService()
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "self.advertise.mode != 'MemberService' || has(self.members)",
+            "mode MemberService requires services.members",
+            ".advertise",
+        ),
+    )
+
+    client: ServiceSpec = ServiceSpec()
+    """The Service that routes client connections to any ready member."""
+    members: ServiceSpec | None = None
+    """Create a Service for each member, named after its pod. In annotation values, `{pod}` is replaced with that name."""
+    advertise: AdvertiseSpec = AdvertiseSpec()
+
+    @property
+    def advertise_mode(self) -> str:
+        """The source of the advertised addresses, with Auto resolved."""
+        if self.advertise.mode != "Auto":
+            return self.advertise.mode
+        if self.advertise.address is not None:
+            return "Address"
+        if self.members is not None:
+            return "MemberService"
+        return "PodName" if self.client.type == "ClusterIP" else "None"
 
 
 FORBIDDEN_POD_FIELDS = {

@@ -22,7 +22,7 @@ Phase = Literal[
 ]
 
 MEMBERS_MAX = 32
-"""Maximum length of member lists. Allows for nine voters plus learners and outgoing members."""
+"""Maximum length of member lists. Allows for all voters and observers, plus learners and outgoing members."""
 VOLUMES_MAX = 256
 """Maximum number of retired volumes listed in the status."""
 
@@ -42,7 +42,7 @@ class MemberStatus(ApiModel):
     id: int
     pod: str
     zone: str | None = None
-    role: Literal["leader", "follower", "learner", "outgoing"]
+    role: Literal["leader", "follower", "learner", "observer", "outgoing"]
     state: Literal["Joining", "Healthy", "Lagging", "Unreachable", "VolumeLost", "Retiring"]
     version: str | None = None
     match_index: int | None = None
@@ -141,6 +141,11 @@ class Endpoints(ApiModel):
         Field(max_length=MEMBERS_MAX, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
     ] = ()
     """Address of each member, for clients that need a server list."""
+    advertised: Annotated[
+        tuple[str, ...],
+        Field(max_length=MEMBERS_MAX, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
+    ] = ()
+    """Addresses that the members advertise to clients. See spec.services.advertise."""
 
 
 class RequestStatus(ApiModel):
@@ -177,6 +182,8 @@ class ClusterStatus(ApiModel):
     selector: str | None = None
     voters: int | None = None
     learners: int | None = None
+    """Number of members that are catching up in order to become voters."""
+    observers: int | None = None
     ready_replicas: int | None = None
     updated_replicas: int | None = None
     zones_summary: str | None = None

@@ -152,7 +152,7 @@ class KeeperClient:
         member: int,
         details: Mapping[str, Any],
     ) -> JsonObject:
-        """Update a member's address, zone or priority."""
+        """Update a member's addresses, zone or priority."""
         path = f"/v1/members/{member}"
         return await self._operate(
             access, endpoint, "PATCH", path, body=dict(details), change=change

@@ -21,7 +21,7 @@ def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
     epoch = facts.order.epoch if facts.order else 0
     nodes = {
         pod.name: pod.node
-        for pod in facts.state.pods
+        for pod in facts.voter_pods
         if pod.node is not None
         and pod.node.config
         and not pod.node.corruption

@@ -24,11 +24,11 @@ POD_PREREQUISITES: Final = frozenset(
 
 
 def missing_prerequisite(facts: Facts) -> str:
-    """Describe a missing object that would block a new pod, or return '' if there is none."""
+    """Describe a missing or unusable object that would block a new pod, or return '' if there is none."""
     for resource in facts.state.drifted:
         if resource.missing and resource.kind in POD_PREREQUISITES:
             return f"{resource.kind} {resource.name} does not exist yet"
-    return ""
+    return next(iter(facts.state.unusable_credentials), "")
 
 
 def apply_objects(facts: Facts) -> Plan | None:

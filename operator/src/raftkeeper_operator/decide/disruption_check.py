@@ -32,7 +32,7 @@ def disruption_blockers(facts: Facts, ensemble: Ensemble, member: Member) -> tup
         blockers.append(LEADER_IS_NEW)
     if facts.terminating is not None:
         blockers.append(f"{facts.terminating.name} is stopping")
-    if learners := [other for other in ensemble.members if not other.votes and other != member]:
+    if learners := [other for other in facts.learners(ensemble) if other != member]:
         blockers.append(f"learners are catching up: {names(learners)}")
     others = [other for other in ensemble.voters if other != member]
     if unhealthy := [other for other in others if not facts.healthy(other)]:

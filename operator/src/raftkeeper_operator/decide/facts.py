@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
 
+from raftkeeper_operator.api.names import OBSERVERS
+from raftkeeper_operator.api.placement import members_per_zone
 from raftkeeper_operator.decide.backoff import backoff_of
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.desired_state import DesiredState
@@ -54,13 +56,11 @@ def quorum(voters: int) -> int:
 
 
 def stateful_set_sizes(name: str, desired: DesiredState) -> dict[str, int]:
-    """Return the desired size of each StatefulSet. Any remainder goes to the first zones."""
-    if not desired.zones:
-        return {name: desired.replicas}
-    share, rest = divmod(desired.replicas, len(desired.zones))
-    return {
-        f"{name}-{zone}": share + (position < rest) for position, zone in enumerate(desired.zones)
-    }
+    """Return the desired size of each StatefulSet, including the observers' if there are any."""
+    sizes = members_per_zone(desired.replicas, desired.zones)
+    if desired.observers:
+        sizes[OBSERVERS] = desired.observers
+    return {f"{name}-{zone}" if zone else name: size for zone, size in sizes.items()}
 
 
 class Facts:
@@ -78,14 +78,35 @@ class Facts:
 
     @cached_property
     def wanted_slots(self) -> tuple[Slot, ...]:
-        """The desired slots, ordered round-robin across StatefulSets so that zones fill evenly."""
+        """The desired slots of voters, ordered round-robin across StatefulSets so that zones fill evenly."""
         slots = (
             Slot(stateful_set, ordinal)
             for stateful_set, size in self.sizes.items()
             for ordinal in range(size)
+            if stateful_set != self.observer_set
         )
         order = {stateful_set: position for position, stateful_set in enumerate(self.sizes)}
         return tuple(sorted(slots, key=lambda slot: (slot.ordinal, order[slot.stateful_set])))
+
+    @property
+    def observer_set(self) -> str:
+        """Name of the observers' StatefulSet."""
+        return f"{self.state.name}-{OBSERVERS}"
+
+    @cached_property
+    def observer_slots(self) -> tuple[Slot, ...]:
+        """The desired slots of observers."""
+        return tuple(Slot(self.observer_set, ordinal) for ordinal in range(self.desired.observers))
+
+    @cached_property
+    def all_wanted_slots(self) -> tuple[Slot, ...]:
+        """The desired slots of voters and observers."""
+        return (*self.wanted_slots, *self.observer_slots)
+
+    @cached_property
+    def voter_pods(self) -> tuple[Pod, ...]:
+        """The pods that are outside the observers' StatefulSet, whether or not they vote yet."""
+        return tuple(pod for pod in self.state.pods if pod.stateful_set != self.observer_set)
 
     def address(self, slot: Slot) -> str:
         return slot.pod + self.desired.address_suffix
@@ -114,6 +135,8 @@ class Facts:
 
     def zone_of(self, pod: Pod) -> str:
         """Return the zone to record in the membership: the StatefulSet's, or else the Kubernetes node's."""
+        if pod.stateful_set == self.observer_set:
+            return pod.zone
         return self.zone_of_stateful_set(pod.stateful_set) or pod.zone
 
     @cached_property
@@ -228,6 +251,23 @@ class Facts:
         """Return whether the member's address belongs to a pod of this cluster."""
         return member.address.endswith(self.desired.address_suffix)
 
+    def is_observer(self, member: Member) -> bool:
+        """Return whether the member is a learner that must never be promoted.
+
+        Raft does not distinguish observers from other learners, so their slot identifies them.
+        """
+        in_observer_slot = Slot.of(member.pod).stateful_set == self.observer_set
+        return in_observer_slot and self.is_ours(member) and not member.votes
+
+    def observers(self, ensemble: Ensemble) -> tuple[Member, ...]:
+        """Return the observers, ordered by slot."""
+        found = filter(self.is_observer, ensemble.members)
+        return tuple(sorted(found, key=lambda member: Slot.of(member.pod).ordinal))
+
+    def learners(self, ensemble: Ensemble) -> tuple[Member, ...]:
+        """Return the members that neither vote nor are observers."""
+        return tuple(m for m in ensemble.members if not m.votes and not self.is_observer(m))
+
     def members_by_slot(self, ensemble: Ensemble) -> dict[Slot, tuple[Member, ...]]:
         """Group members by slot. Externally added members have no slot and are omitted."""
         found: dict[Slot, tuple[Member, ...]] = {}
@@ -332,7 +372,8 @@ class Facts:
 
     @cached_property
     def terminating(self) -> Pod | None:
-        return next((pod for pod in self.state.pods if pod.terminating), None)
+        """A terminating pod. Observers are ignored, so that one on a failed node blocks nothing."""
+        return next((pod for pod in self.voter_pods if pod.terminating), None)
 
     def obstacle(self, pod: Pod) -> str:
         """Explain why Kubernetes is not running the pod's containers, with a suggested fix.
@@ -347,7 +388,9 @@ class Facts:
         if not pod.unschedulable:
             return pod.start_blocker
         blocked_by_anti_affinity = (
-            self.desired.requires_own_node and ANTI_AFFINITY in pod.unschedulable
+            self.desired.requires_own_node
+            and ANTI_AFFINITY in pod.unschedulable
+            and pod.stateful_set != self.observer_set
         )
         since = ""
         if pod.unschedulable_ms:

@@ -1,6 +1,6 @@
 """Rules for the learner lifecycle: add, wait for catch-up, then promote or remove.
 
-There is at most one learner at a time.
+There is at most one learner at a time. Observers are not learners in this sense (see `observers.py`).
 """
 
 from raftkeeper_operator.decide.apply_objects import raise_budget
@@ -38,9 +38,10 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
             pod.name,
         )
     blockers = list(change_blockers(ensemble))
-    blockers += [f"learner {m.id} is catching up" for m in ensemble.members if not m.votes]
+    blockers += [f"learner {m.id} is catching up" for m in facts.learners(ensemble)]
     if blockers:
         return wait("ChangeInProgress", f"{slot.pod}: {blockers[0]}", *blockers, target=slot.pod)
+    role = "an observer" if slot in facts.observer_slots else "a learner"
     return act(
         AddLearner(
             slot.pod,
@@ -50,7 +51,7 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
             ensemble.config_index,
         ),
         "AddingLearner",
-        f"adding {slot.pod}, which has an empty disk, as a learner: {why}",
+        f"adding {slot.pod}, which has an empty disk, as {role}: {why}",
         slot.pod,
     )
 
@@ -65,7 +66,7 @@ def finish_learners(facts: Facts) -> Plan | None:
         (slot, member)
         for slot, members in sorted(occupied.items(), key=lambda item: item[0].pod)
         for member in members
-        if not member.votes
+        if member in facts.learners(ensemble)
     ]
     if not learners:
         return None
@@ -133,6 +134,17 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
 
 def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
     """Explain why the learner can never be promoted, or return '' if it can."""
+    if why := why_disk_unusable(facts, slot, learner):
+        return why
+    ensemble = facts.state.ensemble
+    voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
+    if slot not in facts.wanted_slots and not voters:
+        return "the spec no longer requires it"
+    return ""
+
+
+def why_disk_unusable(facts: Facts, slot: Slot, learner: Member) -> str:
+    """Explain why a non-voting member cannot return with its disk, or return '' if it can."""
     pod = facts.pod_at(slot)
     if pod is not None and pod.node is not None:
         if pod.node.incarnation not in {"", learner.incarnation}:
@@ -145,8 +157,4 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
         volume.name for volume in facts.volumes_at(slot) if facts.is_abandoned(volume)
     ]:
         return f"its volume {abandoned[0]} is lost, or its node has been deleted"
-    ensemble = facts.state.ensemble
-    voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
-    if slot not in facts.wanted_slots and not voters:
-        return "the spec no longer requires it"
     return ""

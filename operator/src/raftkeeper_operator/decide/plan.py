@@ -297,6 +297,15 @@ class UpdateMember:
 
 
 @dataclass(frozen=True, slots=True)
+class SetClientAddress:
+    """Set the address that a member advertises to clients, or clear it if `address` is ''."""
+
+    member_id: int
+    address: str
+    config_index: int
+
+
+@dataclass(frozen=True, slots=True)
 class TransferLeadership:
     """Transfer leadership. The term distinguishes repeated transfers between the same two members."""
 
@@ -358,7 +367,7 @@ KubernetesAction: TypeAlias = (
     | FinishDeletion
 )
 MembershipAction: TypeAlias = (
-    AddLearner | PromoteLearner | ReplaceMember | RemoveMember | UpdateMember
+    AddLearner | PromoteLearner | ReplaceMember | RemoveMember | UpdateMember | SetClientAddress
 )
 """Actions executed by the leader, with compare-and-swap on the config index."""
 NodeAction: TypeAlias = TransferLeadership | DrainMember | UndrainMember

@@ -15,7 +15,7 @@ POD_START_GRACE_MS = 30_000
 
 def pod_not_running(facts: Facts) -> Pod | None:
     """Return a required pod whose containers Kubernetes is not running, regardless of its revision."""
-    wanted = {slot.pod for slot in (*facts.occupied_slots, *facts.wanted_slots)}
+    wanted = {slot.pod for slot in (*facts.occupied_slots, *facts.all_wanted_slots)}
     for pod in facts.state.pods:
         if pod.ready or pod.terminating or pod.name not in wanted:
             continue
@@ -41,7 +41,7 @@ def explain_pod_not_running(facts: Facts) -> Plan | None:
 
 def rejected_pod(facts: Facts) -> tuple[str, str] | None:
     """Return the name of a required pod that Kubernetes refuses to create, and the error."""
-    for slot in (*facts.occupied_slots, *facts.wanted_slots):
+    for slot in (*facts.occupied_slots, *facts.all_wanted_slots):
         if error := facts.creation_error(slot):
             return slot.pod, error
     return None

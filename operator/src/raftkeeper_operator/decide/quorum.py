@@ -105,7 +105,13 @@ def majority_is_lost(facts: Facts) -> bool:
     any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)
     if any_unreachable and len(_remaining(facts, previous)) >= quorum(len(previous)):
         return False
-    candidates = [node for node in nodes if not node.corruption]
+    # An observer's log may be the newest, but it never campaigns.
+    candidates = [
+        node
+        for node in nodes
+        if not node.corruption
+        and not any(m.id == node.member_id and facts.is_observer(m) for m in node.config)
+    ]
     return bool(previous or nodes) and not any(_can_win(facts, n, nodes) for n in candidates)
 
 

@@ -14,6 +14,8 @@ A restarted pod must stay healthy for `minHealthySeconds` before the next restar
 no clients is deleted immediately; all others go through the disruption check and the Eviction API.
 The order is recomputed in every reconcile, because leadership can change at any time.
 
+Observers take no part in this. `observers.py` restarts them after the voters.
+
 A rollback is an ordinary rollout to a different target revision.
 """
 
@@ -46,7 +48,7 @@ def roll_out(facts: Facts) -> Plan | None:
     }
     outdated = [
         pod
-        for pod in facts.state.pods
+        for pod in facts.voter_pods
         if pod.revision != target == stateful_sets.get(pod.stateful_set)
     ]
     if facts.state.ensemble is None or len(facts.state.ensemble.voters) < facts.desired.replicas:
@@ -80,7 +82,7 @@ def roll_out(facts: Facts) -> Plan | None:
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
     """Replace pods that are not running, one at a time. Replace running pods only if none is serving."""
-    for pod in facts.state.pods:
+    for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
         if pod.revision == target and not pod.running and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
@@ -153,7 +155,7 @@ def _unsettled(facts: Facts, ensemble: Ensemble, target: str) -> Pod | None:
     An outdated pod that has just become ready also counts, since the spec may have changed after
     its restart. A draining pod does not, because it is unready on purpose.
     """
-    for pod in facts.state.pods:
+    for pod in facts.voter_pods:
         drained = pod.node is not None and pod.node.draining and not pod.ready
         settled = drained or healthy_ms(facts, pod) >= facts.desired.min_healthy_ms
         if pod.revision != target and (settled or not pod.ready):

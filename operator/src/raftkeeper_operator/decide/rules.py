@@ -47,6 +47,7 @@ from raftkeeper_operator.decide.bootstrap import (
     bootstrap_ensemble,
     create_stateful_sets,
 )
+from raftkeeper_operator.decide.client_addresses import advertise_client_addresses
 from raftkeeper_operator.decide.deletion import delete_cluster, retain_volumes
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.first_apply import delete_unbound_volumes, restart_bootstrap
@@ -57,6 +58,7 @@ from raftkeeper_operator.decide.leadership import (
     update_member_zones,
 )
 from raftkeeper_operator.decide.learners import finish_learners
+from raftkeeper_operator.decide.observers import add_observers, remove_observers, restart_observers
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.pods_not_running import explain_pod_not_running, retry_unscheduled
 from raftkeeper_operator.decide.quorum import explain_cluster_id_mismatch, explain_leaderless
@@ -133,6 +135,10 @@ RULES: tuple[Rule, ...] = (
     handle_rollout_restart,
     set_pod_templates,
     roll_out,
+    # Observers come after the voters, because quorum does not depend on them.
+    remove_observers,
+    add_observers,
+    restart_observers,
     # Low-priority work.
     retry_unscheduled,
     retire_volumes,
@@ -142,6 +148,7 @@ RULES: tuple[Rule, ...] = (
     update_member_zones,
     move_leader,
     explain_rollback,
+    advertise_client_addresses,
 )
 """Non-exclusive rules, in priority order. The first action wins, or else the first waiting plan."""
 

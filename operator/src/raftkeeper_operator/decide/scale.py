@@ -38,7 +38,7 @@ DRAIN_TIMEOUT_MS = 20_000
 def scale(facts: Facts) -> Plan | None:
     """Take one step toward the desired slots, unless a learner is still catching up."""
     ensemble = facts.settled
-    if ensemble is None or len(ensemble.voters) < len(ensemble.members):
+    if ensemble is None or facts.learners(ensemble):
         return None
     occupied = facts.members_by_slot(ensemble)
     voting = {slot for slot, members in occupied.items() if any(m.votes for m in members)}
@@ -47,14 +47,14 @@ def scale(facts: Facts) -> Plan | None:
     if extra and (len(voting) > facts.desired.replicas or not missing):
         return _shrink(facts, ensemble, occupied, extra)
     if missing:
-        return _grow(facts, ensemble, occupied, missing)
+        return grow(facts, ensemble, occupied, missing)
     return None
 
 
 # ---- scaling up ------------------------------------------------------------------------------------
 
 
-def _grow(
+def grow(
     facts: Facts,
     ensemble: Ensemble,
     occupied: dict[Slot, tuple[Member, ...]],
@@ -139,17 +139,22 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
             stateful_set.name, stateful_set.replicas + 1, stateful_set.resource_version
         ),
         "ScalingUp",
-        f"{len(ensemble.voters)} of {facts.desired.replicas} members; adding {slot.pod}",
+        f"{_progress(facts, ensemble, slot)}; adding {slot.pod}",
         stateful_set.name,
     )
+
+
+def _progress(facts: Facts, ensemble: Ensemble, slot: Slot) -> str:
+    if slot in facts.observer_slots:
+        return f"{len(facts.observers(ensemble))} of {facts.desired.observers} observers"
+    return f"{len(ensemble.voters)} of {facts.desired.replicas} members"
 
 
 def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None:
     if pod.terminating:
         return wait("PodTerminating", f"{pod.name} is stopping", target=pod.name)
     if pod.node is not None and pod.node.state == "waiting":
-        why = f"{len(ensemble.voters)} of {facts.desired.replicas} members"
-        return add_learner(facts, ensemble, slot, pod, why)
+        return add_learner(facts, ensemble, slot, pod, _progress(facts, ensemble, slot))
     if pod.unschedulable:
         return wait(
             "PodUnschedulable", f"{pod.name} cannot run: {facts.obstacle(pod)}", target=pod.name
@@ -211,11 +216,16 @@ def remove_voter(
             f"transferring leadership from {slot.pod}, which will be removed, to {new_leader.pod}",
             slot.pod,
         )
-    pod = facts.pod_of(voter)
-    serves = pod is not None and (pod.ready or facts.healthy(voter))
+    return drain_and_remove(facts, ensemble, slot, voter)
+
+
+def drain_and_remove(facts: Facts, ensemble: Ensemble, slot: Slot, member: Member) -> Plan:
+    """Return the next step in removing a member that is not the leader."""
+    pod = facts.pod_of(member)
+    serves = pod is not None and (pod.ready or facts.healthy(member))
     if pod is not None and pod.node is not None and serves and not pod.node.draining:
         return act(
-            DrainMember(pod.name, pod.uid, voter.id),
+            DrainMember(pod.name, pod.uid, member.id),
             "Draining",
             f"draining {pod.node.clients} clients from {pod.name} before removing it",
             pod.name,
@@ -234,9 +244,9 @@ def remove_voter(
                 recheck_ms=1_000,
             )
     return act(
-        RemoveMember(voter.id, ensemble.config_index),
+        RemoveMember(member.id, ensemble.config_index),
         "ScalingDown",
-        f"removing member {voter.id} of {slot.pod}; its pod will be deleted next",
+        f"removing member {member.id} of {slot.pod}; its pod will be deleted next",
         slot.pod,
     )
 
@@ -251,10 +261,14 @@ def _drain_timed_out(facts: Facts) -> bool:
 
 def undrain_members(facts: Facts) -> Plan | None:
     """Let drained members accept clients again after a scale-down is canceled."""
-    for slot in facts.wanted_slots:
+    ensemble = facts.state.ensemble
+    for slot in facts.all_wanted_slots:
         pod = facts.pod_at(slot)
         if pod is None or pod.node is None or not pod.node.draining or pod.terminating:
             continue
+        member = ensemble.member(pod.node.member_id) if ensemble is not None else None
+        if member is not None and member.votes and slot in facts.observer_slots:
+            continue  # a manually promoted observer, which is being removed as a surplus voter
         return act(
             UndrainMember(pod.name, pod.uid, pod.node.member_id),
             "Undraining",
@@ -278,7 +292,7 @@ def _superfluous(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
         if not stateful_set.replicas or stateful_set.deleting:
             continue
         slot = facts.highest(stateful_set)
-        if slot in facts.wanted_slots or ensemble.at(slot.pod):
+        if slot in facts.all_wanted_slots or ensemble.at(slot.pod):
             continue
         yield act(
             ScaleStatefulSet(
@@ -291,7 +305,7 @@ def _superfluous(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
 
 
 def delete_empty_stateful_sets(facts: Facts) -> Plan | None:
-    """Delete the empty StatefulSet of a zone that was removed from the spec."""
+    """Delete an empty StatefulSet whose zone, or whose observers, were removed from the spec."""
     ensemble = facts.settled
     return (
         facts.first_possible(_empty_stateful_sets(facts, ensemble))
@@ -315,7 +329,6 @@ def _empty_stateful_sets(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
         yield act(
             DeleteStatefulSet(stateful_set.name, stateful_set.uid, stateful_set.resource_version),
             "DeletingStatefulSet",
-            f"deleting empty StatefulSet {stateful_set.name}, because zone "
-            f"{stateful_set.zone or '(none)'} is no longer in the spec",
+            f"deleting empty StatefulSet {stateful_set.name}, which the spec no longer requires",
             stateful_set.name,
         )

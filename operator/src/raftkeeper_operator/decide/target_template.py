@@ -39,21 +39,21 @@ def healthy_ms(facts: Facts, pod: Pod) -> int:
 
 
 def record_good_revision(facts: Facts) -> Plan | None:
-    """Record a revision as the rollback target once all pods are healthy on it."""
-    state = facts.state
+    """Record a revision as the rollback target once all voters are healthy on it."""
+    state, pods = facts.state, facts.voter_pods
     revisions = state.revisions
     in_use = {stateful_set.revision for stateful_set in state.stateful_sets} | {
-        pod.revision for pod in state.pods
+        pod.revision for pod in pods
     }
-    if len(in_use) != 1 or state.ensemble is None or not state.pods:
+    if len(in_use) != 1 or state.ensemble is None or not pods:
         return None
     revision = in_use.pop()
-    wanted = {slot.pod for slot in facts.wanted_slots} - {pod.name for pod in state.pods}
-    if wanted or any(healthy_ms(facts, p) < facts.desired.min_healthy_ms for p in state.pods):
+    wanted = {slot.pod for slot in facts.wanted_slots} - {pod.name for pod in pods}
+    if wanted or any(healthy_ms(facts, p) < facts.desired.min_healthy_ms for p in pods):
         return None
     rejected = revisions.rejected if revisions.rejected == facts.desired.revision else ""
     superfluous = set(revisions.known) - {revision, rejected, facts.desired.revision}
-    level = min(pod.node.feature_level if pod.node else 0 for pod in state.pods)
+    level = min(pod.node.feature_level if pod.node else 0 for pod in pods)
     as_recorded = (revisions.good, revisions.rejected, revisions.good_level)
     unrecorded = revision == facts.desired.revision and revision not in revisions.known
     if as_recorded == (revision, rejected, level) and not superfluous and not unrecorded:
@@ -61,19 +61,19 @@ def record_good_revision(facts: Facts) -> Plan | None:
     return act(
         RecordGoodRevision(revision, rejected, level, revisions.resource_version),
         "RecordingRevision",
-        f"all {len(state.pods)} pods are healthy on revision {revision}",
+        f"all {len(pods)} voters are healthy on revision {revision}",
     )
 
 
 def stalled_pod(facts: Facts) -> Pod | None:
-    """Return a pod on the new revision that has exceeded the progress deadline without becoming ready."""
+    """Return a voter's pod on the new revision that has exceeded the progress deadline without becoming ready."""
     target = target_revision(facts)
     if facts.state.revisions.good == target:
         return None
     # No pod can be ready without a leader, so the deadline restarts after each election.
     ensemble = facts.state.ensemble
     led_since_ms = ensemble.leader_since_ms if ensemble is not None else 0
-    for pod in facts.state.pods:
+    for pod in facts.voter_pods:
         if (
             pod.revision != target
             or pod.ready

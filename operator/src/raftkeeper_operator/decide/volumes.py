@@ -93,7 +93,7 @@ def wipe_removed(facts: Facts) -> Plan | None:
     if ensemble is None:
         return None
     blocked = None
-    for slot in facts.wanted_slots:
+    for slot in facts.all_wanted_slots:
         volumes = facts.volumes_at(slot)
         pod = facts.pod_at(slot)
         if (

@@ -1,5 +1,6 @@
 """Inputs shared by all manifest builders: the cluster, its names and the operator's settings."""
 
+import ipaddress
 import re
 from dataclasses import dataclass
 from functools import cached_property
@@ -8,7 +9,15 @@ from typing import Any
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupSource
 from raftkeeper_operator.api.cluster import ClusterSpec
-from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, Names, owned_labels
+from raftkeeper_operator.api.names import (
+    CLIENT_PORT,
+    CLIENT_TLS_PORT,
+    OBSERVERS,
+    Names,
+    owned_labels,
+)
+from raftkeeper_operator.api.placement import members_per_zone
+from raftkeeper_operator.api.serving import POD_PLACEHOLDER
 
 Object = dict[str, Any]
 
@@ -49,6 +58,10 @@ class ClusterContext:
     """The backup to restore, or None after bootstrap."""
     served: frozenset[int] = frozenset()
     """Client ports of the existing pods and the target template. If empty, the spec is used."""
+    existing_pods: frozenset[str] = frozenset()
+    """Names of the member pods that exist, including those that are due for removal."""
+    superuser_fingerprint: str = ""
+    """A value that changes whenever the superuser digest in the referenced Secret does."""
 
     @cached_property
     def names(self) -> Names:
@@ -93,6 +106,35 @@ class ClusterContext:
         """The client ports for the Service and NetworkPolicy. They follow the pods, which may lag behind the spec."""
         own = {CLIENT_PORT: self.serves_plain, CLIENT_TLS_PORT: self.serves_tls}
         return tuple(sorted(self.served or {port for port, serves in own.items() if serves}))
+
+    @property
+    def published_port(self) -> int:
+        """The port in advertised addresses and in the discovery ConfigMap: plaintext, unless the spec is phasing it out."""
+        return self.client_ports[0 if self.serves_plain else -1]
+
+    @cached_property
+    def wanted_pods(self) -> tuple[str, ...]:
+        """Names of the voters' and observers' pods according to the spec."""
+        sizes = members_per_zone(self.spec.replicas, self.spec.placement.zones)
+        sizes[OBSERVERS] = self.spec.observers.replicas
+        return tuple(
+            self.names.pod(zone, ordinal) for zone, size in sizes.items() for ordinal in range(size)
+        )
+
+    @property
+    def pods(self) -> tuple[str, ...]:
+        """Names of the member pods that exist or that the spec requires."""
+        return tuple(sorted({*self.wanted_pods, *self.existing_pods}))
+
+    def configured_address(self, pod: str) -> str:
+        """Return spec.services.advertise.address for a pod, or '' if it is not set."""
+        return (self.spec.services.advertise.address or "").replace(POD_PLACEHOLDER, pod)
+
+    def certificate_names(self) -> tuple[str, ...]:
+        """Return the DNS names under which clients reach the members, including configured external ones."""
+        hosts = {self.configured_address(pod).rpartition(":")[0] for pod in self.pods}
+        external = sorted(host for host in hosts if host and not _is_ip_address(host))
+        return tuple(dict.fromkeys((*self.names.certificate_names(), *external)))
 
     @property
     def peer_tls_secret(self) -> str:
@@ -148,3 +190,11 @@ class ClusterContext:
             "controller": True,
             "blockOwnerDeletion": True,
         }
+
+
+def _is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host.strip("[]"))
+    except ValueError:
+        return False
+    return True

@@ -78,7 +78,7 @@ def build_client_certificate(cluster: ClusterContext) -> Object:
     return _certificate(
         cluster,
         cluster.names.client_certificate,
-        cluster.names.certificate_names(),
+        cluster.certificate_names(),
         ["digital signature", "server auth"],
         cluster.spec.tls.client.issuer_ref,
     )

@@ -18,6 +18,7 @@ from raftkeeper_operator.api.names import (
     PEER_PORT,
 )
 from raftkeeper_operator.api.scalars import parse_quantity
+from raftkeeper_operator.manifests.authentication import auth_settings
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.data_volumes import DATA_DIR
 
@@ -113,6 +114,8 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
         "features": {"ttl_nodes": keeper.ttl_nodes},
         "log": {"level": spec.logging.level, "format": spec.logging.format},
     }
+    if auth := auth_settings(spec.auth):
+        settings["auth"] = auth
     if keeper.four_letter_words:
         settings["four_letter"] = {"whitelist": list(keeper.four_letter_words)}
     return settings
@@ -123,6 +126,9 @@ def _client(cluster: ClusterContext) -> Section:
     section: Section = {
         "listen": ALL_INTERFACES,
         "port": CLIENT_PORT,
+        # The operator sets the addresses through the admin API, because a load balancer's address
+        # can change while the pod runs.
+        "advertise": False,
         "connections_max": keeper.max_connections,
         # Disable the per-address limit, because one address may be a proxy or a node with many
         # pods.

@@ -15,10 +15,12 @@ from raftkeeper_operator.api.names import (
     CLIENT_PORT,
     CLIENT_TLS_PORT,
     HTTP_PORT,
+    OBSERVERS,
     PEER_PORT,
     selector,
     zone_label,
 )
+from raftkeeper_operator.manifests.authentication import auth_environment, auth_files
 from raftkeeper_operator.manifests.bootstrap_config import OPTIONAL, VARIABLES
 from raftkeeper_operator.manifests.bootstrap_container import add_restore
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
@@ -33,6 +35,12 @@ from raftkeeper_operator.manifests.node_config import (
     digest,
     node_config_name,
 )
+from raftkeeper_operator.manifests.observer_placement import (
+    HOST_LABEL,
+    place_observers,
+    placement_digest,
+    require_zones,
+)
 from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, apply_overlay
 from raftkeeper_operator.manifests.pod_security import (
     SECRET_MODE,
@@ -45,7 +53,6 @@ TERMINATION_SECONDS: Final = 60
 """Termination grace period. Leadership transfer takes milliseconds, but the final snapshot may take longer."""
 TEMPORARY_BYTES: Final = "64Mi"
 ZONE_VARIABLE: Final = "RAFTKEEPER__ENSEMBLE__ZONE"
-HOST_LABEL: Final = "kubernetes.io/hostname"
 CLIENT_PORT_NAMES: Final = {CLIENT_PORT: "client", CLIENT_TLS_PORT: "client-tls"}
 """Port names that the client Service targets. A pod without a port receives no traffic for it."""
 
@@ -67,6 +74,8 @@ class PodTemplate:
 def build_pod_template(cluster: ClusterContext) -> PodTemplate:
     """Build the desired pod template, including the user's overrides."""
     annotations = {labels.RESTART: cluster.restart} if cluster.restart else {}
+    if cluster.superuser_fingerprint:
+        annotations[labels.SUPERUSER] = cluster.superuser_fingerprint
     own: Object = {
         "metadata": {
             "labels": {
@@ -87,12 +96,15 @@ def build_pod_template(cluster: ClusterContext) -> PodTemplate:
 def for_stateful_set(
     cluster: ClusterContext, template: Object, revision: str, zone: str | None
 ) -> Object:
-    """Specialize the shared template for a zone's StatefulSet."""
+    """Specialize the shared template for a zone's StatefulSet, or for the observers' if `zone` is `OBSERVERS`."""
     result = copy.deepcopy(template)
     metadata, spec = result["metadata"], result["spec"]
     metadata["labels"][labels.ZONE] = zone_label(zone)
     metadata["annotations"] = {**(metadata.get("annotations") or {}), labels.REVISION: revision}
-    if zone is not None:
+    if zone == OBSERVERS:
+        place_observers(spec, cluster)
+        metadata["annotations"][labels.PLACEMENT] = placement_digest(cluster)
+    elif zone is not None:
         _pin_to_zone(spec, cluster, zone)
         for container in spec["containers"]:
             if container["name"] == NODE_CONTAINER:
@@ -105,14 +117,11 @@ def for_stateful_set(
 def _pin_to_zone(spec: Object, cluster: ClusterContext, zone: str) -> None:
     """Add node affinity for the zone, preserving any affinity from the user's overrides."""
     placement = cluster.spec.placement
+    if placement.requires_zones:
+        require_zones(spec, placement.topology_key, (zone,))
+        return
     in_zone = {"key": placement.topology_key, "operator": "In", "values": [zone]}
     affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
-    if placement.requires_zones:
-        required = affinity.setdefault("requiredDuringSchedulingIgnoredDuringExecution", {})
-        # Terms are ORed, so each of them must require the zone.
-        for term in required.setdefault("nodeSelectorTerms", [{}]):
-            term.setdefault("matchExpressions", []).append(in_zone)
-        return
     affinity.setdefault("preferredDuringSchedulingIgnoredDuringExecution", []).append(
         {"weight": 100, "preference": {"matchExpressions": [in_zone]}}
     )
@@ -149,12 +158,17 @@ def _service_account(cluster: ClusterContext) -> Object:
     return fields
 
 
+def _voters(cluster: ClusterContext) -> Object:
+    """Return a label selector for the member pods other than observers."""
+    return {
+        "matchLabels": selector(cluster.name),
+        "matchExpressions": [{"key": labels.ZONE, "operator": "NotIn", "values": [OBSERVERS]}],
+    }
+
+
 def _affinity(cluster: ClusterContext) -> Object:
     policy = cluster.spec.placement.node_anti_affinity
-    term = {
-        "topologyKey": HOST_LABEL,
-        "labelSelector": {"matchLabels": selector(cluster.name)},
-    }
+    term = {"topologyKey": HOST_LABEL, "labelSelector": _voters(cluster)}
     if policy == "Required":
         return {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     if policy == "Preferred":
@@ -169,7 +183,7 @@ def _spread(cluster: ClusterContext) -> Object:
         "maxSkew": 1,
         "topologyKey": placement.topology_key,
         "whenUnsatisfiable": "DoNotSchedule" if placement.requires_zones else "ScheduleAnyway",
-        "labelSelector": {"matchLabels": selector(cluster.name)},
+        "labelSelector": _voters(cluster),
         # Exclude tainted nodes, or a zone outage would prevent pods from being scheduled anywhere.
         "nodeTaintsPolicy": "Honor",
     }
@@ -205,6 +219,10 @@ def _node_container(cluster: ClusterContext) -> Object:
             {"name": "config", "mountPath": CONFIG_DIR, "readOnly": True},
             {"name": "admin", "mountPath": TOKEN_DIR, "readOnly": True},
             {"name": "peer-tls", "mountPath": PEER_TLS_DIR, "readOnly": True},
+            *(
+                {"name": file.volume, "mountPath": file.directory, "readOnly": True}
+                for file in auth_files(cluster.spec.auth).values()
+            ),
         ]
         + (
             [{"name": "client-tls", "mountPath": CLIENT_TLS_DIR, "readOnly": True}]
@@ -230,15 +248,7 @@ def _environment(cluster: ClusterContext) -> list[Object]:
         {"name": variable, "valueFrom": {"configMapKeyRef": _key_of(bootstrap, key)}}
         for variable, key in VARIABLES.items()
     ]
-    if super_digest := cluster.spec.auth.super_digest:
-        reference = {"name": super_digest.name, "key": super_digest.key}
-        environment.append(
-            {
-                "name": "RAFTKEEPER__AUTH__SUPER_DIGEST",
-                "valueFrom": {"secretKeyRef": reference},
-            }
-        )
-    return environment
+    return [*environment, *auth_environment(cluster.spec.auth)]
 
 
 def _key_of(bootstrap: str, key: str) -> Object:
@@ -289,6 +299,10 @@ def _volumes(cluster: ClusterContext) -> list[Object]:
     ]
     if cluster.serves_tls:
         volumes.append(_secret("client-tls", cluster.client_tls_secret))
+    for file in auth_files(cluster.spec.auth).values():
+        volume = _secret(file.volume, file.source.name)
+        volume["secret"]["items"] = [{"key": file.source.key, "path": file.source.key}]
+        volumes.append(volume)
     return volumes
 
 

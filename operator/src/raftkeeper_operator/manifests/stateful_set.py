@@ -1,10 +1,11 @@
 """Builder for the members' StatefulSets."""
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.api.names import selector, zone_label
+from raftkeeper_operator.api.names import OBSERVERS, selector, zone_label
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.data_volumes import claim_templates
 from raftkeeper_operator.manifests.node_config import digest
+from raftkeeper_operator.manifests.observer_placement import placement_digest
 from raftkeeper_operator.manifests.pod_template import for_stateful_set
 
 
@@ -67,7 +68,9 @@ def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement
     # The node affinity for the zone is not part of the common template.
-    pin = [placement.topology_key, placement.requires_zones] if placement.zones else None
+    pin: object = [placement.topology_key, placement.requires_zones] if placement.zones else None
+    if stateful_set["metadata"]["labels"][labels.ZONE] == OBSERVERS:
+        pin = placement_digest(cluster)
     return digest(
         [
             stateful_set["metadata"]["labels"],

@@ -10,6 +10,7 @@ from typing import Final
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import ADMIN_PORT, HTTP_PORT, PEER_PORT, selector
+from raftkeeper_operator.api.serving import POD_PLACEHOLDER, ServiceSpec
 from raftkeeper_operator.manifests.backup_job import BACKUP_COMPONENT
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.credentials import (
@@ -18,12 +19,15 @@ from raftkeeper_operator.manifests.credentials import (
     has_client_certificate,
     has_peer_certificate,
 )
+from raftkeeper_operator.manifests.discovery import build_discovery_config
 from raftkeeper_operator.manifests.monitoring import build_prometheus_rule, build_service_monitor
 from raftkeeper_operator.manifests.node_config import build_node_config
 from raftkeeper_operator.manifests.pod_template import CLIENT_PORT_NAMES
 
 OPERATOR_SELECTOR = {labels.NAME: labels.MANAGER}
 """Labels of the operator's own pods, as set by its Helm chart."""
+POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
+POD_SERVICE_COMPONENT = "member-service"
 
 
 def build_service_account(cluster: ClusterContext) -> Object:
@@ -88,27 +92,53 @@ def _rule(ports: list[int], sources: list[Object]) -> Object:
 def build_client_service(cluster: ClusterContext) -> Object:
     """Build the Service that routes clients to ready pods."""
     service = cluster.spec.services.client
+    metadata = cluster.metadata(
+        cluster.names.client_service,
+        component="client",
+        annotations=service.annotations,
+        more_labels=service.labels,
+    )
+    return _client_facing_service(cluster, service, metadata, selector(cluster.name))
+
+
+def build_pod_services(cluster: ClusterContext) -> tuple[Object, ...]:
+    """Build a Service for each member, if the spec asks for them.
+
+    They follow the spec as well as the pods, so that a restart or hibernation does not release a
+    load balancer's address.
+    """
+    service = cluster.spec.services.members
+    if service is None:
+        return ()
+    return tuple(
+        _client_facing_service(
+            cluster,
+            service,
+            cluster.metadata(
+                pod,
+                component=POD_SERVICE_COMPONENT,
+                annotations={
+                    key: value.replace(POD_PLACEHOLDER, pod)
+                    for key, value in service.annotations.items()
+                },
+                more_labels=service.labels,
+            ),
+            {**selector(cluster.name), POD_NAME_LABEL: pod},
+        )
+        for pod in cluster.pods
+    )
+
+
+def _client_facing_service(
+    cluster: ClusterContext, service: ServiceSpec, metadata: Object, pods: dict[str, str]
+) -> Object:
     ports = [_port(CLIENT_PORT_NAMES[number], number) for number in cluster.client_ports]
-    spec: Object = {
-        "type": service.type,
-        "selector": selector(cluster.name),
-        "ports": ports,
-    }
+    spec: Object = {"type": service.type, "selector": pods, "ports": ports}
     if service.external_traffic_policy:
         spec["externalTrafficPolicy"] = service.external_traffic_policy
     if service.load_balancer_source_ranges and service.type == "LoadBalancer":
         spec["loadBalancerSourceRanges"] = list(service.load_balancer_source_ranges)
-    return {
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": cluster.metadata(
-            cluster.names.client_service,
-            component="client",
-            annotations=service.annotations,
-            more_labels=service.labels,
-        ),
-        "spec": spec,
-    }
+    return {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}
 
 
 def build_members_service(cluster: ClusterContext) -> Object:
@@ -161,6 +191,7 @@ REQUIRED_BUILDERS: Final[tuple[Builder, ...]] = (
     build_node_config,
     build_members_service,
     build_client_service,
+    build_discovery_config,
 )
 """Builders of the objects that every cluster has, in creation order."""
 
@@ -176,7 +207,8 @@ OPTIONAL_BUILDERS: Final[tuple[tuple[Callable[[ClusterContext], bool], Builder],
 def wanted_objects(cluster: ClusterContext) -> tuple[Object, ...]:
     """Return the supporting objects that the spec requires."""
     optional = [build for is_wanted, build in OPTIONAL_BUILDERS if is_wanted(cluster)]
-    return tuple(build(cluster) for build in (*REQUIRED_BUILDERS, *optional))
+    built = (build(cluster) for build in (*REQUIRED_BUILDERS, *optional))
+    return (*built, *build_pod_services(cluster))
 
 
 def unwanted_objects(cluster: ClusterContext) -> tuple[Object, ...]:

@@ -52,6 +52,9 @@ class DesiredState:
     version: str = ""
     zones: tuple[str, ...] = ()
     leader_zones: tuple[str, ...] = ()
+    observers: int = 0
+    observer_zones: tuple[str, ...] = ()
+    """Zones in which observers may run. Empty if any zone is allowed."""
     requires_own_node: bool = False
     """Whether each member requires its own Kubernetes node (`nodeAntiAffinity: Required`)."""
     paused: bool = False

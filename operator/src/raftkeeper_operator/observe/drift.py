@@ -16,6 +16,7 @@ from raftkeeper_operator.clients.resources import (
     CONFIG_MAPS,
     PODS,
     SECRETS,
+    SERVICES,
     STATEFUL_SETS,
     resource_of,
 )
@@ -23,11 +24,16 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.credentials import build_authority_bundle
 from raftkeeper_operator.manifests.node_config import node_config_name
 from raftkeeper_operator.manifests.stateful_set import build_stateful_set
-from raftkeeper_operator.manifests.supporting_objects import unwanted_objects, wanted_objects
+from raftkeeper_operator.manifests.supporting_objects import (
+    POD_SERVICE_COMPONENT,
+    unwanted_objects,
+    wanted_objects,
+)
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
     get_field,
+    is_deleting,
     label,
     name_of,
     version_of,
@@ -109,6 +115,10 @@ def find_drift(
         DriftedObject(CONFIG_MAPS.kind, name, unwanted=True)
         for name in _unused_configs(cluster, objects)
     ]
+    found += [
+        DriftedObject(SERVICES.kind, name, unwanted=True)
+        for name in _unused_pod_services(cluster, objects)
+    ]
     return tuple(found)
 
 
@@ -118,6 +128,18 @@ def is_current(cluster: ClusterContext, template: Object, stateful_set: Object) 
     wanted = build_stateful_set(cluster, zone, replicas=0, template=template, revision="")
     digest = annotation(wanted, labels.STATEFUL_SET_DIGEST)
     return annotation(stateful_set, labels.STATEFUL_SET_DIGEST) == digest
+
+
+def _unused_pod_services(cluster: ClusterContext, objects: Objects) -> list[str]:
+    wanted = cluster.pods if cluster.spec.services.members is not None else ()
+    return sorted(
+        name
+        for name, service in objects.of(SERVICES).items()
+        if label(service, labels.COMPONENT) == POD_SERVICE_COMPONENT
+        and name not in wanted
+        # A load balancer's finalizer can keep a deleted Service for minutes.
+        and not is_deleting(service)
+    )
 
 
 def _unused_configs(cluster: ClusterContext, objects: Objects) -> list[str]:

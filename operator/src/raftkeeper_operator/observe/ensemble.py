@@ -25,6 +25,8 @@ class Member:
     last_contact_ms: int = 0
     ineligible: str = ""
     """Why the member should not lead, such as a slow disk. Empty if it is eligible."""
+    client_address: str = ""
+    """The address advertised to clients in /zookeeper/config, or '' if there is none."""
 
     @property
     def votes(self) -> bool:

@@ -126,6 +126,7 @@ def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:
         match_index=number("match_index"),
         last_contact_ms=number("last_contact_ms"),
         ineligible=text("ineligible"),
+        client_address=text("client_address"),
     )
 
 

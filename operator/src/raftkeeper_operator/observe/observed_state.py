@@ -22,7 +22,7 @@ class StatefulSet:
 
     name: str
     zone: str
-    """The StatefulSet's zone, or '' in a cluster without zones."""
+    """The StatefulSet's zone, or '' for the observers and in a cluster without zones."""
     uid: str
     resource_version: str
     """Precondition for updates."""
@@ -46,6 +46,8 @@ class StatefulSet:
     """Whether the StatefulSet controller has observed the latest generation."""
     restarted_at: str = ""
     """The template annotation set by `kubectl rollout restart`, or ''."""
+    placement: str = ""
+    """Digest of the observers' placement in the pod template, or '' for voters."""
     creation_error: str = ""
     """Why the controller cannot create a missing pod or claim, such as an admission error, or ''."""
 
@@ -98,6 +100,8 @@ class Pod:
     status_error: str = ""
     """Why the node's status could not be read, or '' if it was."""
     last_crash: Crash | None = None
+    placement: str = ""
+    """Digest of the placement that an observer's pod was created with, or '' for voters."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,6 +249,17 @@ class Certificate:
 
 
 @dataclass(frozen=True, slots=True)
+class ClientAddress:
+    """The address that a pod's member should advertise to clients."""
+
+    pod: str
+    address: str
+    """The host and port, or '' to advertise no address."""
+    pending: str = ""
+    """Why the address is not known yet, or '' if it is."""
+
+
+@dataclass(frozen=True, slots=True)
 class TransferRequest:
     """A pending leadership transfer, requested through the annotation."""
 
@@ -312,6 +327,9 @@ class ObservedState:
     previous: PreviousStatus = field(default_factory=PreviousStatus)
     backed_off: tuple[Backoff, ...] = ()
     """Actions in backoff, which are skipped so that they do not block other work."""
+    client_addresses: tuple[ClientAddress, ...] = ()
+    unusable_credentials: tuple[str, ...] = ()
+    """Problems with the Secrets in spec.auth. A pod that is restarted now would fail to start."""
 
     def stateful_set(self, name: str) -> StatefulSet | None:
         return next(

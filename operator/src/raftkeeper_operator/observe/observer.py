@@ -28,6 +28,8 @@ from raftkeeper_operator.clients.resources import (
 )
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
+from raftkeeper_operator.observe.client_addresses import read_client_addresses
+from raftkeeper_operator.observe.credentials import read_credentials
 from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
 from raftkeeper_operator.observe.fields import (
     Object,
@@ -159,6 +161,12 @@ class Observer:
             raise InvalidSpec(problem)
         cluster = replace(cluster, restore=restore)
         pods = members_of(objects)
+        credentials = await read_credentials(self._kube, cluster)
+        cluster = replace(
+            cluster,
+            existing_pods=frozenset(pods),
+            superuser_fingerprint=credentials.superuser_fingerprint,
+        )
         template = build_pod_template(cluster)
         revisions_config = objects.get(CONFIG_MAPS, cluster.names.revisions_config)
         revisions = read_revisions(revisions_config, template)
@@ -188,9 +196,10 @@ class Observer:
         )
         kube_nodes = await self._infrastructure.kube_nodes()
         zones = kube_nodes.zones(cluster.spec.placement.topology_key)
+        state = await self._state(observation, pods, revisions, kube_nodes)
         return replace(
             observation,
-            state=await self._state(observation, pods, revisions, kube_nodes),
+            state=replace(state, unusable_credentials=credentials.problems),
             without_zones=kube_nodes.known and bool(kube_nodes.nodes) and not zones,
         )
 
@@ -261,6 +270,7 @@ class Observer:
             live_zones=kube_nodes.live_zones(topology),
             transfer_request=read_transfer_request(body, ids),
             previous=read_previous_status(body, names),
+            client_addresses=read_client_addresses(cluster, objects),
         )
 
     async def _stateful_sets(

@@ -1,4 +1,4 @@
-"""Validation of user-provided objects that the spec references: Secrets and the backup to restore.
+"""Validation of user-provided objects that the spec references: TLS Secrets and the backup to restore.
 
 These problems are otherwise hard to diagnose: pods wait indefinitely for a missing Secret, and
 members with an expired or mismatched certificate cannot connect to each other.
@@ -85,7 +85,7 @@ def _covers(names: frozenset[str], host: str) -> bool:
 
 
 def _references(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, ...]]]:
-    tls, digest = cluster.spec.tls, cluster.spec.auth.super_digest
+    tls = cluster.spec.tls
     if tls.peer.secret_name or tls.peer.issuer_ref:
         field = "spec.tls.peer." + ("secretName" if tls.peer.secret_name else "issuerRef")
         yield field, cluster.peer_tls_secret, (*CERTIFICATE, AUTHORITY)
@@ -93,8 +93,6 @@ def _references(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, 
         keys = CERTIFICATE if tls.client.client_auth == "None" else (*CERTIFICATE, AUTHORITY)
         field = "spec.tls.client." + ("secretName" if tls.client.secret_name else "issuerRef")
         yield field, cluster.client_tls_secret, keys
-    if digest is not None:
-        yield "spec.auth.superDigest", digest.name, (digest.key,)
 
 
 async def find_restore(

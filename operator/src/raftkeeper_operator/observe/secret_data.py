@@ -57,7 +57,7 @@ def read_certificates(cluster: ClusterContext, objects: Objects) -> tuple[Certif
     found = [_certificate(names.ca_secret, ca_due)]
     if ca_due != NOW:
         leaf = decode(objects.get(SECRETS, names.tls_secret))
-        due = leaf_due(leaf, authority, names.certificate_names())
+        due = leaf_due(leaf, authority, cluster.certificate_names())
         found.append(_certificate(names.tls_secret, due))
     return tuple(found)
 

@@ -47,6 +47,8 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         version=version,
         zones=tuple(spec.placement.zones),
         leader_zones=tuple(spec.placement.leader_zones),
+        observers=spec.observers.replicas,
+        observer_zones=tuple(spec.observers.placement.zones),
         requires_own_node=spec.placement.node_anti_affinity == "Required",
         paused=spec.paused,
         hibernate=spec.hibernate,
@@ -114,7 +116,7 @@ def _read_member(row: Object, names: Names) -> Member:
     role = str(row.get("role") or "")
     return Member(
         id=int(row.get("id") or 0),
-        role="voter" if role == "follower" else role,
+        role={"follower": "voter", "observer": "learner"}.get(role, role),
         address=names.peer_address(str(row.get("pod") or "")),
         incarnation=str(row.get("incarnation") or ""),
         zone=str(row.get("zone") or ""),

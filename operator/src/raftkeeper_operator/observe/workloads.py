@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM, zone_of_label
+from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM, OBSERVERS, zone_of_label
 from raftkeeper_operator.observe.container_errors import (
     OOM_KILLED,
     container_status,
@@ -53,11 +53,12 @@ def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:
     generation = int(get_field(body, "metadata", "generation") or 0)
     return StatefulSet(
         name=name_of(body),
-        zone=zone or "",
+        zone="" if zone in {None, OBSERVERS} else str(zone),
         uid=uid_of(body),
         resource_version=version_of(body),
         replicas=1 if replicas is None else int(replicas),
         revision=annotation(template, labels.REVISION),
+        placement=annotation(template, labels.PLACEMENT),
         restarted_at=annotation(template, ROLLOUT_RESTART),
         storage_bytes=_size_of(claims.get(DATA_CLAIM)),
         log_bytes=_size_of(claims.get(LOG_CLAIM)),
@@ -108,6 +109,7 @@ def read_pod(
         node_name=node_name,
         zone=zones.get(node_name, ""),
         node=node,
+        placement=annotation(body, labels.PLACEMENT),
     )
 
 

@@ -27,7 +27,7 @@ def with_acceptance_conditions(
     found = [verdict for verdict in verdicts if verdict[0] != C.SPEC_ACCEPTED]
     found.append(_accepted(observation, report))
     secrets = observation.referenced_secrets
-    if problems := secrets.expired or secrets.missing:
+    if problems := secrets.expired or (*secrets.missing, *observation.state.unusable_credentials):
         reason = R.CERTIFICATE_EXPIRED if secrets.expired else R.CERTIFICATE_MISSING
         found = [verdict for verdict in found if verdict[0] != C.CERTIFICATES_VALID]
         found.append((C.CERTIFICATES_VALID.value, "False", reason.value, "; ".join(problems)))
@@ -98,12 +98,13 @@ def ignored_fields(cluster: ClusterContext) -> Iterator[str]:
 
     The API server accepts these combinations, so the status is the only place to report them.
     """
-    client, policy = cluster.spec.services.client, cluster.spec.network_policy
-    if client.load_balancer_source_ranges and client.type != "LoadBalancer":
-        yield (
-            "services.client.loadBalancerSourceRanges: applies only to type LoadBalancer and "
-            f"does not restrict this {client.type} Service; use networkPolicy.clients instead"
-        )
+    services, policy = cluster.spec.services, cluster.spec.network_policy
+    for name, service in (("client", services.client), ("members", services.members)):
+        if service and service.load_balancer_source_ranges and service.type != "LoadBalancer":
+            yield (
+                f"services.{name}.loadBalancerSourceRanges: applies only to type LoadBalancer and "
+                f"does not restrict this {service.type} Service; use networkPolicy.clients instead"
+            )
     for name, sources in (("clients", policy.clients), ("monitoring", policy.monitoring)):
         if sources and not policy.enabled:
             yield (

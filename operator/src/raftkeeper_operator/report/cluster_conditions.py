@@ -77,7 +77,7 @@ def phase_of(facts: Facts) -> str:
         return "Blocked"
     if state.ensemble is None:
         return _phase_without_leader(facts)
-    if set(facts.members_by_slot(state.ensemble)) != set(facts.wanted_slots):
+    if set(facts.members_by_slot(state.ensemble)) != set(facts.all_wanted_slots):
         return "Scaling"
     if not all(facts.healthy(member) for member in state.ensemble.members) and not _rolling(facts):
         return "Repairing"
@@ -200,9 +200,9 @@ def _size(facts: Facts) -> Verdict:
     if ensemble is None:
         return unknown(C.SIZE_ALIGNED, facts)
     occupied = facts.members_by_slot(ensemble)
-    missing = [slot.pod for slot in facts.wanted_slots if slot not in occupied]
-    extra = sorted(slot.pod for slot in occupied if slot not in facts.wanted_slots)
-    learners = [member for member in ensemble.members if not member.votes]
+    missing = [slot.pod for slot in facts.all_wanted_slots if slot not in occupied]
+    extra = sorted(slot.pod for slot in occupied if slot not in facts.all_wanted_slots)
+    learners = facts.learners(ensemble)
     for learner in learners:
         pod = facts.state.pod(learner.pod)
         since_ms = pod.created_ms if pod is not None else 0
@@ -219,6 +219,25 @@ def _size(facts: Facts) -> Verdict:
     if extra:
         return no(C.SIZE_ALIGNED, R.SCALING_DOWN, f"to be removed: {', '.join(extra)}")
     return yes(C.SIZE_ALIGNED, R.SIZE_REACHED, f"{len(ensemble.voters)} voters, matching the spec")
+
+
+def _observers(facts: Facts) -> Verdict:
+    kind, ensemble = C.OBSERVERS_READY, facts.state.ensemble
+    if not facts.observer_slots:
+        return yes(kind, R.ALL_OBSERVERS_HEALTHY, "the spec has no observers")
+    if ensemble is None:
+        return unknown(kind, facts)
+    serving = {member.pod for member in facts.observers(ensemble) if facts.healthy(member)}
+    problems = [
+        f"{slot.pod}: {why_unavailable(facts, slot.pod) or 'it has not caught up yet'}"
+        for slot in facts.observer_slots
+        if slot.pod not in serving
+    ]
+    if problems:
+        return no(kind, R.OBSERVER_UNAVAILABLE, "; ".join(problems))
+    return yes(
+        kind, R.ALL_OBSERVERS_HEALTHY, f"all {facts.desired.observers} observers are serving"
+    )
 
 
 def _upgraded(facts: Facts) -> Verdict:
@@ -357,6 +376,7 @@ def _recovery(facts: Facts) -> Verdict:
 EVALUATED_TYPES = (
     C.FULLY_REPLICATED,
     C.SIZE_ALIGNED,
+    C.OBSERVERS_READY,
     C.UPGRADED,
     C.DISRUPTION_ALLOWED,
     C.ZONE_FAULT_TOLERANT,
@@ -369,6 +389,7 @@ EVALUATED_TYPES = (
 EVALUATORS: tuple[Evaluator, ...] = (
     _replicated,
     _size,
+    _observers,
     _upgraded,
     _disruption,
     _zones,

@@ -71,18 +71,20 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
 def _ensemble(state: ObservedState, ensemble: Ensemble | None, before: Mapping[str, Any]) -> Object:
     """Return the membership fields. Without a leader, keep the last known values to help diagnose the outage."""
     if ensemble is None:
-        kept = ("configIndex", "term", "voters", "learners", "zonesSummary", "zones")
+        kept = ("configIndex", "term", "voters", "learners", "observers", "zonesSummary", "zones")
         found: Object = {key: before.get(key) for key in kept}
         found["members"] = [_last_known_member(row, state) for row in before.get("members") or []]
         return found
     leader = ensemble.member(ensemble.leader_id)
-    zones = _zones(Facts(state), ensemble)
+    facts = Facts(state)
+    zones = _zones(facts, ensemble)
     last_seen = {row.get("id"): row.get("lastSeen") for row in before.get("members") or []}
     return {
         "configIndex": ensemble.config_index,
         "term": ensemble.term,
         "voters": len(ensemble.voters),
-        "learners": len(ensemble.members) - len(ensemble.voters),
+        "learners": len(facts.learners(ensemble)),
+        "observers": len(facts.observers(ensemble)),
         "leader": _leader(leader, ensemble) if leader is not None else None,
         "members": [_member(state, ensemble, member, last_seen) for member in ensemble.members],
         "zones": zones,
@@ -101,6 +103,7 @@ def _member(
     pod = _pod_of(state, member)
     node = pod.node if pod is not None else None
     role = "leader" if member.id == ensemble.leader_id else member.role
+    role = "observer" if Facts(state).is_observer(member) else role
     row: Object = {
         "id": member.id,
         "pod": member.pod,
@@ -137,7 +140,7 @@ def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:
             return "VolumeLost"
         if pod.node.draining:
             return "Retiring"
-    if not member.votes:
+    if member in Facts(state).learners(ensemble):
         return "Joining"
     if not member.active or pod is None or pod.node is None:
         return "Unreachable"
@@ -208,6 +211,8 @@ def _endpoints(observation: Observation) -> Object:
     ports = cluster.client_ports
     hosts = [names.pod_host(member.pod) for member in members if member.votes]
     found: Object = {"members": [f"{host}:{ports[0]}" for host in sorted(hosts)]}
+    if advertised := {member.client_address for member in members} - {""}:
+        found["advertised"] = sorted(advertised)
     if CLIENT_PORT in ports:
         found["client"] = names.connection_string()
     if CLIENT_TLS_PORT in ports:

@@ -12,6 +12,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import PODS, VOLUME_CLAIMS, Resource
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.fields import Object, label, uid_of
 from raftkeeper_operator.observe.observer import Observation
@@ -35,7 +36,7 @@ async def label_members(kube: Kube, observation: Observation) -> None:
             # membership change is committed.
             if ensemble.settled or not votes:
                 wanted[labels.VOTER] = "true" if votes else None
-            wanted[labels.ROLE] = _role(ensemble, member)
+            wanted[labels.ROLE] = _role(Facts(observation.state), ensemble, member)
         changes.append(_label(kube, PODS, observation.objects.get(PODS, pod.name), wanted))
         if node.corruption:
             # One of the volumes may be a replacement that holds none of this member's data.
@@ -52,11 +53,13 @@ async def label_members(kube: Kube, observation: Observation) -> None:
     await asyncio.gather(*changes)
 
 
-def _role(ensemble: Ensemble, member: Member | None) -> str | None:
+def _role(facts: Facts, ensemble: Ensemble, member: Member | None) -> str | None:
     if member is None:
         return None
     if member.id == ensemble.leader_id:
         return "leader"
+    if facts.is_observer(member):
+        return "observer"
     return "follower" if member.votes else member.role
 
 

@@ -24,7 +24,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-3152ce95b3
+  name: zoo-config-a0ff29776d
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -48,6 +48,7 @@ data:
     [client]
     listen = "::"
     port = 2181
+    advertise = false
     connections_max = 16000
     connections_per_address_max = 16000
     linearizable_reads = true
@@ -105,6 +106,15 @@ data:
     [log]
     level = "info"
     format = "json"
+
+    [auth]
+    sasl_users_file = "/etc/raftkeeper/sasl-users/users"
+    kerberos_keytab = "/etc/raftkeeper/keytab/keytab"
+    kerberos_remove_host = true
+    kerberos_remove_realm = false
+    kerberos_name_rules = "DEFAULT"
+    super_user = "admin"
+    required_schemes = ["sasl"]
 
     [four_letter]
     whitelist = ["ruok", "srvr"]
@@ -182,6 +192,48 @@ spec:
   externalTrafficPolicy: Local
   loadBalancerSourceRanges:
   - 192.0.2.0/24
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: zoo-discovery
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: discovery
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+data:
+  connectString: zoo.default.svc.cluster.local:2281
+  host: zoo.default.svc.cluster.local
+  port: '2281'
+  members: zoo-a-0.zoo-members.default.svc.cluster.local:2281,zoo-a-1.zoo-members.default.svc.cluster.local:2281,zoo-b-0.zoo-members.default.svc.cluster.local:2281,zoo-b-1.zoo-members.default.svc.cluster.local:2281,zoo-c-0.zoo-members.default.svc.cluster.local:2281,zoo-observer-0.zoo-members.default.svc.cluster.local:2281
+  clickhouse.xml: |
+    <clickhouse>
+      <zookeeper>
+        <node>
+          <host>zoo.default.svc.cluster.local</host>
+          <port>2281</port>
+          <secure>1</secure>
+        </node>
+      </zookeeper>
+    </clickhouse>
+  hbase-site.xml: |
+    <configuration>
+      <property><name>hbase.zookeeper.quorum</name><value>zoo.default.svc.cluster.local</value></property>
+      <property><name>hbase.zookeeper.property.clientPort</name><value>2281</value></property>
+      <property><name>hbase.zookeeper.property.client.secure</name><value>true</value></property>
+      <property><name>hbase.zookeeper.property.clientCnxnSocket</name><value>org.apache.zookeeper.ClientCnxnSocketNetty</value></property>
+    </configuration>
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -405,6 +457,204 @@ spec:
         summary: the leader of default/zoo changed {{ $value }} times within 15 minutes
         runbook: docs/runbook/no-leader.md
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zoo-a-0
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: member-service
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+  annotations:
+    example.test/host: zoo-a-0.zk.test
+spec:
+  type: NodePort
+  selector:
+    raftkeeper.io/cluster: zoo
+    app.kubernetes.io/component: member
+    statefulset.kubernetes.io/pod-name: zoo-a-0
+  ports:
+  - name: client-tls
+    port: 2281
+    targetPort: client-tls
+    protocol: TCP
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zoo-a-1
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: member-service
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+  annotations:
+    example.test/host: zoo-a-1.zk.test
+spec:
+  type: NodePort
+  selector:
+    raftkeeper.io/cluster: zoo
+    app.kubernetes.io/component: member
+    statefulset.kubernetes.io/pod-name: zoo-a-1
+  ports:
+  - name: client-tls
+    port: 2281
+    targetPort: client-tls
+    protocol: TCP
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zoo-b-0
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: member-service
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+  annotations:
+    example.test/host: zoo-b-0.zk.test
+spec:
+  type: NodePort
+  selector:
+    raftkeeper.io/cluster: zoo
+    app.kubernetes.io/component: member
+    statefulset.kubernetes.io/pod-name: zoo-b-0
+  ports:
+  - name: client-tls
+    port: 2281
+    targetPort: client-tls
+    protocol: TCP
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zoo-b-1
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: member-service
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+  annotations:
+    example.test/host: zoo-b-1.zk.test
+spec:
+  type: NodePort
+  selector:
+    raftkeeper.io/cluster: zoo
+    app.kubernetes.io/component: member
+    statefulset.kubernetes.io/pod-name: zoo-b-1
+  ports:
+  - name: client-tls
+    port: 2281
+    targetPort: client-tls
+    protocol: TCP
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zoo-c-0
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: member-service
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+  annotations:
+    example.test/host: zoo-c-0.zk.test
+spec:
+  type: NodePort
+  selector:
+    raftkeeper.io/cluster: zoo
+    app.kubernetes.io/component: member
+    statefulset.kubernetes.io/pod-name: zoo-c-0
+  ports:
+  - name: client-tls
+    port: 2281
+    targetPort: client-tls
+    protocol: TCP
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zoo-observer-0
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: member-service
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+  annotations:
+    example.test/host: zoo-observer-0.zk.test
+spec:
+  type: NodePort
+  selector:
+    raftkeeper.io/cluster: zoo
+    app.kubernetes.io/component: member
+    statefulset.kubernetes.io/pod-name: zoo-observer-0
+  ports:
+  - name: client-tls
+    port: 2281
+    targetPort: client-tls
+    protocol: TCP
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -452,7 +702,7 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: fb8cc78ec6
+        raftkeeper.io/revision: aae8fe428f
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -476,6 +726,11 @@ spec:
                 matchLabels:
                   raftkeeper.io/cluster: zoo
                   app.kubernetes.io/component: member
+                matchExpressions:
+                - key: raftkeeper.io/zone
+                  operator: NotIn
+                  values:
+                  - observer
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
@@ -607,6 +862,12 @@ spec:
         - name: peer-tls
           mountPath: /etc/raftkeeper/peer-tls
           readOnly: true
+        - name: sasl-users
+          mountPath: /etc/raftkeeper/sasl-users
+          readOnly: true
+        - name: keytab
+          mountPath: /etc/raftkeeper/keytab
+          readOnly: true
         - name: client-tls
           mountPath: /etc/raftkeeper/client-tls
           readOnly: true
@@ -618,7 +879,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-3152ce95b3
+          name: zoo-config-a0ff29776d
           defaultMode: 292
       - name: admin
         secret:
@@ -632,6 +893,20 @@ spec:
         secret:
           secretName: client-cert
           defaultMode: 288
+      - name: sasl-users
+        secret:
+          secretName: sasl
+          defaultMode: 288
+          items:
+          - key: users
+            path: users
+      - name: keytab
+        secret:
+          secretName: sasl
+          defaultMode: 288
+          items:
+          - key: keytab
+            path: keytab
       tolerations:
       - key: dedicated
         operator: Exists

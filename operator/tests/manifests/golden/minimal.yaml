@@ -22,7 +22,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-3e8826286c
+  name: zoo-config-64d071598e
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -46,6 +46,7 @@ data:
     [client]
     listen = "::"
     port = 2181
+    advertise = false
     connections_max = 16000
     connections_per_address_max = 16000
     linearizable_reads = false
@@ -165,6 +166,45 @@ spec:
     targetPort: client
     protocol: TCP
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: zoo-discovery
+  namespace: default
+  labels:
+    app.kubernetes.io/name: raftkeeper
+    app.kubernetes.io/instance: zoo
+    app.kubernetes.io/managed-by: raftkeeper-operator
+    raftkeeper.io/cluster: zoo
+    raftkeeper.io/cluster-uid: 0f0e0d0c
+    app.kubernetes.io/component: discovery
+  ownerReferences:
+  - apiVersion: raftkeeper.io/v1
+    kind: RaftKeeperCluster
+    name: zoo
+    uid: 0f0e0d0c
+    controller: true
+    blockOwnerDeletion: true
+data:
+  connectString: zoo.default.svc.cluster.local:2181
+  host: zoo.default.svc.cluster.local
+  port: '2181'
+  members: zoo-0.zoo-members.default.svc.cluster.local:2181,zoo-1.zoo-members.default.svc.cluster.local:2181,zoo-2.zoo-members.default.svc.cluster.local:2181
+  clickhouse.xml: |
+    <clickhouse>
+      <zookeeper>
+        <node>
+          <host>zoo.default.svc.cluster.local</host>
+          <port>2181</port>
+        </node>
+      </zookeeper>
+    </clickhouse>
+  hbase-site.xml: |
+    <configuration>
+      <property><name>hbase.zookeeper.quorum</name><value>zoo.default.svc.cluster.local</value></property>
+      <property><name>hbase.zookeeper.property.clientPort</name><value>2181</value></property>
+    </configuration>
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -211,7 +251,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 69e3c917e3
+        raftkeeper.io/revision: 3d7e7c097d
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -233,6 +273,11 @@ spec:
               matchLabels:
                 raftkeeper.io/cluster: zoo
                 app.kubernetes.io/component: member
+              matchExpressions:
+              - key: raftkeeper.io/zone
+                operator: NotIn
+                values:
+                - observer
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
@@ -241,6 +286,11 @@ spec:
           matchLabels:
             raftkeeper.io/cluster: zoo
             app.kubernetes.io/component: member
+          matchExpressions:
+          - key: raftkeeper.io/zone
+            operator: NotIn
+            values:
+            - observer
         nodeTaintsPolicy: Honor
       containers:
       - name: raftkeeper
@@ -359,7 +409,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-3e8826286c
+          name: zoo-config-64d071598e
           defaultMode: 292
       - name: admin
         secret:

@@ -45,7 +45,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 69e3c917e3
+        raftkeeper.io/revision: 3d7e7c097d
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -67,6 +67,11 @@ spec:
               matchLabels:
                 raftkeeper.io/cluster: zoo
                 app.kubernetes.io/component: member
+              matchExpressions:
+              - key: raftkeeper.io/zone
+                operator: NotIn
+                values:
+                - observer
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
@@ -75,6 +80,11 @@ spec:
           matchLabels:
             raftkeeper.io/cluster: zoo
             app.kubernetes.io/component: member
+          matchExpressions:
+          - key: raftkeeper.io/zone
+            operator: NotIn
+            values:
+            - observer
         nodeTaintsPolicy: Honor
       containers:
       - name: raftkeeper
@@ -193,7 +203,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-3e8826286c
+          name: zoo-config-64d071598e
           defaultMode: 292
       - name: admin
         secret:

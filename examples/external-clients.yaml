@@ -1,0 +1,15 @@
+# A Service for each member, for clients outside Kubernetes. Use type LoadBalancer where it is available.
+#
+# Get the connection string with:
+#   kubectl get rk exposed -o jsonpath='{.status.endpoints.advertised}'
+#
+# Any client that can reach the nodes can connect. Combine this with tls.yaml or authentication.yaml.
+apiVersion: raftkeeper.io/v1
+kind: RaftKeeperCluster
+metadata:
+  name: exposed
+spec:
+  replicas: 3
+  services:
+    members:
+      type: NodePort

@@ -1,0 +1,21 @@
+# RaftKeeper for a Kerberized HBase. First create the principal and store its keytab in a Secret:
+#
+#   kadmin addprinc -randkey zookeeper/kerberized.NAMESPACE.svc.cluster.local
+#   kadmin ktadd -k zookeeper.keytab zookeeper/kerberized.NAMESPACE.svc.cluster.local
+#   kubectl create secret generic hbase-keeper-keytab --from-file=keytab=zookeeper.keytab
+apiVersion: raftkeeper.io/v1
+kind: RaftKeeperCluster
+metadata:
+  name: kerberized
+spec:
+  replicas: 3
+  keeper:
+    maxSessionTimeout: 2m
+  auth:
+    sasl:
+      kerberos:
+        keytab: {name: hbase-keeper-keytab, key: keytab}
+        # All HBase servers then share the identity `hbase`, which their ACLs require.
+        removeHost: true
+        removeRealm: true
+    requireSasl: true

@@ -1,0 +1,42 @@
+"""The rule that keeps the addresses in /zookeeper/config in line with spec.services.advertise."""
+
+from collections.abc import Iterator
+
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import Plan, SetClientAddress, act, wait
+from raftkeeper_operator.observe.ensemble import Ensemble
+
+
+def advertise_client_addresses(facts: Facts) -> Plan | None:
+    """Update a member's client address, or report an address that Kubernetes has not assigned yet."""
+    ensemble = facts.settled
+    if ensemble is None:
+        return None
+    if plan := facts.first_possible(_updates(facts, ensemble)):
+        return plan
+    pending = [
+        wanted.pending
+        for wanted in facts.state.client_addresses
+        if wanted.pending and ensemble.at(wanted.pod)
+    ]
+    if pending:
+        return wait("AddressPending", f"cannot advertise an address: {pending[0]}", *pending)
+    return None
+
+
+def _updates(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
+    for wanted in facts.state.client_addresses:
+        for member in filter(facts.is_ours, ensemble.at(wanted.pod)):
+            current = member.client_address
+            is_pod_name = current.rpartition(":")[0] == member.address.rpartition(":")[0]
+            # While the address is pending, the last one is likely to work, unless it is a name
+            # that external clients cannot resolve.
+            if current == wanted.address or (wanted.pending and not is_pod_name):
+                continue
+            yield act(
+                SetClientAddress(member.id, wanted.address, ensemble.config_index),
+                "AdvertisingAddress",
+                f"advertising {wanted.address or 'no address'} to clients for member "
+                f"{member.id} ({member.pod})",
+                member.pod,
+            )

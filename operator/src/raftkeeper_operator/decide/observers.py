@@ -1,0 +1,142 @@
+"""Rules that scale, repair and restart observers.
+
+An observer is a Raft learner in the StatefulSet `<cluster>-observer`. No write depends on it, which
+has two consequences:
+
+-   It never delays work on the voters. It may be down for weeks, so the rules for voters ignore
+    it, and a rollout reaches it only after the new revision has proven itself on all voters.
+-   Its disk holds nothing unique. A broken observer is removed immediately, and its slot is then
+    filled like any other.
+
+Observers do serve clients, so a healthy one is drained before removal, and is restarted only while
+the others are healthy.
+"""
+
+from collections.abc import Iterator
+
+from raftkeeper_operator.decide.apply_objects import missing_prerequisite
+from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.learners import why_disk_unusable
+from raftkeeper_operator.decide.plan import EvictPod, Plan, RemoveMember, act, wait
+from raftkeeper_operator.decide.scale import drain_and_remove, grow
+from raftkeeper_operator.decide.target_template import healthy_ms, target_revision
+from raftkeeper_operator.observe.desired_state import Strategy
+from raftkeeper_operator.observe.ensemble import Ensemble, Member
+from raftkeeper_operator.observe.observed_state import Pod
+
+
+def remove_observers(facts: Facts) -> Plan | None:
+    """Remove an observer that cannot return with its disk, or else the last surplus one."""
+    ensemble = facts.settled
+    if ensemble is None:
+        return None
+    if plan := facts.first_possible(_removals_of_broken(facts, ensemble)):
+        return plan
+    observers = facts.observers(ensemble)
+    if observers and (slot := Slot.of(observers[-1].pod)) not in facts.observer_slots:
+        return drain_and_remove(facts, ensemble, slot, observers[-1])
+    return None
+
+
+def _removals_of_broken(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
+    for observer in facts.observers(ensemble):
+        if why := _why_broken(facts, observer):
+            yield act(
+                RemoveMember(observer.id, ensemble.config_index),
+                "RemovingLostMember",
+                f"removing observer {observer.id} of {observer.pod}: {why}",
+                observer.pod,
+            )
+
+
+def _why_broken(facts: Facts, observer: Member) -> str:
+    # If the observer is in contact with the leader, our observation of its pod is stale.
+    if observer.active:
+        return ""
+    slot, allowed = Slot.of(observer.pod), facts.desired.observer_zones
+    pod = facts.pod_at(slot)
+    for volume in facts.volumes_at(slot):
+        if pod and pod.unschedulable and allowed and volume.zone not in {"", *allowed}:
+            return f"its volume is in zone {volume.zone}, outside observers.placement.zones"
+    return why_disk_unusable(facts, slot, observer)
+
+
+def add_observers(facts: Facts) -> Plan | None:
+    """Fill a missing observer slot. Only one observer catches up at a time, to limit the leader's load."""
+    ensemble = facts.settled
+    if ensemble is None:
+        return None
+    occupied = facts.members_by_slot(ensemble)
+    missing = [slot for slot in facts.observer_slots if slot not in occupied]
+    if not missing:
+        return None
+    for observer in facts.observers(ensemble):
+        if observer.active and not observer.caught_up:
+            return wait(
+                "LearnerCatchingUp",
+                f"observer {observer.id} of {observer.pod} is catching up: "
+                f"at index {observer.match_index} of {ensemble.commit_index}",
+                f"{observer.pod} must catch up",
+                target=observer.pod,
+                recheck_ms=1_000,
+            )
+    return grow(facts, ensemble, occupied, missing)
+
+
+def restart_observers(facts: Facts) -> Plan | None:
+    """Restart an observer whose revision or placement is outdated, starting with those that are not serving."""
+    stateful_set, target = facts.state.stateful_set(facts.observer_set), target_revision(facts)
+    if stateful_set is None or stateful_set.revision != target or not stateful_set.current:
+        return None
+    pods = [pod for slot in facts.observer_slots if (pod := facts.pod_at(slot)) is not None]
+    outdated = [
+        pod
+        for pod in reversed(pods)
+        if (pod.revision, pod.placement) != (target, stateful_set.placement) and not pod.terminating
+    ]
+    if not outdated:
+        return None
+    if facts.desired.strategy is not Strategy.AUTO:
+        names = ", ".join(pod.name for pod in outdated)
+        return wait(
+            "UpgradePaused",
+            f"{names} are outdated, and upgrade.strategy is {facts.desired.strategy}",
+        )
+    if why := missing_prerequisite(facts):
+        return wait("ObjectMissing", f"rollout is blocked: {why}")
+    if facts.state.ensemble is None or facts.state.revisions.good != target:
+        return None
+    pod = min(outdated, key=lambda pod: pod.ready)
+    if any(member.votes for member in facts.state.ensemble.at(pod.name)):
+        return None  # promoted manually, and about to be removed as a surplus voter
+    if pod.ready and (unsettled := _unsettled(facts, facts.state.ensemble, pod)):
+        return wait(
+            "WaitingForPod",
+            f"observer {pod.name} is outdated, but {unsettled} must be healthy for "
+            f"{facts.desired.min_healthy_ms // 1000}s first",
+            f"{unsettled} must be healthy",
+            target=unsettled,
+            recheck_ms=1_000,
+        )
+    return act(
+        EvictPod(pod.name, pod.uid),
+        "RestartingPod",
+        f"restarting observer {pod.name} with the new template",
+        pod.name,
+    )
+
+
+def _unsettled(facts: Facts, ensemble: Ensemble, restarting: Pod) -> str:
+    """Return the name of another observer's pod that has not been healthy for `minHealthySeconds`, or ''."""
+    for slot in facts.observer_slots:
+        pod = facts.pod_at(slot)
+        if pod is restarting:
+            continue
+        if pod is None:
+            # A pod that does not exist yet matters only if it is being recreated.
+            stateful_set = facts.state.stateful_set(slot.stateful_set)
+            if ensemble.at(slot.pod) or (stateful_set and slot.ordinal < stateful_set.replicas):
+                return slot.pod
+        elif healthy_ms(facts, pod) < facts.desired.min_healthy_ms:
+            return slot.pod
+    return ""

@@ -1,0 +1,85 @@
+"""Validation of the Secrets in spec.auth.
+
+A running node keeps its last valid users file, but does not start with an invalid one. A mistake in
+a Secret is therefore harmless until the next restart, and must be reported before it.
+"""
+
+import base64
+import hmac
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from raftkeeper_operator.api.security import AuthSpec, SecretReference
+from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.clients.resources import SECRETS
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.node_config import DIGEST_CHARACTERS
+from raftkeeper_operator.observe.fields import get_field, uid_of
+
+KEYTAB_MAGIC: Final = (b"\x05\x01", b"\x05\x02")
+SUPER_DIGEST: Final = re.compile(rb"[^:]+:[A-Za-z0-9+/]{27,}={0,2}")
+"""A user name and a Base64 hash of at least the length of SHA-1."""
+SUPER_DIGEST_FIELD: Final = "spec.auth.superDigest"
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """The state of the Secrets in spec.auth."""
+
+    problems: tuple[str, ...] = ()
+    """A message for each unusable Secret. Messages never quote its contents."""
+    superuser_fingerprint: str = ""
+
+
+async def read_credentials(kube: Kube, cluster: ClusterContext) -> Credentials:
+    """Check each Secret in spec.auth, with one request each."""
+    problems, fingerprint = [], ""
+    for field, reference, check in _references(cluster.spec.auth):
+        secret = await kube.get(SECRETS, cluster.namespace, reference.name)
+        where = f"Secret {reference.name} ({field})"
+        if secret is None:
+            problems.append(f"{where} does not exist")
+        elif not (value := base64.b64decode(get_field(secret, "data", reference.key) or "")):
+            problems.append(f"{where} is missing {reference.key}")
+        elif problem := check(value):
+            problems.append(f"{where}: {reference.key} {problem}")
+        elif field == SUPER_DIGEST_FIELD:
+            # The fingerprint is visible on pods. With the Secret's UID as the key, guessing the
+            # password from it requires access to the Secret.
+            fingerprint = hmac.new(uid_of(secret).encode(), value, "sha256").hexdigest()
+    return Credentials(tuple(problems), fingerprint[:DIGEST_CHARACTERS])
+
+
+def _references(auth: AuthSpec) -> Iterator[tuple[str, SecretReference, Callable[[bytes], str]]]:
+    if auth.super_digest is not None:
+        yield SUPER_DIGEST_FIELD, auth.super_digest, _check_super_digest
+    if auth.sasl.digest is not None:
+        yield "spec.auth.sasl.digest.users", auth.sasl.digest.users, _check_users
+    if auth.sasl.kerberos is not None:
+        yield "spec.auth.sasl.kerberos.keytab", auth.sasl.kerberos.keytab, _check_keytab
+
+
+def _check_super_digest(value: bytes) -> str:
+    if SUPER_DIGEST.fullmatch(value):
+        return ""
+    return "must have the form user:base64(sha1(user:password)), without a trailing newline"
+
+
+def _check_users(value: bytes) -> str:
+    try:
+        lines = value.decode().splitlines()
+    except UnicodeDecodeError:
+        return "is not valid UTF-8"
+    for number, line in enumerate(lines, 1):
+        user, _, password = line.partition(":")
+        if line.strip() and not (user and password):
+            return f"must have the form user:password in line {number}"
+    return ""
+
+
+def _check_keytab(value: bytes) -> str:
+    if value.startswith(KEYTAB_MAGIC):
+        return ""
+    return "is not a keytab; create the Secret from the binary file with --from-file"

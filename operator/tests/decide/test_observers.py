@@ -1,0 +1,81 @@
+"""Tests for decisions about observers that the model does not reach."""
+
+from dataclasses import replace
+
+from tests.decide.states import (
+    add_member,
+    add_pod,
+    add_volume,
+    break_pod,
+    change_ensemble,
+    change_member,
+    change_node,
+    change_pod,
+    drop_volume,
+    healthy_cluster,
+    leaderless,
+    make_member,
+    make_node,
+    make_pod,
+    make_stateful_set,
+    make_volume,
+    want,
+    without_budget,
+)
+
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import DrainMember, RemoveMember, TransferLeadership
+from raftkeeper_operator.decide.quorum import majority_is_lost
+from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.observe.observed_state import ObservedState
+
+POD = "x-observer-0"
+
+
+def with_observer() -> ObservedState:
+    """Return a healthy cluster in which member 4 is an observer."""
+    state = want(healthy_cluster(), observers=1)
+    state = replace(
+        state, stateful_sets=(*state.stateful_sets, make_stateful_set("x-observer", 1, zone=""))
+    )
+    state = add_volume(add_pod(state, make_pod(POD, make_node(4))), make_volume(POD, 4))
+    return add_member(state, make_member(4, POD, "learner"))
+
+
+def test_caught_up_observer_is_not_promoted() -> None:
+    assert decide(with_observer()).idle
+
+
+def test_surplus_observer_is_drained_before_it_is_removed() -> None:
+    state = want(with_observer(), observers=0)
+    assert decide(state).action == DrainMember(POD, f"uid-{POD}", 4)
+    state = change_node(change_pod(state, POD, ready=False), POD, draining=True, clients=2)
+    assert decide(state).reason == "DrainingClients"
+    assert decide(change_node(state, POD, clients=0)).action == RemoveMember(4, 7)
+
+
+def test_manually_promoted_observer_is_removed_as_a_surplus_voter() -> None:
+    state = without_budget(change_member(with_observer(), 4, role="voter"))
+    assert decide(state).action == DrainMember(POD, f"uid-{POD}", 4)
+    state = change_node(change_pod(state, POD, ready=False), POD, draining=True)
+    assert decide(state).action == RemoveMember(4, 7)
+
+
+def test_observer_that_leads_gives_up_leadership_before_anything_else() -> None:
+    """A learner leads briefly if it blocks an election (see `may_campaign` in the Raft core)."""
+    state = change_member(change_member(with_observer(), 1, role="voter"), 4, role="leader")
+    action = decide(without_budget(change_ensemble(state, leader_id=4))).action
+    assert isinstance(action, TransferLeadership)
+    assert action.leaving == 4
+
+
+def test_observer_with_the_newest_log_does_not_count_as_a_candidate() -> None:
+    """The only remaining voter's log lacks the entry that made it the sole voter."""
+    state = with_observer()
+    assert state.ensemble is not None
+    members = state.ensemble.members
+    state = change_node(state, "x-0", config=members, last_index=5)
+    state = change_node(state, POD, config=(members[0], members[3]), last_index=9)
+    for pod in ("x-1", "x-2"):
+        state = drop_volume(break_pod(state, pod), f"data-{pod}")
+    assert majority_is_lost(Facts(leaderless(state)))

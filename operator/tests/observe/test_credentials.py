@@ -1,0 +1,47 @@
+"""Tests for validating the Secrets in spec.auth."""
+
+import pytest
+from tests.fake_api.server import FakeApi
+from tests.manifests.clusters import make_cluster
+from tests.observe.test_referenced_objects import put_secret
+
+from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.observe.credentials import read_credentials
+
+CLUSTER = make_cluster(
+    {
+        "auth": {
+            "superDigest": {"name": "auth", "key": "digest"},
+            "sasl": {
+                "digest": {"users": {"name": "auth", "key": "users"}},
+                "kerberos": {"keytab": {"name": "auth", "key": "keytab"}},
+            },
+        }
+    }
+)
+VALID = {"digest": f"super:{'A' * 27}=", "users": "a:b\n\nc:d:e\n", "keytab": "\x05\x02keys"}
+
+
+async def test_missing_secret_is_reported_for_each_field(kube: Kube) -> None:
+    problems = (await read_credentials(kube, CLUSTER)).problems
+    assert len(problems) == 3
+    assert problems[0] == "Secret auth (spec.auth.superDigest) does not exist"
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "message"),
+    [
+        ("users", "", "is missing users"),
+        ("users", "a:b\nhunter2\n", "users must have the form user:password in line 2"),
+        ("digest", "super:hunter2", "digest must have the form user:base64"),
+        ("digest", VALID["digest"] + "\n", "without a trailing newline"),
+        ("keytab", "hunter2", "keytab is not a keytab"),
+    ],
+)
+async def test_invalid_value_is_reported_without_quoting_it(
+    api: FakeApi, kube: Kube, key: str, value: str, message: str
+) -> None:
+    put_secret(api, "auth", **(VALID | {key: value}))
+    (problem,) = (await read_credentials(kube, CLUSTER)).problems
+    assert message in problem
+    assert "hunter2" not in problem
