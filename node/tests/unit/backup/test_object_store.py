@@ -3,15 +3,12 @@
 import json
 import os
 import socket
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from datetime import timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 import trustme
+from tests.unit.backup.http_stub import Request, http_stub
 from tests.unit.backup.s3_server import BUCKET, S3Server, run_s3_server, set_environment
 
 from raftkeeper.backup import object_store
@@ -31,37 +28,6 @@ def _small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def ignore_progress(_done: int, _total: int) -> None:
     pass
-
-
-@contextmanager
-def http_stub(respond: Callable[[str], tuple[int, bytes]]) -> Iterator[tuple[str, list[str]]]:
-    """Serve `respond(request_line)`, and yield the server's URL and the request lines received."""
-    requests: list[str] = []
-
-    class Handler(BaseHTTPRequestHandler):
-        def handle_request(self) -> None:
-            self.rfile.read(int(self.headers.get("Content-Length", "0")))
-            requests.append(self.requestline)
-            status, body = respond(self.requestline)
-            self.send_response(status)
-            self.send_header("Content-Length", str(len(body)))
-            self.send_header("ETag", '"etag"')
-            self.end_headers()
-            self.wfile.write(body)
-
-        do_GET = do_PUT = do_POST = do_DELETE = handle_request  # noqa: N815
-
-        def log_message(self, *_: object) -> None:
-            pass
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}", requests
-        finally:
-            server.shutdown()
-            thread.join()
 
 
 @pytest.mark.usefixtures("s3")
@@ -99,10 +65,10 @@ def test_large_file_is_transferred_in_parts(s3: S3Server, tmp_path: Path) -> Non
 def test_failed_multipart_upload_is_aborted(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, failing_part: int
 ) -> None:
-    def respond(request: str) -> tuple[int, bytes]:
-        if request.startswith("POST"):
+    def respond(request: Request) -> tuple[int, bytes]:
+        if request.line.startswith("POST"):
             return 200, b"<Result><UploadId>upload</UploadId></Result>"
-        return (403 if f"partNumber={failing_part}" in request else 200), b""
+        return (403 if f"partNumber={failing_part}" in request.line else 200), b""
 
     file = tmp_path / "file"
     file.write_bytes(bytes(3 * PART_BYTES + 1))
@@ -110,7 +76,7 @@ def test_failed_multipart_upload_is_aborted(
         set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
         with pytest.raises(ObjectStoreError, match=r"cannot upload s3://backups/large: .*403"):
             Bucket("s3", BUCKET).upload("large", file, ignore_progress)
-    assert any(request.startswith("DELETE /backups/large?uploadId=") for request in requests)
+    assert any(request.line.startswith("DELETE /backups/large?uploadId=") for request in requests)
 
 
 def test_listing_spans_pages(s3: S3Server) -> None:
@@ -165,7 +131,7 @@ def test_credentials_come_from_instance_metadata(
 ) -> None:
     credentials = {"AccessKeyId": "key", "SecretAccessKey": "secret", "Token": "token"}
     body = json.dumps({**credentials, "Expiration": "2999-01-01T00:00:00Z"}).encode()
-    with http_stub(lambda line: (200, body if "/role " in line else b"role")) as (url, _):
+    with http_stub(lambda asked: (200, body if "/role " in asked.line else b"role")) as (url, _):
         set_environment(
             monkeypatch, {"AWS_ENDPOINT_URL": s3.endpoint, "AWS_METADATA_ENDPOINT": url}
         )
@@ -217,4 +183,4 @@ def test_gcs_and_azure_use_their_own_variables(
         }
         set_environment(monkeypatch, variables)
         assert Bucket(scheme, BUCKET).get("a") is None
-    assert requests == ["GET /backups/a HTTP/1.1"]
+    assert [request.line for request in requests] == ["GET /backups/a HTTP/1.1"]
