@@ -58,3 +58,15 @@ async def test_cluster_is_recovered_after_its_domain_has_changed(world: World) -
     assert [row.address.partition(".svc.")[2] for row in world.keepers.rows] == [
         "new.test:2888"
     ] * 3
+
+
+async def test_claim_without_labels_is_adopted_if_it_holds_a_member(world: World) -> None:
+    await world.settle("")
+    claim = world.controllers.of("persistentvolumeclaims")["data-zoo-1"]
+    claim["metadata"]["labels"] = {}
+    await world.settle("")
+    adopted = world.controllers.of("persistentvolumeclaims")["data-zoo-1"]["metadata"]
+    assert (adopted["uid"], adopted["labels"]["raftkeeper.io/cluster"]) == (
+        claim["metadata"]["uid"],
+        "zoo",
+    )

@@ -47,13 +47,17 @@ async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
 
 
 async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
-    """Label a claim with this cluster's UID and clear its retirement."""
+    """Label a claim with this cluster's name and UID, and clear its retirement."""
     await _patch(
         context,
         action.volume,
         action.uid,
         {
-            "labels": {labels.CLUSTER_UID: context.observation.cluster.uid, labels.RETIRED: None},
+            "labels": {
+                labels.CLUSTER: context.observation.cluster.name,
+                labels.CLUSTER_UID: context.observation.cluster.uid,
+                labels.RETIRED: None,
+            },
             "annotations": {labels.RETIRED_AT: None, labels.DELETE_AFTER: None},
         },
     )

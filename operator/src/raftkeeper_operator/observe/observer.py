@@ -13,7 +13,7 @@ import pydantic
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
-from raftkeeper_operator.api.names import ADMIN_PORT, MEMBER_COMPONENT
+from raftkeeper_operator.api.names import ADMIN_PORT, DATA_CLAIM, LOG_CLAIM, MEMBER_COMPONENT
 from raftkeeper_operator.clients.keeper import KeeperAccess, KeeperClient
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import (
@@ -260,7 +260,7 @@ class Observer:
             deleting=is_deleting(body),
             stateful_sets=await self._stateful_sets(observation, pods),
             pods=_pods(observation, pods, zones, kube_nodes.states()),
-            volumes=await self._volumes(cluster, objects),
+            volumes=await self._volumes(observation),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
@@ -288,8 +288,21 @@ class Observer:
             found.append(stateful_set)
         return tuple(found)
 
-    async def _volumes(self, cluster: ClusterContext, objects: Objects) -> tuple[Volume, ...]:
+    async def _unlabeled_claims(self, observation: Observation) -> list[Object]:
+        """Return claims that hold a member's data but lack the cluster label, as after a manual restore."""
+        cluster, listed = observation.cluster, observation.objects.of(VOLUME_CLAIMS)
+        kinds = (DATA_CLAIM, LOG_CLAIM) if cluster.spec.storage.log else (DATA_CLAIM,)
+        members = [pod for pod, node in observation.responses.nodes.items() if node.member_id]
+        names = [
+            name for pod in members for kind in kinds if (name := f"{kind}-{pod}") not in listed
+        ]
+        found = [await self._kube.get(VOLUME_CLAIMS, cluster.namespace, name) for name in names]
+        return [claim for claim in found if claim is not None]
+
+    async def _volumes(self, observation: Observation) -> tuple[Volume, ...]:
+        cluster, objects = observation.cluster, observation.objects
         claims = [claim for claim in objects.of(VOLUME_CLAIMS).values() if is_member_claim(claim)]
+        claims += await self._unlabeled_claims(observation)
         storage = await self._infrastructure.storage(claims)
         topology = cluster.spec.placement.topology_key
         uid, now_ms, before = cluster.uid, self._clock_ms(), self._losses.get(cluster.uid, {})
