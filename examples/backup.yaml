@@ -1,6 +1,7 @@
 # Back up to S3 every night at 03:00 UTC, and keep the last 14 backups.
 # The Secret s3-credentials must contain AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
-# To use an IAM role instead, omit credentialsSecret and bind the role to the ServiceAccount zoo.
+# To avoid static keys, see backup-workload-identity.yaml.
+# This file needs the cluster from raftkeepercluster.yaml, and a PersistentVolumeClaim named backups.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperBackupSchedule
 metadata:

@@ -1,13 +1,22 @@
 """Tests of backup, restore and backup schedules."""
 
+from e2e.apps import s3
 from e2e.framework.api import Api
-from e2e.framework.backups import BACKUPS, data_size_of, kind_of, make_backup, wait_for_backup
+from e2e.framework.backups import (
+    BACKUPS,
+    VOLUME,
+    data_size_of,
+    kind_of,
+    make_backup,
+    make_claim,
+    wait_for_backup,
+)
 from e2e.framework.ensemble import Ensemble
 from e2e.framework.images import NODE_IMAGE
+from e2e.framework.provider import Provider
 from e2e.load import Load
 
 SCHEDULES = "raftkeeperbackupschedules"
-DESTINATION = {"volume": {"claimName": "backups", "path": "zoo"}}
 
 
 def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, api: Api) -> None:
@@ -20,8 +29,8 @@ def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, a
     assert before["znode_count"] > 400, before
     later = Load(api, ensemble.namespace, "later")
     later.start(ensemble.host, NODE_IMAGE)
-    _make_claim(api, ensemble.namespace)
-    make_backup(ensemble, "once", DESTINATION)
+    make_claim(api, ensemble.namespace)
+    make_backup(ensemble, "once", VOLUME)
     status = wait_for_backup(ensemble, "once")
     assert status["phase"] == "Succeeded", status
     assert status["znodes"] >= before["znode_count"], status
@@ -33,6 +42,9 @@ def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, a
     other.apply(bootstrap={"restore": {"backupName": "once"}})
     other.wait_settled(3, timeout_s=300)
     assert other.status()["clusterId"] != ensemble.status()["clusterId"]
+    assert len({pod["spec"]["nodeName"] for pod in other.pods()}) == 3
+    volumes = [volume["name"] for pod in other.pods() for volume in pod["spec"]["volumes"]]
+    assert "backups" not in volumes, "the backup's claim was not released"
     print(load.finish(other.addresses()))
     later.wait_for_progress()
     report = later.finish(ensemble.addresses())
@@ -40,14 +52,36 @@ def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, a
     print(report)
 
 
+def test_backup_and_restore_use_the_workload_identity(
+    ensemble: Ensemble, load: Load, api: Api, provider: Provider
+) -> None:
+    provider.load_image(s3.image())
+    store = s3.ObjectStore(api, ensemble.namespace)
+    store.start()
+    identity = store.start_identity_agent(service_account="zoo")
+    ensemble.apply(replicas=1, podTemplate=identity)
+    ensemble.wait_settled(1)
+    load.start(ensemble.host, NODE_IMAGE)
+    load.finish(ensemble.addresses())
+    make_backup(ensemble, "keyless", store.destination("zoo", secret=None))
+    status = wait_for_backup(ensemble, "keyless")
+    assert status["phase"] == "Succeeded", status
+    other = Ensemble(api, ensemble.namespace, "other", NODE_IMAGE)
+    other.apply(replicas=1, podTemplate=identity, bootstrap={"restore": {"backupName": "keyless"}})
+    other.wait_for_message("Ready", f"no role for system:serviceaccount:{other.namespace}:other")
+    other.change(serviceAccount={"name": "zoo"})
+    other.wait_settled(1)
+    print(load.finish(other.addresses()))
+
+
 def test_schedule_creates_backups_and_applies_retention(ensemble: Ensemble, api: Api) -> None:
     ensemble.apply(replicas=1)
     ensemble.wait_settled(1)
-    _make_claim(api, ensemble.namespace)
+    make_claim(api, ensemble.namespace)
     spec = {
         "cluster": ensemble.name,
         "schedule": "* * * * *",
-        "destination": DESTINATION,
+        "destination": VOLUME,
         "retention": {"keepLast": 1},
     }
     body = {**kind_of("Schedule"), "metadata": {"name": "often"}, "spec": spec}
@@ -69,14 +103,3 @@ def test_schedule_creates_backups_and_applies_retention(ensemble: Ensemble, api:
     ensemble.wait("the older backup to be deleted", one_is_left, timeout_s=180)
     status = api.get(SCHEDULES, ensemble.namespace, "often")["status"]
     assert status["lastSuccessfulAt"]
-
-
-def _make_claim(api: Api, namespace: str) -> None:
-    body = {
-        "metadata": {"name": "backups"},
-        "spec": {
-            "accessModes": ["ReadWriteOnce"],
-            "resources": {"requests": {"storage": "1Gi"}},
-        },
-    }
-    api.create("persistentvolumeclaims", namespace, body)

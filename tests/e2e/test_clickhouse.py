@@ -2,7 +2,7 @@
 
 from e2e.apps.clickhouse import ClickHouse, Inserter, image
 from e2e.framework.api import Api
-from e2e.framework.ensemble import Ensemble, image_of, is_ready
+from e2e.framework.ensemble import SHARED_NODES, Ensemble, image_of, is_ready
 from e2e.framework.provider import Provider
 
 ROLLOUT_TIMEOUT_S = 300
@@ -13,7 +13,7 @@ def test_clickhouse_inserts_while_the_ensemble_is_scaled_and_upgraded(
 ) -> None:
     """Both replicas must contain every accepted batch exactly once."""
     provider.load_image(image())
-    ensemble.apply()
+    ensemble.apply(placement=SHARED_NODES)
     ensemble.wait_settled(3)
     server = ClickHouse(api, ensemble.namespace)
     server.start(ensemble.host)

@@ -3,7 +3,14 @@
 import threading
 
 from e2e.framework.api import Api, Object
-from e2e.framework.ensemble import AvailabilityWatch, Ensemble, image_of, is_ready, name_of
+from e2e.framework.ensemble import (
+    SHARED_NODES,
+    AvailabilityWatch,
+    Ensemble,
+    image_of,
+    is_ready,
+    name_of,
+)
 from e2e.framework.images import NEXT_NODE_IMAGE, NODE_IMAGE
 from e2e.framework.provider import Provider
 from e2e.framework.shell import run
@@ -71,7 +78,7 @@ def test_cluster_scales_among_three_thousand_unrelated_pods(
     for thread in threads:
         thread.join()
     assert not failures, failures
-    ensemble.apply()
+    ensemble.apply(placement=SHARED_NODES)
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     ensemble.scale(5)

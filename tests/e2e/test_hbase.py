@@ -2,7 +2,7 @@
 
 from e2e.apps.hbase import HBase, image
 from e2e.framework.api import Api
-from e2e.framework.ensemble import Ensemble
+from e2e.framework.ensemble import SHARED_NODES, Ensemble
 from e2e.framework.provider import Provider
 
 
@@ -10,7 +10,7 @@ def test_hbase_survives_scaling_and_a_master_crash(
     ensemble: Ensemble, provider: Provider, api: Api
 ) -> None:
     provider.load_image(image())
-    ensemble.apply(keeper={"maxSessionTimeout": "2m"})
+    ensemble.apply(placement=SHARED_NODES, keeper={"maxSessionTimeout": "2m"})
     ensemble.wait_settled(3)
     server = HBase(provider, api, ensemble.namespace)
     server.start(ensemble.host)

@@ -3,7 +3,7 @@
 import pytest
 
 from e2e.framework.api import Api
-from e2e.framework.ensemble import Ensemble
+from e2e.framework.ensemble import SHARED_NODES, Ensemble
 from e2e.framework.images import NEXT_NODE_IMAGE, NODE_IMAGE
 from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider
@@ -21,7 +21,7 @@ ROLLOUT_RESTARTS_MIN = 4
 def test_scaling_completes_when_the_operator_crashes_after_every_action(
     ensemble: Ensemble, load: Load, operator: Operator
 ) -> None:
-    ensemble.apply()
+    ensemble.apply(placement=SHARED_NODES)
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     before = operator.restarts()
@@ -58,7 +58,7 @@ def test_upgrade_completes_when_the_operator_crashes_after_every_action(
 def test_standby_operator_takes_over_during_scaling(
     ensemble: Ensemble, load: Load, operator: Operator
 ) -> None:
-    ensemble.apply()
+    ensemble.apply(placement=SHARED_NODES)
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     for replicas in (5, 3):
@@ -79,7 +79,7 @@ def test_two_active_operators_do_not_corrupt_the_membership(
     rival = Operator(provider, api, release="raftkeeper-rival")
     rival.install_operator_chart()
     try:
-        ensemble.apply()
+        ensemble.apply(placement=SHARED_NODES)
         ensemble.wait_settled(3)
         load.start(ensemble.host, NODE_IMAGE)
         used = before = {member.id for member in ensemble.members()}

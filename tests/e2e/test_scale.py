@@ -2,7 +2,7 @@
 
 import pytest
 
-from e2e.framework.ensemble import Ensemble
+from e2e.framework.ensemble import SHARED_NODES, Ensemble
 from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
@@ -18,7 +18,7 @@ def test_scaling_to_one_and_back_loses_no_session_or_write(ensemble: Ensemble, l
 
 def scale_there_and_back(ensemble: Ensemble, load: Load, replicas: int) -> None:
     """Scale from three members to `replicas` and back, under load."""
-    ensemble.apply()
+    ensemble.apply(placement=SHARED_NODES if replicas > 3 else {})
     ensemble.wait_settled(3)
     used = {member.id for member in ensemble.members()}
     load.start(ensemble.host, NODE_IMAGE)

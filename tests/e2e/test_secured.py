@@ -1,11 +1,10 @@
 """Tests of a cluster with mutual TLS, a NetworkPolicy and S3 backups."""
 
-import base64
 from pathlib import Path
 
 from e2e.apps.s3 import ObjectStore, image
 from e2e.framework.api import Api, Object
-from e2e.framework.authority import Authority, Issued
+from e2e.framework.authority import Authority, make_tls_secret
 from e2e.framework.backups import make_backup, wait_for_backup
 from e2e.framework.ensemble import Ensemble
 from e2e.framework.images import NODE_IMAGE
@@ -81,17 +80,3 @@ def check_access_control(ensemble: Ensemble, provider: Provider) -> None:
         targets = [f"plain:{ensemble.addresses(port)[0]}" for port in ports]
         found = outcomes(ensemble.api, ensemble.namespace, "intruder", {}, targets)
         assert set(found.values()) == {"unreachable"}, f"from an unauthorized pod: {found}"
-
-
-def make_tls_secret(
-    api: Api, namespace: str, name: str, authority: Authority, issued: Issued
-) -> None:
-    """Create a TLS Secret in the format that cert-manager uses."""
-    files = {
-        "ca.crt": authority.certificate,
-        "tls.crt": issued.certificate,
-        "tls.key": issued.key,
-    }
-    data = {key: base64.b64encode(path.read_bytes()).decode() for key, path in files.items()}
-    body = {"metadata": {"name": name}, "type": "kubernetes.io/tls", "data": data}
-    api.create("secrets", namespace, body)

@@ -6,9 +6,11 @@ from e2e.framework import archive
 from e2e.framework.api import Api, Object
 from e2e.framework.cache import built_once
 from e2e.framework.ensemble import is_ready
+from e2e.load.outsider import program_pod
 from e2e.providers.local.binaries import binary
 from harness.polling import wait_until
 
+AGENT = Path(__file__).parent / "identity_agent.py"
 IMAGE = "localhost/s3:rclone"
 POD = "s3"
 PORT = 9000
@@ -58,12 +60,40 @@ class ObjectStore:
             retry_on=(AssertionError,),
         )
 
+    def start_identity_agent(self, service_account: str) -> Object:
+        """Give the store's keys to one ServiceAccount, and return a podTemplate like the one EKS injects."""
+        command = ["python", "-c", AGENT.read_text(), str(PORT), service_account]
+        pod = program_pod("agent", command)
+        pod["spec"]["terminationGracePeriodSeconds"] = 1
+        pod["spec"]["containers"][0] |= {
+            "envFrom": [{"secretRef": {"name": CREDENTIALS}}],
+            "readinessProbe": {"tcpSocket": {"port": PORT}, "periodSeconds": 1},
+        }
+        self._api.create("pods", self._namespace, pod)
+        wait_until(
+            lambda: is_ready(self._api.get("pods", self._namespace, "agent")),
+            "the identity agent to be ready",
+            timeout_s=START_TIMEOUT_S,
+        )
+        address = self._api.get("pods", self._namespace, "agent")["status"]["podIP"]
+        container = {
+            "name": "raftkeeper",
+            "env": [
+                {"name": "AWS_CONTAINER_CREDENTIALS_FULL_URI", "value": f"http://{address}:{PORT}"},
+                {"name": "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "value": "/identity/token"},
+            ],
+            "volumeMounts": [{"name": "identity", "mountPath": "/identity"}],
+        }
+        token = {"serviceAccountToken": {"audience": "pods.eks.amazonaws.com", "path": "token"}}
+        volume = {"name": "identity", "projected": {"sources": [token]}}
+        return {"spec": {"containers": [container], "volumes": [volume]}}
+
     def make_secret(self, name: str, values: dict[str, str]) -> None:
         """Create a credentials Secret."""
         body = {"metadata": {"name": name}, "stringData": values}
         self._api.create("secrets", self._namespace, body)
 
-    def destination(self, prefix: str, secret: str = CREDENTIALS) -> Object:
+    def destination(self, prefix: str, secret: str | None = CREDENTIALS) -> Object:
         """Return a destination for a RaftKeeperBackup."""
         endpoint = f"http://{POD}.{self._namespace}.svc:{PORT}"
         return {
@@ -71,7 +101,7 @@ class ObjectStore:
                 "bucket": BUCKET,
                 "prefix": prefix,
                 "endpoint": endpoint,
-                "credentialsSecret": secret,
+                **({"credentialsSecret": secret} if secret else {}),
             }
         }
 

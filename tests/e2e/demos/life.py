@@ -13,7 +13,15 @@ from dataclasses import asdict, dataclass, field
 
 from e2e.framework.api import ApiError, Object, api_of
 from e2e.framework.cache import REPOSITORY, progress
-from e2e.framework.ensemble import DEFAULTS, KIND, Ensemble, image_of, is_ready, name_of
+from e2e.framework.ensemble import (
+    DEFAULTS,
+    KIND,
+    SHARED_NODES,
+    Ensemble,
+    image_of,
+    is_ready,
+    name_of,
+)
 from e2e.framework.images import NEXT_NODE_IMAGE, NODE_IMAGE
 from e2e.framework.namespaces import fresh_namespace
 from e2e.framework.provider import Provider
@@ -99,7 +107,11 @@ def _live(recorder: "_Recorder", ensemble: Ensemble, load: Load) -> None:
         "apiVersion": "raftkeeper.io/v1",
         "kind": "RaftKeeperCluster",
         "metadata": {"name": ensemble.name},
-        "spec": {**DEFAULTS, "image": {"repository": repository, "tag": tag}},
+        "spec": {
+            **DEFAULTS,
+            "placement": SHARED_NODES,
+            "image": {"repository": repository, "tag": tag},
+        },
     }
     recorder.do("apply -f zoo.yaml", "apply", "-f", "-", stdin=json.dumps(manifest))
     load.start(ensemble.host, NODE_IMAGE, rate=RATE)

@@ -39,6 +39,7 @@ PATHS = {
     "secrets": ("/api/v1", True),
     "configmaps": ("/api/v1", True),
     "serviceaccounts": ("/api/v1", True),
+    "resourcequotas": ("/api/v1", True),
     "endpoints": ("/api/v1", True),
     "persistentvolumeclaims": ("/api/v1", True),
     "deployments": ("/apis/apps/v1", True),

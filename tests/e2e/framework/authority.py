@@ -3,10 +3,12 @@
 Kubernetes needs specific subjects and key files. The keys are stored unencrypted.
 """
 
+import base64
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from e2e.framework.api import Api
 from e2e.framework.shell import run
 
 DAYS = "365"
@@ -57,3 +59,17 @@ class Authority:
 def make_key(path: Path) -> None:
     """Generate a P-256 private key."""
     run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", path)
+
+
+def make_tls_secret(
+    api: Api, namespace: str, name: str, authority: Authority, issued: Issued
+) -> None:
+    """Create a TLS Secret in the format that cert-manager uses."""
+    files = {
+        "ca.crt": authority.certificate,
+        "tls.crt": issued.certificate,
+        "tls.key": issued.key,
+    }
+    data = {key: base64.b64encode(path.read_bytes()).decode() for key, path in files.items()}
+    body = {"metadata": {"name": name}, "type": "kubernetes.io/tls", "data": data}
+    api.create("secrets", namespace, body)

@@ -1,10 +1,11 @@
 """Helpers for creating RaftKeeperBackups and comparing the data of ensembles."""
 
-from e2e.framework.api import Object
+from e2e.framework.api import Api, Object
 from e2e.framework.ensemble import Ensemble
 
 BACKUPS = "raftkeeperbackups"
 BACKUP_TIMEOUT_S = 180
+VOLUME = {"volume": {"claimName": "backups", "path": "zoo"}}
 
 
 def data_size_of(ensemble: Ensemble) -> dict[str, float]:
@@ -39,3 +40,15 @@ def wait_for_backup(ensemble: Ensemble, name: str) -> Object:
 def kind_of(suffix: str = "") -> Object:
     """Return the apiVersion and kind of a RaftKeeperBackup, with `suffix` appended to the kind."""
     return {"apiVersion": "raftkeeper.io/v1", "kind": f"RaftKeeperBackup{suffix}"}
+
+
+def make_claim(api: Api, namespace: str) -> None:
+    """Create the claim of `VOLUME`, which only one node can mount."""
+    body = {
+        "metadata": {"name": "backups"},
+        "spec": {
+            "accessModes": ["ReadWriteOnce"],
+            "resources": {"requests": {"storage": "1Gi"}},
+        },
+    }
+    api.create("persistentvolumeclaims", namespace, body)

@@ -22,12 +22,12 @@ WATCH_INTERVAL_S = 0.3
 # Small resource requests and short delays, to keep the tests fast.
 DEFAULTS: Object = {
     "replicas": 3,
-    # Allows five members on three nodes.
-    "placement": {"nodeAntiAffinity": "Preferred"},
     "storage": {"data": {"size": "1Gi"}},
     "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
     "upgrade": {"minHealthySeconds": 2, "progressDeadline": "60s"},
 }
+# The placement for tests that run more members than the three nodes. All others use the default.
+SHARED_NODES: Object = {"nodeAntiAffinity": "Preferred"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +152,16 @@ class Ensemble:
             status = found.get("status", {})
             summary = {key: status.get(key) for key in ("phase", "ready", "plan", "members")}
             raise AssertionError(f"{error}\nstatus: {summary}") from error
+
+    def wait_for_message(self, kind: str, text: str) -> None:
+        """Wait until the message of a condition contains `text`."""
+
+        def is_quoted() -> bool:
+            message = self.condition(kind)["message"]
+            assert text in message, message
+            return True
+
+        self.wait(f"{kind} to report {text!r}", is_quoted)
 
     def wait_settled(self, replicas: int, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Wait until `replicas` voters are healthy and up to date, and the operator is idle."""

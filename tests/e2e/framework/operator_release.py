@@ -33,8 +33,8 @@ class Operator:
         self._helm("upgrade", "--install", CRDS_RELEASE, chart, "--create-namespace")
         self.install_operator_chart()
 
-    def install_operator_chart(self) -> None:
-        """Install only the operator chart. Each release has its own Lease."""
+    def install_operator_chart(self, **overrides: object) -> None:
+        """Install only the operator chart, with these values overridden. Each release has its own Lease."""
         repository, _, tag = OPERATOR_IMAGE.rpartition(":")
         values = {
             "image": {"repository": repository, "tag": tag},
@@ -47,7 +47,7 @@ class Operator:
         self._helm(
             *["upgrade", "--install", self._release, chart, "--create-namespace"],
             *["--values", "-"],
-            stdin=json.dumps(values),
+            stdin=json.dumps(values | overrides),
         )
         self.restart()
 

@@ -1,4 +1,4 @@
-"""Runs `probe.py` in a pod, to check which ports an unauthorized client can reach."""
+"""Runs Python programs in pods, such as `probe.py`, which checks the ports that a client can reach."""
 
 import json
 from pathlib import Path
@@ -15,7 +15,23 @@ def outcomes(
     api: Api, namespace: str, name: str, labels: dict[str, str], targets: list[str]
 ) -> dict[str, str]:
     """Return the probe's result for each target, from a pod with these labels."""
-    api.create("pods", namespace, _pod(name, labels, targets))
+    return run_program(api, namespace, name, PROGRAM, targets, labels=labels)
+
+
+def run_program(
+    api: Api,
+    namespace: str,
+    name: str,
+    program: Path,
+    args: list[str],
+    *,
+    labels: dict[str, str] | None = None,
+    timeout_s: float = PROBE_TIMEOUT_S,
+) -> Object:
+    """Run a Python program in the node's image, and return the JSON object that it prints."""
+    pod = program_pod(name, ["python", "-c", program.read_text(), *args])
+    pod["metadata"]["labels"] = labels or {}
+    api.create("pods", namespace, pod)
 
     def ended() -> bool:
         phase = api.get("pods", namespace, name).get("status", {}).get("phase")
@@ -25,31 +41,32 @@ def outcomes(
     wait_until(
         ended,
         f"pod {name} to finish",
-        timeout_s=PROBE_TIMEOUT_S,
+        timeout_s=timeout_s,
         interval_s=0.25,
         retry_on=(AssertionError,),
     )
     output = api.text(f"{path_of('pods', namespace, name)}/log")
     try:
-        found: dict[str, str] = json.loads(output)
+        found: Object = json.loads(output)
     except ValueError as error:
         raise AssertionError(f"unexpected output from pod {name}: {output!r}") from error
     return found
 
 
-def _pod(name: str, labels: dict[str, str], targets: list[str]) -> Object:
+def program_pod(name: str, command: list[str]) -> Object:
+    """Return a pod that runs a command in the node's image."""
     return {
-        "metadata": {"name": name, "labels": labels},
+        "metadata": {"name": name},
         "spec": {
             "restartPolicy": "Never",
             "automountServiceAccountToken": False,
             "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
             "containers": [
                 {
-                    "name": "probe",
+                    "name": "program",
                     "image": NODE_IMAGE,
                     "imagePullPolicy": "IfNotPresent",
-                    "command": ["python", "-c", PROGRAM.read_text(), *targets],
+                    "command": command,
                     "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
                     "securityContext": {
                         "allowPrivilegeEscalation": False,

@@ -140,7 +140,9 @@ def issue_token(_: Request) -> tuple[int, bytes]:
     claims = {
         "aud": "https://storage.azure.com",
         "iss": "https://sts.windows.net/tenant/",
-        "iat": 1, "nbf": 1, "exp": 2**32,
+        "iat": 1,
+        "nbf": 1,
+        "exp": 2**32,
     }
     parts = (json.dumps({"alg": "HS256", "typ": "JWT"}), json.dumps(claims), "signature")
     token = b".".join(base64.urlsafe_b64encode(part.encode()).rstrip(b"=") for part in parts)

@@ -1,0 +1,68 @@
+"""Tests of volumes that move to another namespace, and of a wrong cluster domain."""
+
+import pytest
+
+from e2e.framework.api import Api, Object
+from e2e.framework.ensemble import Ensemble
+from e2e.framework.images import NODE_IMAGE
+from e2e.framework.namespaces import fresh_namespace
+from e2e.framework.operator_release import Operator
+from e2e.load import Load
+
+CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
+RECOVERY_TIMEOUT_S = 400
+
+
+@pytest.mark.parametrize("replicas", [1, 3], ids=["one", "three"])
+def test_moved_volumes_keep_every_write(
+    ensemble: Ensemble, load: Load, api: Api, replicas: int
+) -> None:
+    ensemble.apply(replicas=replicas)
+    ensemble.wait_settled(replicas)
+    load.start(ensemble.host, NODE_IMAGE)
+    load.wait_for_progress(writes=200)
+    load.finish(ensemble.addresses())
+    claims = [api.get(CLAIMS, ensemble.namespace, name) for name in ensemble.claims()]
+    ensemble.delete()
+    moved = Ensemble(api, f"e2e-moved-{replicas}", ensemble.name, ensemble.image)
+    with fresh_namespace(api, moved.namespace):
+        for claim in claims:
+            move_claim(ensemble, claim, moved.namespace)
+        moved.apply(replicas=replicas)
+        if replicas > 1:
+            moved.wait_for_message("Ready", f"zoo-0.zoo-members.{ensemble.namespace}.svc")
+            assert moved.condition("RecoveryRequired")["reason"] == "AddressChanged"
+            moved.change(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
+        moved.wait_settled(replicas, RECOVERY_TIMEOUT_S)
+        assert moved.condition("StorageHealthy")["status"] == "True"
+        print(load.finish(moved.addresses()))
+
+
+def test_wrong_cluster_domain_is_reported_and_can_be_corrected(
+    ensemble: Ensemble, operator: Operator
+) -> None:
+    operator.install_operator_chart(clusterDomain="wrong.test")
+    try:
+        ensemble.apply()
+        ensemble.wait_for_message(
+            "Ready", f"cannot resolve zoo-1.zoo-members.{ensemble.namespace}.svc.wrong.test"
+        )
+    finally:
+        operator.install_operator_chart()
+    ensemble.wait_settled(3, RECOVERY_TIMEOUT_S)
+
+
+def move_claim(ensemble: Ensemble, claim: Object, namespace: str) -> None:
+    """Bind a claim's volume to a new claim of the same name, without labels, in another namespace."""
+    api, name, volume = ensemble.api, claim["metadata"]["name"], claim["spec"]["volumeName"]
+    api.patch(VOLUMES, None, volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    api.delete(CLAIMS, ensemble.namespace, name)
+    ensemble.wait(f"{name} to be deleted", lambda: not api.find(CLAIMS, ensemble.namespace, name))
+    new = api.create(CLAIMS, namespace, {"metadata": {"name": name}, "spec": claim["spec"]})
+    owner = {"namespace": namespace, "uid": new["metadata"]["uid"], "resourceVersion": None}
+    api.patch(VOLUMES, None, volume, {"spec": {"claimRef": owner}})
+    ensemble.wait(
+        f"{name} to be bound",
+        lambda: api.get(CLAIMS, namespace, name).get("status", {}).get("phase") == "Bound",
+    )
+    api.patch(VOLUMES, None, volume, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})

@@ -1,0 +1,36 @@
+"""Tests that the status quotes the cause of a failure, and that a full ensemble is not killed."""
+
+from pathlib import Path
+
+from e2e.framework.ensemble import Ensemble
+from e2e.load.outsider import run_program
+
+FILL = Path(__file__).parent / "load" / "fill.py"
+FILL_TIMEOUT_S = 400
+SYSTEM_ERROR = -1
+
+
+def test_oom_kill_and_last_error_are_quoted(ensemble: Ensemble) -> None:
+    ensemble.apply(replicas=1, resources={"requests": {}, "limits": {"memory": "16Mi"}})
+    ensemble.wait_for_message("MemoryHealthy", "exceeded its memory limit of 16Mi")
+    ensemble.change(
+        resources={"limits": {"memory": "256Mi"}},
+        keeper={"extra": {"client.outstanding_max": "many"}},
+    )
+    ensemble.wait_for_message("Ready", "client.outstanding_max")
+    ensemble.change(keeper={"extra": None})
+    ensemble.wait_settled(1)
+
+
+def test_growth_is_rejected_before_any_member_is_killed(ensemble: Ensemble) -> None:
+    limits = {"cpu": "500m", "memory": "256Mi"}
+    ensemble.apply(resources={"requests": {"cpu": "20m", "memory": "64Mi"}, "limits": limits})
+    ensemble.wait_settled(3)
+    result = run_program(
+        ensemble.api, ensemble.namespace, "fill", FILL, [ensemble.host], timeout_s=FILL_TIMEOUT_S
+    )
+    assert (result["create"], result["read"], result["delete"]) == (SYSTEM_ERROR, 0, 0), result
+    ensemble.wait_for_message("MemoryHealthy", "resources.limits.memory")
+    assert ensemble.condition("MemoryHealthy")["reason"] in {"MemoryAlarm", "MemoryNearlyFull"}
+    restarts = [pod["status"]["containerStatuses"][0]["restartCount"] for pod in ensemble.pods()]
+    assert restarts == [0, 0, 0]

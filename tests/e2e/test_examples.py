@@ -1,0 +1,100 @@
+"""Tests that every manifest in examples/ works as written, apart from its image."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+
+from e2e.framework.api import Api, Object
+from e2e.framework.authority import Authority, make_tls_secret
+from e2e.framework.backups import make_claim, wait_for_backup
+from e2e.framework.cache import REPOSITORY
+from e2e.framework.ensemble import Ensemble, name_of
+from e2e.framework.images import NODE_IMAGE
+from e2e.framework.provider import Provider
+
+EXAMPLES = REPOSITORY / "examples"
+SETTLE_TIMEOUT_S = 420
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """The namespace to which an example is applied."""
+
+    provider: Provider
+    api: Api
+    namespace: str
+    directory: Path
+
+    def apply(self, example: str) -> list[Object]:
+        """Create an example's objects and return them."""
+        objects = list(yaml.safe_load_all((EXAMPLES / example).read_text()))
+        repository, _, tag = NODE_IMAGE.rpartition(":")
+        for body in objects:
+            if body["kind"] == "RaftKeeperCluster":
+                body["spec"]["image"] = {"repository": repository, "tag": tag}
+            self.api.create(f"{body['kind'].lower()}s", self.namespace, body)
+        return objects
+
+    def secret(self, name: str, **values: str) -> None:
+        """Create a Secret."""
+        body = {"metadata": {"name": name}, "stringData": values}
+        self.api.create("secrets", self.namespace, body)
+
+    def ensemble(self, name: str) -> Ensemble:
+        return Ensemble(self.api, self.namespace, name, NODE_IMAGE)
+
+
+def prepare_backup(site: Site) -> None:
+    site.apply("raftkeepercluster.yaml")
+    make_claim(site.api, site.namespace)
+
+
+def prepare_tls(site: Site) -> None:
+    authority = Authority(site.directory)
+    authority.create("/CN=clients of zoo")
+    issued = authority.issue("members", "/CN=zoo", ["DNS:zoo"])
+    make_tls_secret(site.api, site.namespace, "zoo-clients", authority, issued)
+    site.secret("zoo-super", digest="super:D/InIHSb7yEEbrWz8b9l71RjZJU=")
+
+
+PREREQUISITES: dict[str, Callable[[Site], None]] = {
+    "backup.yaml": prepare_backup,
+    "tls.yaml": prepare_tls,
+}
+"""Functions that create what an example's comments ask for."""
+
+
+@pytest.mark.usefixtures("operator")
+@pytest.mark.parametrize("example", sorted(path.name for path in EXAMPLES.glob("*.yaml")))
+def test_example_works(
+    example: str, provider: Provider, api: Api, namespace: str, tmp_path: Path
+) -> None:
+    site = Site(provider, api, namespace, tmp_path)
+    if prepare := PREREQUISITES.get(example):
+        prepare(site)
+    for body in site.apply(example):
+        spec = body.get("spec", {})
+        if body["kind"] == "RaftKeeperCluster":
+            check_cluster(site.ensemble(name_of(body)), spec)
+        elif body["kind"] == "RaftKeeperBackup":
+            status = wait_for_backup(site.ensemble(spec["cluster"]), name_of(body))
+            assert status["phase"] == "Succeeded", status
+        elif body["kind"] == "RaftKeeperBackupSchedule":
+            check_schedule(site.ensemble(spec["cluster"]), name_of(body))
+
+
+def check_cluster(ensemble: Ensemble, spec: Object) -> None:
+    ensemble.wait_settled(spec["replicas"], SETTLE_TIMEOUT_S)
+    accepted = ensemble.condition("SpecAccepted")
+    assert accepted["status"] == "True", accepted
+
+
+def check_schedule(ensemble: Ensemble, name: str) -> None:
+    def next_run() -> str | None:
+        schedule = ensemble.api.get("raftkeeperbackupschedules", ensemble.namespace, name)
+        return str(schedule.get("status", {}).get("nextScheduledAt", "")) or None
+
+    ensemble.wait(f"{name} to be scheduled", next_run)
