@@ -1764,6 +1764,13 @@ spec:
                       even if the node is cordoned, full or not ready. Set to Never to disable automatic
                       replacement.
                     default: 30m
+                  rebalanceClients:
+                    type: boolean
+                    description: Even out client connections after a rollout, scale-up or restart. The
+                      operator disconnects a few clients at a time from the busiest member, and they resume
+                      their sessions on another. ClickHouse is never disconnected, because it does not
+                      resume sessions.
+                    default: true
                 default: {}
               monitoring:
                 type: object
@@ -2137,6 +2144,7 @@ spec:
                 podDisruptionBudget: true
                 allowSingleNodeDrain: true
                 replaceAfter: 30m
+                rebalanceClients: true
               monitoring:
                 serviceMonitor: false
                 prometheusRule: false
@@ -2200,6 +2208,11 @@ spec:
               revision:
                 type: string
                 description: Desired pod template revision.
+              operatorRevision:
+                type: string
+                description: Hash of the operator version and defaults whose changes have been rolled
+                  out. After an operator upgrade, clusters restart in turn, and this field changes when
+                  each has finished.
               selector:
                 type: string
               voters:
@@ -2860,6 +2873,8 @@ spec:
           value: "cluster.local"
         - name: RAFTKEEPER_OPERATOR_USER_IDS
           value: "Fixed"
+        - name: RAFTKEEPER_OPERATOR_CONCURRENT_UPGRADES
+          value: "1"
         - name: RAFTKEEPER_OPERATOR_LOG_LEVEL
           value: "info"
         - name: RAFTKEEPER_OPERATOR_LOG_FORMAT

@@ -21,6 +21,10 @@ replicas: 2
 # and storage classes.
 namespaces: []
 
+# Number of clusters that may restart at the same time after the operator is upgraded. Changes that
+# users make to a cluster never wait.
+concurrentUpgrades: 1
+
 # DNS domain of the Kubernetes cluster. It is part of the members' addresses, so it must not change
 # once clusters exist.
 clusterDomain: cluster.local

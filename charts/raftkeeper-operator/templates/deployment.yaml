@@ -68,6 +68,8 @@ spec:
           value: {{ .Values.clusterDomain | quote }}
         - name: RAFTKEEPER_OPERATOR_USER_IDS
           value: {{ .Values.userIds | quote }}
+        - name: RAFTKEEPER_OPERATOR_CONCURRENT_UPGRADES
+          value: {{ .Values.concurrentUpgrades | quote }}
         - name: RAFTKEEPER_OPERATOR_LOG_LEVEL
           value: {{ .Values.logging.level | quote }}
         - name: RAFTKEEPER_OPERATOR_LOG_FORMAT

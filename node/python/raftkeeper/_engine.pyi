@@ -379,6 +379,13 @@ class Engine:
         member.
         """
 
+    def shed(self, count: int) -> int:
+        """Close up to `count` connections, oldest first, and return how many were chosen.
+
+        Outstanding requests complete first, and new clients are still accepted. Connections whose
+        clients might not resume their session are skipped.
+        """
+
     def undrain(self) -> None:
         """Accept new clients again."""
 

@@ -228,6 +228,29 @@ def test_drained_member_has_no_clients_and_no_leadership(
     own.close()
 
 
+def test_shed_client_resumes_its_session_on_another_member(ensemble: AdminEnsemble) -> None:
+    ensemble.leader()
+    moved = KazooClient(
+        f"{ensemble.hosts(1)},{ensemble.hosts(2)}", timeout=30, randomize_hosts=False
+    )
+    moved.start(timeout=20)
+    try:
+        moved.create("/mine", ephemeral=True)
+        first, other = (1, 2) if ensemble.status(1)["clients"] else (2, 1)
+        session = moved.client_id
+        assert ensemble.client().shed(ensemble.endpoint(first), 5)["shed"] == 1
+        wait_until(
+            lambda: ensemble.status(other)["clients"] == 1 and moved.connected, "the client moves"
+        )
+        assert moved.client_id == session
+        assert moved.exists("/mine") is not None
+        (done,) = ensemble.status(first)["shed_rounds"]
+        assert (done["number"], done["shed"]) == (1, 1)
+    finally:
+        moved.stop()
+        moved.close()
+
+
 def test_drained_member_is_skipped_for_leadership_despite_its_priority(
     ensemble: AdminEnsemble,
 ) -> None:

@@ -81,6 +81,8 @@ def _lead(
         domain=settings.cluster_domain,
         runbook_base=settings.runbook_base,
         user_ids=settings.user_ids,
+        watched_namespaces=settings.namespaces,
+        concurrent_upgrades=settings.concurrent_upgrades,
     )
     supervisor = Supervisor(access, settings, operator, components.metrics, components.progress)
     try:

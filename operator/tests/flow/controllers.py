@@ -55,6 +55,9 @@ class Controllers:
     async def tick(self, seconds: float = 20.0) -> None:
         """Advance the clock and run each controller once."""
         self.now_ms += round(seconds * 1000)
+        for node in self.servers.keepers.nodes.values():
+            for done in node.shed_rounds:
+                done["age_ms"] += round(seconds * 1000)
         await self._stop_leftovers()
         for name, stateful_set in self.of("statefulsets").items():
             await self._reconcile_stateful_set(name, stateful_set)

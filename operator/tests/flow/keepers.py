@@ -36,6 +36,8 @@ class Node:
     disk: Disk
     bootstrap: dict[str, str]
     draining: bool = False
+    clients: int = 0
+    shed_rounds: list[dict[str, int]] = field(default_factory=list)
 
 
 @dataclass
@@ -149,6 +151,8 @@ class Keepers:
             "term": self.term,
             "leader_id": self.leader_id,
             "draining": node.draining,
+            "clients": node.clients,
+            "shed_rounds": node.shed_rounds,
             "reason": "" if self.serves(node.pod) else "waits",
             "identity": {
                 "state": "member" if node.disk.member_id else "waiting",
@@ -248,6 +252,14 @@ class Keepers:
             raise Rejected(404, "UNKNOWN_MEMBER")
         return found
 
+    def shed(self, node: Node, count: int, number: int, imbalance: int) -> None:
+        """Move clients to the idlest node, if `number` is the node's next round."""
+        if number == len(node.shed_rounds) + 1:
+            done = {"number": number, "age_ms": 0, "shed": count, "imbalance": imbalance}
+            node.shed_rounds.append(done)
+            node.clients -= count
+            min(self.nodes.values(), key=lambda other: other.clients).clients += count
+
     def transfer(self, leaving: int, to: int) -> None:
         if leaving == self.leader_id:
             self.leader_id, self.term = to or self.leader_id, self.term + 1
@@ -331,6 +343,8 @@ class KeeperServers:
                 keepers.transfer(body["from"], body["to"])
             case ("POST" | "DELETE") as method, ["drain"]:
                 node.draining = method == "POST"
+            case "POST", ["shed"]:
+                keepers.shed(node, body["count"], body["round"], body["imbalance"])
             case _:
                 raise Rejected(404, "NOT_FOUND")
         return {"changed": True}

@@ -49,6 +49,7 @@ class World:
         self.keepers = controllers.servers.keepers
         self.starts = 0
         self.domain = "cluster.local"
+        self.operator_version = "1.0.0"
         self._kube = kube
         self._keeper = keeper
         self._step: ClusterReconciler | None = None
@@ -64,7 +65,7 @@ class World:
             self._kube,
             self._keeper,
             Infrastructure(self._kube, seconds),
-            OperatorContext("operators", "1.0.0", domain=self.domain),
+            OperatorContext("operators", self.operator_version, domain=self.domain),
             applied=applied,
             clock_ms=clock_ms,
         )
@@ -75,6 +76,9 @@ class World:
         )
         return ClusterReconciler(self._kube, observer, executor, reporter)
 
+    def upgrade_operator(self, version: str) -> None:
+        self.operator_version, self._step = version, None
+
     async def settle(self, failpoint: str = "after:*") -> None:
         """Reconcile until the cluster is stable, restarting the operator after each crash."""
         for _ in range(STEPS_MAX):
@@ -84,7 +88,7 @@ class World:
             except Crashed:
                 self._step = None
             else:
-                if self.plan().get("reason") in {"Reconciled", "RolledBack"}:
+                if self.plan().get("reason") in {"Reconciled", "RolledBack", "UpgradeQueued"}:
                     return
                 await self.controllers.tick()
             self.check()

@@ -53,7 +53,10 @@ class Report:
 class Load:
     """The client pod of one test."""
 
-    def __init__(self, api: Api, namespace: str, name: str = "load") -> None:
+    def __init__(
+        self, api: Api, namespace: str, name: str = "load", *, clients: int = CLIENTS
+    ) -> None:
+        self._clients = clients
         self._api = api
         self._namespace = namespace
         self._name = name
@@ -68,7 +71,7 @@ class Load:
         files = {name: (HERE / name).read_text() for name in PROGRAM}
         config = {"metadata": {"name": self._name}, "data": files}
         self._api.create("configmaps", self._namespace, config)
-        args = ["--host", host, "--rate", str(rate), "--clients", str(CLIENTS)]
+        args = ["--host", host, "--rate", str(rate), "--clients", str(self._clients)]
         args += ["--name", self._name]
         pod = self._pod(image, args, avoid_zone)
         if secret:
@@ -76,7 +79,7 @@ class Load:
         self._api.create("pods", self._namespace, pod)
 
         def all_writing() -> bool:
-            return bool(self.report().counts["writing"] == CLIENTS)
+            return bool(self.report().counts["writing"] == self._clients)
 
         wait_until(
             all_writing,

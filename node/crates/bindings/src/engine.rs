@@ -388,6 +388,10 @@ impl Engine {
         self.with(|front| front.drain(count))
     }
 
+    fn shed(&mut self, count: usize) -> usize {
+        self.with(|front| front.shed(count))
+    }
+
     fn undrain(&mut self) {
         self.with(Front::undrain);
     }

@@ -10,6 +10,7 @@ from typing import Protocol
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.raft import Change, Index, MemberId
 from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
+from raftkeeper.server.ensemble.operations import ShedRound
 from raftkeeper.server.view import NodeParts, NodeView
 
 
@@ -129,6 +130,12 @@ class Operations(Protocol):
 
     def undrain(self) -> None:
         """Accept clients again."""
+
+    def shed(self, count: int, imbalance: int) -> int:
+        """Disconnect up to `count` clients without rejecting new ones, and return how many."""
+
+    def shed_rounds(self) -> Sequence[ShedRound]:
+        """Return the recent rounds of shedding, oldest first."""
 
 
 class Discovery(Protocol):

@@ -1,9 +1,10 @@
-"""HTTP handlers for a node's status and for draining it. They work without a leader.
+"""HTTP handlers for a node's status and for moving its clients to other members.
 
     GET    /v1/status    available as soon as the process starts
     POST   /v1/drain     {leadership?, timeout_ms?}: move leadership and clients to other members
     DELETE /v1/drain     accept clients again
     POST   /v1/superuser-token    the token that makes a client session on this node a superuser
+    POST   /v1/shed      {count, round?, imbalance?}: disconnect some clients
 
 Programs depend on the status fields, so they may be added but never renamed or removed.
 """
@@ -16,11 +17,18 @@ from typing import Any
 from aiohttp import web
 
 from raftkeeper.admin import monitoring
-from raftkeeper.admin.api_messages import TIMEOUT_FIELD, json_response, read_body
+from raftkeeper.admin.api_messages import (
+    OPTIONAL,
+    TIMEOUT_FIELD,
+    bad_request,
+    json_response,
+    read_body,
+)
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
 from raftkeeper.server.import_record import ImportRecord
+from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.superuser_token import read_token
@@ -34,7 +42,7 @@ API_VERSION = 1
 
 
 class NodeApi:
-    """Handles the status and drain endpoints of one node."""
+    """Handles the status, drain and shed endpoints of one node."""
 
     def __init__(self, node: NodeAccess) -> None:
         self._node = node
@@ -45,6 +53,7 @@ class NodeApi:
             web.post("/v1/drain", self._drain),
             web.delete("/v1/drain", self._undrain),
             web.post("/v1/superuser-token", self._superuser_token),
+            web.post("/v1/shed", self._shed),
         ]
 
     async def _status(self, _request: web.Request) -> web.Response:
@@ -97,6 +106,29 @@ class NodeApi:
         self._node.operations().undrain()
         log.info("admin.undrain")
         return json_response({"operation": "undrain"})
+
+    async def _shed(self, request: web.Request) -> web.Response:
+        """Run one round of shedding. With `round`, do nothing unless that is the next round's number."""
+        fields = {"count": (int, None), "round": (int, OPTIONAL), "imbalance": (int, 0)}
+        body = await read_body(request, {**fields, **TIMEOUT_FIELD})
+        if not 1 <= body["count"] <= limits.SHED_CONNECTIONS_MAX:
+            raise bad_request(
+                f"'count' must be between 1 and {limits.SHED_CONNECTIONS_MAX}, not {body['count']}"
+            )
+        if not self._node.status().leader_id:
+            raise AdminApiError(
+                Code.NO_LEADER,
+                "there is no leader, so disconnected clients could not resume their sessions",
+                "retry after the election",
+            )
+        operations = self._node.operations()
+        rounds = operations.shed_rounds()
+        next_round = rounds[-1].number + 1 if rounds else 1
+        is_next = body.get("round", next_round) == next_round
+        shed = operations.shed(body["count"], body["imbalance"]) if is_next else 0
+        result = {"operation": "shed", "shed": shed, "changed": shed > 0}
+        log.info("admin.shed", **result)
+        return json_response(result)
 
 
 def build_status(node: NodeAccess) -> dict[str, Any]:
@@ -152,6 +184,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "digest": {"index": index, "value": f"{digest:016x}"},
         "clients": parts.clients.connected,
         "import": asdict(record) if record is not None else None,
+        "shed_rounds": [asdict(done) for done in node.operations().shed_rounds()],
         "disk": _disk(node, parts),
         "memory": _memory(node, parts),
         "snapshot": {

@@ -203,6 +203,20 @@ def undrain(*, as_json: JsonOption = False, client: Admin) -> None:
     _print(client.drain(client.access.endpoints[0], leadership=False, undo=True), as_json=as_json)
 
 
+@commands.add("member shed", "20 --endpoints zk-2:8081")
+def shed(
+    count: Annotated[int, typer.Argument(help="Maximum number of clients to disconnect.")],
+    *,
+    as_json: JsonOption = False,
+    client: Admin,
+) -> None:
+    """Disconnect some clients from an overloaded member. They keep their sessions.
+
+    Acts on the first address in --endpoints. Skips ClickHouse, which does not resume sessions.
+    """
+    _print(client.shed(client.access.endpoints[0], count), as_json=as_json)
+
+
 @commands.add("leader transfer", "3")
 def transfer(
     member: Annotated[

@@ -230,6 +230,10 @@ class AdminClient:
             endpoint, "POST", "/v1/drain", self._with_timeout({"leadership": leadership})
         )
 
+    def shed(self, endpoint: str, count: int) -> dict[str, Any]:
+        """Disconnect up to `count` clients from the member at `endpoint`."""
+        return self.ask(endpoint, "POST", "/v1/shed", {"count": count})
+
     def take_snapshot(self, endpoint: str) -> dict[str, Any]:
         """Take a snapshot on the member at `endpoint`."""
         return self.ask(endpoint, "POST", "/v1/snapshot", self._with_timeout({}))

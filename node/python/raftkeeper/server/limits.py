@@ -224,6 +224,12 @@ SNAPSHOT_FETCH_RETRY_S: Final = 3.0
 DRAIN_PER_TICK: Final = 64
 """Clients disconnected per slow tick while draining: 2,000 in 8 s, which avoids a reconnect storm."""
 
+SHED_CONNECTIONS_MAX: Final = 500
+"""Connections that one request may shed. Their clients all reconnect at the same time."""
+
+SHED_ROUNDS_KEPT: Final = 32
+"""Recent rounds of shedding that the status reports, so that a caller can tell whether they had an effect."""
+
 FOLLOWER_LOG_FACTOR: Final = 8
 """The log is retained for active followers up to this multiple of snapshot.every_log_bytes.
 

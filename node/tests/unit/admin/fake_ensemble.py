@@ -16,6 +16,7 @@ from raftkeeper.raft import (
 )
 from raftkeeper.raft.membership_change import decide_change, leave_joint
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.operations import ShedRound
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 
 CLUSTER = bytes(range(16))
@@ -50,6 +51,7 @@ class FakeEnsemble:
     loses: bool = False
     """If set, a new leader overwrites each proposed change."""
     clients: int = 3
+    rounds: tuple[ShedRound, ...] = ()
     draining: bool = False
     drained: bool = False
     """Whether the last drain included leadership."""
@@ -154,6 +156,15 @@ class FakeEnsemble:
 
     def undrain(self) -> None:
         self.draining = False
+
+    def shed(self, count: int, imbalance: int) -> int:
+        shed = min(count, self.clients)
+        self.rounds = (*self.rounds, ShedRound(len(self.rounds) + 1, 0, shed, imbalance))
+        self.clients -= shed
+        return shed
+
+    def shed_rounds(self) -> tuple[ShedRound, ...]:
+        return self.rounds
 
     async def discover(self, address: str, timeout_s: float) -> Any:
         number = int(address.partition(":")[0].rpartition(".")[2])

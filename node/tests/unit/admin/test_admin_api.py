@@ -248,6 +248,31 @@ async def test_drain_transfers_leadership_and_continues_if_that_fails(node: Admi
         assert result["clients_left"] == 0
 
 
+async def test_each_round_of_shedding_runs_once(node: AdminNode) -> None:
+    node.ensemble.clients = 9
+    async with serving(node) as client:
+        for expected in (4, 0):
+            result = await done(
+                client, "POST", "/v1/shed", json={"count": 4, "round": 1, "imbalance": 9}
+            )
+            assert result["shed"] == expected
+        assert (await done(client, "POST", "/v1/shed", json={"count": 7}))["shed"] == 5
+        rounds = (await done(client, "GET", "/v1/status"))["shed_rounds"]
+    assert [(row["number"], row["imbalance"], row["shed"]) for row in rounds] == [
+        (1, 9, 4),
+        (2, 0, 5),
+    ]
+
+
+async def test_shedding_requires_a_bounded_count_and_a_leader(node: AdminNode) -> None:
+    async with serving(node) as client:
+        for body in ({}, {"count": 0}, {"count": -1}, {"count": 501}):
+            await error_of(client, "POST", "/v1/shed", 400, json=body)
+        node.ensemble.leader = 0
+        error = await error_of(client, "POST", "/v1/shed", 503, json={"count": 1})
+    assert (error["code"], node.ensemble.rounds) == ("NO_LEADER", ())
+
+
 async def test_leadership_is_transferred_to_the_requested_member(node: AdminNode) -> None:
     async with serving(node) as client:
         result = await done(client, "POST", "/v1/leader/transfer", json={"to": 3})

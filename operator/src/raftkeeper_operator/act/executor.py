@@ -97,6 +97,7 @@ EFFECTS: dict[type, Effect] = {
     plans.TransferLeadership: member_actions.transfer,
     plans.DrainMember: member_actions.drain,
     plans.UndrainMember: member_actions.undrain,
+    plans.ShedClients: member_actions.shed,
     plans.FinishDeletion: _no_op,
 }
 

@@ -14,6 +14,7 @@ from raftkeeper_operator.decide.plan import (
     RemoveMember,
     ReplaceMember,
     SetClientAddress,
+    ShedClients,
     TransferLeadership,
     UndrainMember,
     UpdateMember,
@@ -90,6 +91,13 @@ async def drain(context: ActionContext, action: DrainMember) -> None:
 async def undrain(context: ActionContext, action: UndrainMember) -> None:
     access, endpoint = _pod(context, action.pod, action.uid)
     await context.clients.keeper.undrain(access, endpoint)
+
+
+async def shed(context: ActionContext, action: ShedClients) -> None:
+    access, endpoint = _pod(context, action.pod, action.uid)
+    await context.clients.keeper.shed(
+        access, endpoint, action.count, action.round, action.imbalance
+    )
 
 
 def _leader(context: ActionContext) -> tuple[KeeperAccess, str]:

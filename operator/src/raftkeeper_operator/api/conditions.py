@@ -91,6 +91,8 @@ class Reason(StrEnum):
     """Every pod runs the current revision."""
     ROLLING_OUT = "RollingOut"
     """Pods are being restarted, one at a time."""
+    UPGRADE_QUEUED = "UpgradeQueued"
+    """The operator was upgraded, and other clusters restart first."""
     POD_NOT_RUNNING = "PodNotRunning"
     """The rollout is waiting for a pod that is not running."""
     VERSION_SKEW = "VersionSkew"
@@ -243,6 +245,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
     C.UPGRADED: (
         R.UP_TO_DATE,
         R.ROLLING_OUT,
+        R.UPGRADE_QUEUED,
         R.POD_NOT_RUNNING,
         R.VERSION_SKEW,
         R.UPGRADE_STALLED,

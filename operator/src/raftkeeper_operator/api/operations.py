@@ -51,6 +51,12 @@ class DisruptionSpec(ApiModel):
     As long as the Node object exists the operator waits, even if the node is cordoned, full or not
     ready. Set to Never to disable automatic replacement.
     """
+    rebalance_clients: bool = True
+    """Even out client connections after a rollout, scale-up or restart.
+
+    The operator disconnects a few clients at a time from the busiest member, and they resume their
+    sessions on another. ClickHouse is never disconnected, because it does not resume sessions.
+    """
 
 
 class RestoreSpec(ApiModel):

@@ -179,6 +179,11 @@ class ClusterStatus(ApiModel):
     image: str | None = None
     revision: str | None = None
     """Desired pod template revision."""
+    operator_revision: str | None = None
+    """Hash of the operator version and defaults whose changes have been rolled out.
+
+    After an operator upgrade, clusters restart in turn, and this field changes when each has finished.
+    """
     selector: str | None = None
     voters: int | None = None
     learners: int | None = None

@@ -31,6 +31,8 @@ class Settings:
     """Base URL under which the `docs` directory is published, for links in alerts."""
     user_ids: str
     """Default for spec.userIds."""
+    concurrent_upgrades: int
+    """Number of clusters that may restart at the same time because the operator was upgraded."""
     log_level: str
     log_format: str
     failpoint: str
@@ -79,6 +81,11 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
         "base URL under which this release's docs/ directory is published, for runbook links in alerts",
     )
     add("--user-ids", "Fixed", "default for spec.userIds of clusters: Fixed or Platform")
+    add(
+        "--concurrent-upgrades",
+        "1",
+        "number of clusters that may restart at the same time after the operator is upgraded",
+    )
     add("--log-level", "info", "log level: debug, info, warning or error")
     add("--log-format", "json", "log format: json or console")
     add("--failpoint", "", "crash the process at after:ACTION or before:ACTION (testing only)")
@@ -90,6 +97,8 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
     given = parser.parse_args(arguments)
     if not str(given.port).isdecimal() or not 0 <= int(given.port) <= 65535:
         parser.error(f"--port {given.port}: expected a number between 0 (any) and 65535")
+    if not given.concurrent_upgrades.isdecimal() or int(given.concurrent_upgrades) < 1:
+        parser.error(f"--concurrent-upgrades {given.concurrent_upgrades}: expected 1 or more")
     if given.log_level not in {"debug", "info", "warning", "error"}:
         parser.error(f"--log-level {given.log_level}: expected debug, info, warning or error")
     if given.user_ids not in {"Fixed", "Platform"}:
@@ -102,6 +111,7 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
     read = {
         "namespaces": namespaces,
         "port": int(given.port),
+        "concurrent_upgrades": int(given.concurrent_upgrades),
         "cluster_failpoints": given.cluster_failpoints == "true",
     }
     return Settings(**{**vars(given), **read})

@@ -178,6 +178,13 @@ class KeeperClient:
         """Make a drained member accept clients again."""
         return await self._operate(access, endpoint, "DELETE", "/v1/drain")
 
+    async def shed(
+        self, access: KeeperAccess, endpoint: str, count: int, round_number: int, imbalance: int
+    ) -> JsonObject:
+        """Make the member disconnect up to `count` clients, if `round_number` is its next round."""
+        body = {"count": count, "round": round_number, "imbalance": imbalance}
+        return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
+
     async def snapshot(self, access: KeeperAccess, endpoint: str) -> JsonObject:
         """Make the member take a snapshot."""
         return await self._operate(access, endpoint, "POST", "/v1/snapshot", body={})

@@ -335,6 +335,19 @@ class UndrainMember:
 
 
 @dataclass(frozen=True, slots=True)
+class ShedClients:
+    """Disconnect some of a pod's clients, so that they resume their sessions on other members."""
+
+    pod: str
+    uid: str
+    count: int
+    round: int
+    """Number of the node's next round. The node ignores any other, so a repeated action has no effect."""
+    imbalance: int = field(default=0, compare=False)
+    """Connections above the mean, summed over all members. The node reports it back with the round."""
+
+
+@dataclass(frozen=True, slots=True)
 class FinishDeletion:
     """Remove the finalizer from a deleted cluster once cleanup is complete."""
 
@@ -370,7 +383,7 @@ MembershipAction: TypeAlias = (
     AddLearner | PromoteLearner | ReplaceMember | RemoveMember | UpdateMember | SetClientAddress
 )
 """Actions executed by the leader, with compare-and-swap on the config index."""
-NodeAction: TypeAlias = TransferLeadership | DrainMember | UndrainMember
+NodeAction: TypeAlias = TransferLeadership | DrainMember | UndrainMember | ShedClients
 Action: TypeAlias = KubernetesAction | MembershipAction | NodeAction
 
 

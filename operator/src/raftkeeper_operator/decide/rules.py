@@ -6,11 +6,9 @@ can break quorum. The obvious designs fail:
 
 -   Independent controllers per concern can restart one member while another is being replaced.
 -   A workflow with stored progress ("scaling up, step 3 of 7") goes stale when the operator
-  crashes, a node
-    fails or the spec changes.
+    crashes, a node fails or the spec changes.
 -   A strict list in which the first unfinished item blocks the rest lets a pod with a bad image
-  block
-    certificate renewal.
+    block certificate renewal.
 
 Instead, every decision starts from scratch and yields at most one action, after which the state is
 observed again:
@@ -62,6 +60,7 @@ from raftkeeper_operator.decide.observers import add_observers, remove_observers
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.pods_not_running import explain_pod_not_running, retry_unscheduled
 from raftkeeper_operator.decide.quorum import explain_cluster_id_mismatch, explain_leaderless
+from raftkeeper_operator.decide.rebalance import rebalance_clients
 from raftkeeper_operator.decide.recovery import accept_recovered, force_recovery
 from raftkeeper_operator.decide.repair import remove_members_with_lost_disks, repair_lost_volumes
 from raftkeeper_operator.decide.rollout import roll_out
@@ -149,6 +148,8 @@ RULES: tuple[Rule, ...] = (
     move_leader,
     explain_rollback,
     advertise_client_addresses,
+    # Last, because any other change may move the clients again.
+    rebalance_clients,
 )
 """Non-exclusive rules, in priority order. The first action wins, or else the first waiting plan."""
 
@@ -159,7 +160,7 @@ def decide(state: ObservedState) -> Plan:
     for rule in EXCLUSIVE:
         if plan := rule(facts):
             return plan
-    waiting = backed_off = None
+    waiting = backed_off = idle = None
     for rule in RULES:
         plan = rule(facts)
         if plan is not None and plan.action is not None:
@@ -167,6 +168,8 @@ def decide(state: ObservedState) -> Plan:
             if backoff is None:
                 return plan
             backed_off = backed_off or wait_for_backoff(plan, backoff)
+        elif plan is not None and plan.idle:
+            idle = idle or plan
         else:
             waiting = waiting or plan
-    return waiting or backed_off or Plan(None, "Reconciled", "the cluster matches its spec")
+    return waiting or backed_off or idle or Plan(None, "Reconciled", "the cluster matches its spec")

@@ -15,6 +15,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.upgrade_queue import wait_in_upgrade_queue
 from raftkeeper_operator.decide.version_skew import (
     incompatible_pod,
     level_in_use,
@@ -201,6 +202,8 @@ def set_pod_templates(facts: Facts) -> Plan | None:
         return wait("UpgradePaused", f"revision {target} is on hold: upgrade.strategy is Paused")
     if rejection := reject_incompatible_version(facts, target):
         return rejection
+    if queued := wait_in_upgrade_queue(facts, target):
+        return queued
     if why := missing_prerequisite(facts):
         return wait("ObjectMissing", f"revision {target} is on hold: {why}")
     return facts.first_possible(

@@ -1,6 +1,7 @@
 """Inputs shared by all manifest builders: the cluster, its names and the operator's settings."""
 
 import ipaddress
+import hashlib
 import re
 from dataclasses import dataclass
 from functools import cached_property
@@ -41,6 +42,16 @@ class OperatorContext:
     """Base URL under which the `docs` directory is published, for links in alerts."""
     user_ids: str = "Fixed"
     """Default for spec.userIds."""
+    watched_namespaces: tuple[str, ...] = ()
+    """Namespaces that the operator manages. Empty means all."""
+    concurrent_upgrades: int = 1
+    """Number of clusters that may restart at the same time because the operator was upgraded."""
+
+    @property
+    def revision(self) -> str:
+        """A hash of the settings that can change the pod template of every cluster."""
+        settings = f"{self.repository}:{self.version} {self.user_ids}"
+        return hashlib.sha256(settings.encode()).hexdigest()[:10]
 
 
 @dataclass(frozen=True)

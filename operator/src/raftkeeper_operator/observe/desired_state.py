@@ -76,6 +76,7 @@ class DesiredState:
     progress_deadline_ms: int = 600_000
     pod_disruption_budget: bool = True
     allow_single_node_drain: bool = True
+    rebalance_clients: bool = True
     replace_after_ms: int | None = 30 * 60_000
     """How long a disk may be unavailable before its member is replaced. None disables replacement."""
     restore: bool = False

@@ -81,6 +81,17 @@ class Ensemble:
 
 
 @dataclass(frozen=True, slots=True)
+class ShedRound:
+    """A past request to a node to disconnect some of its clients."""
+
+    number: int
+    age_ms: int
+    shed: int
+    imbalance: int
+    """The cluster's imbalance before the round, as the operator sent it."""
+
+
+@dataclass(frozen=True, slots=True)
 class NodeStatus:
     """A node's local view of itself, from /v1/status."""
 
@@ -116,6 +127,8 @@ class NodeStatus:
     log_free_bytes: int = -1
     """Free space in the log directory, or -1 if unknown."""
     clients: int = 0
+    shed_rounds: tuple[ShedRound, ...] | None = None
+    """The most recent rounds, oldest first, or None if the node's release cannot shed connections."""
     snapshot_running: bool = False
     reason: str = ""
     """Why the node is not serving, or '' if it is."""

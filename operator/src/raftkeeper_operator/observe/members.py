@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftkeeper_operator.clients.keeper import KeeperAccess, KeeperClient, KeeperError
-from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
+from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, ShedRound
 from raftkeeper_operator.observe.fields import get_field
 
 
@@ -83,6 +83,7 @@ def read_status(response: Mapping[str, Any]) -> NodeStatus:
         free_bytes=-1 if free is None else int(free),
         log_free_bytes=-1 if log_free is None else int(log_free),
         clients=number("clients"),
+        shed_rounds=_read_shed_rounds(response.get("shed_rounds")),
         snapshot_running=bool(get_field(response, "snapshot", "running")),
         reason=text("reason"),
         peer_errors=tuple(map(str, response.get("peer_errors") or ())),
@@ -107,6 +108,13 @@ def read_ensemble(response: Mapping[str, Any], status: Mapping[str, Any]) -> Ens
         members=tuple(_read_member(row, leader_id) for row in response.get("members") or []),
         recovery_epoch=int(get_field(status, "identity", "recovery_epoch") or 0),
     )
+
+
+def _read_shed_rounds(rows: list[Mapping[str, Any]] | None) -> tuple[ShedRound, ...] | None:
+    if rows is None:
+        return None
+    keys = ("number", "age_ms", "shed", "imbalance")
+    return tuple(ShedRound(*(int(row.get(key) or 0) for key in keys)) for row in rows)
 
 
 def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:

@@ -300,6 +300,25 @@ class Backoff:
 
 
 @dataclass(frozen=True, slots=True)
+class PendingUpgrade:
+    """A cluster that has not rolled out the changes of the current operator yet."""
+
+    name: str
+    """The cluster, as `<namespace>/<name>`."""
+    started: bool = False
+    healthy: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class UpgradeQueue:
+    """The clusters that an operator upgrade affects, according to their statuses."""
+
+    concurrency: int
+    """Number of clusters that may roll out at the same time."""
+    clusters: tuple[PendingUpgrade, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class ObservedState:
     """The complete input to a decision."""
 
@@ -324,6 +343,8 @@ class ObservedState:
     live_zones: frozenset[str] = frozenset()
     """Zones that have at least one ready, schedulable node."""
     transfer_request: TransferRequest | None = None
+    upgrade_queue: UpgradeQueue | None = None
+    """Set if the operator has changed since this cluster's last rollout, and no user has changed the cluster."""
     previous: PreviousStatus = field(default_factory=PreviousStatus)
     backed_off: tuple[Backoff, ...] = ()
     """Actions in backoff, which are skipped so that they do not block other work."""

@@ -53,6 +53,7 @@ from raftkeeper_operator.observe.observed_state import (
     StatefulSet,
     Volume,
 )
+from raftkeeper_operator.observe.pending_upgrades import PendingUpgrades
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.referenced_objects import (
     ReferencedSecrets,
@@ -132,6 +133,7 @@ class Observer:
         self._operator = operator
         self._applied = applied
         self._clock_ms = clock_ms
+        self._pending_upgrades = PendingUpgrades(kube, operator, clock_ms)
         self._leaders: dict[str, tuple[int, int, int]] = {}
         self._losses: dict[str, dict[str, int]] = {}
 
@@ -269,6 +271,9 @@ class Observer:
             ensemble=ensemble,
             live_zones=kube_nodes.live_zones(topology),
             transfer_request=read_transfer_request(body, ids),
+            upgrade_queue=await self._pending_upgrades.queue_of(
+                body, objects.of(STATEFUL_SETS).values()
+            ),
             previous=read_previous_status(body, names),
             client_addresses=read_client_addresses(cluster, objects),
         )

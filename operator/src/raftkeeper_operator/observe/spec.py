@@ -65,6 +65,7 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         progress_deadline_ms=upgrade.progress_deadline_ms,
         pod_disruption_budget=disruption.pod_disruption_budget,
         allow_single_node_drain=disruption.allow_single_node_drain,
+        rebalance_clients=disruption.rebalance_clients,
         replace_after_ms=disruption.replace_after_ms,
         restore=spec.bootstrap.restore is not None,
         force_quorum=ForceQuorum(

@@ -31,6 +31,7 @@ from raftkeeper_operator.decide.target_template import (
     stalled_pod,
     target_revision,
 )
+from raftkeeper_operator.decide.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
 from raftkeeper_operator.decide.version_skew import reject_incompatible_version
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
@@ -98,7 +99,8 @@ def _leaderless_too_long(facts: Facts) -> bool:
 
 def _rolling(facts: Facts) -> bool:
     target = target_revision(facts)
-    return any(pod.revision != target for pod in facts.state.pods)
+    outdated = any(pod.revision != target for pod in facts.state.pods)
+    return outdated and wait_in_upgrade_queue(facts, target) is None
 
 
 # ---- conditions ------------------------------------------------------------------------------------
@@ -253,6 +255,8 @@ def _upgraded(facts: Facts) -> Verdict:
         )
     if rejection := reject_incompatible_version(facts, target):
         return no(C.UPGRADED, R.VERSION_SKEW, rejection.message)
+    if queued := wait_in_upgrade_queue(facts, target):
+        return no(C.UPGRADED, R.UPGRADE_QUEUED, f"{queued.blocked_by[0]}: {queued.message}")
     if (skewed := incompatible_new_pod(facts)) is not None:
         return no(C.UPGRADED, R.VERSION_SKEW, f"{skewed[0].name}: {skewed[1]}")
     if (stalled := stalled_pod(facts)) is not None:
@@ -274,6 +278,9 @@ def _upgraded(facts: Facts) -> Verdict:
         return no(C.UPGRADED, R.ROLLING_OUT, f"to be restarted: {', '.join(old)}")
     if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
         return no(C.UPGRADED, R.ROLLING_OUT, f"not ready yet: {', '.join(starting)}")
+    if facts.state.upgrade_queue is not None and not is_rolled_out(facts, target):
+        # The cluster keeps its place at the front of the queue for as long as it reports a rollout.
+        return no(C.UPGRADED, R.ROLLING_OUT, "all pods must stay healthy on the new revision")
     return yes(C.UPGRADED, R.UP_TO_DATE, f"all pods run revision {target}")
 
 

@@ -13,6 +13,8 @@ from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership
 from raftkeeper_operator.decide.recovery import gather_evidence, propose_survivor
+from raftkeeper_operator.decide.target_template import target_revision
+from raftkeeper_operator.decide.upgrade_queue import is_rolled_out
 from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.fields import Object, get_field
@@ -46,6 +48,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     voters = ensemble.voters if ensemble is not None else ()
     ready = sum(_is_ready(state, voter) for voter in voters)
     versions = sorted({pod.node.version for pod in state.pods if pod.node} - {""})
+    pending = state.upgrade_queue is not None and not is_rolled_out(facts, target_revision(facts))
     status: Object = {
         "observedGeneration": state.generation,
         "ready": f"{ready}/{state.desired.replicas}",
@@ -55,6 +58,9 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "featureLevel": level_in_use(Facts(state)) or None,
         "image": cluster.image,
         "revision": state.desired.revision,
+        "operatorRevision": before.get("operatorRevision")
+        if pending
+        else cluster.operator.revision,
         "selector": ",".join(f"{k}={v}" for k, v in sorted(selector(cluster.name).items())),
         "readyReplicas": sum(pod.ready for pod in state.pods),
         "updatedReplicas": sum(pod.revision == state.desired.revision for pod in state.pods),

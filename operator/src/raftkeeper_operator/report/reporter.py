@@ -177,8 +177,9 @@ class Reporter:
             {"namespace": state.namespace, "cluster": state.name}
         )
         uid = uid_of(observation.body)
-        # Hibernation is requested by the user, so it does not count as blocked.
-        if plan.action is None and plan.blocked_by and plan.reason != Reason.HIBERNATED:
+        # Hibernation is requested by the user, and a stuck queue is reported by the cluster at its front.
+        expected = plan.reason in {Reason.HIBERNATED, Reason.UPGRADE_QUEUED}
+        if plan.action is None and plan.blocked_by and not expected:
             blocked_s = self._blocked_for(uid, plan.reason)
             metrics.blocked_seconds.labels(*cluster, plan.reason).set(blocked_s)
         else:

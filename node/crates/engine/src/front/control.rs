@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::auth::superuser::SuperuserToken;
-use super::connection::State;
+use super::connection::{Connection, State};
 use super::limits::LEASE_CHECKS_MAX;
 use super::proposal::decisions::bootstrap_entry;
 use super::proposal::forwarding::BatchBytes;
@@ -398,9 +398,21 @@ impl Front {
     pub fn drain(&mut self, count: usize) -> usize {
         let (idle, remaining) = self.connections.drain(count);
         for id in idle {
-            self.close(id, Action::Close, "the node is being drained");
+            self.close(id, Action::Close, self.connections.closing_reason());
         }
         remaining
+    }
+
+    /// Closes up to `count` connections once their requests are complete, so that their clients resume their sessions
+    /// on another member. New clients are still accepted. Returns the number of connections that were chosen.
+    pub fn shed(&mut self, count: usize) -> usize {
+        let chosen = self.connections.oldest_movable(count);
+        for &id in &chosen {
+            if self.connections.get_mut(id).is_some_and(Connection::begin_closing) {
+                self.close(id, Action::Close, self.connections.closing_reason());
+            }
+        }
+        chosen.len()
     }
 
     /// Accepts new clients again.

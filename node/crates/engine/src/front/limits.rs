@@ -132,3 +132,6 @@ pub const BATCH_RESERVE_PARTS: usize = 8;
 pub const WATCHED_PATH_BYTES: usize = 120;
 /// Memory used per connection that watches a path.
 pub const WATCHER_BYTES: usize = 24;
+/// Shortest session timeout of a connection that may be shed. An idle client has used up a third of its timeout, and
+/// the Java client waits up to two seconds before it reconnects.
+pub const MOVABLE_SESSION_TIMEOUT_MS_MIN: i32 = 6_000;

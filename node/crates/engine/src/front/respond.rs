@@ -368,7 +368,7 @@ impl Front {
             self.close(
                 id,
                 Action::Close,
-                if has_closed_session { "" } else { "the node is being drained" },
+                if has_closed_session { "" } else { self.connections.closing_reason() },
             );
         }
     }

@@ -4,10 +4,25 @@ A TimeoutError means that the outcome is unknown; the operation may still comple
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass, replace
 
 from raftkeeper.raft import NO_MEMBER, Change, MemberId, NotLeader
+from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
+
+
+@dataclass(frozen=True, slots=True)
+class ShedRound:
+    """One request to shed connections."""
+
+    number: int
+    """The position among this process's rounds, starting at 1."""
+    age_ms: int
+    shed: int
+    imbalance: int
+    """The caller's measure of the imbalance before the round. The node only reports it back."""
 
 
 class Operations:
@@ -15,6 +30,8 @@ class Operations:
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
+        self._shed_rounds: deque[tuple[int, ShedRound]] = deque(maxlen=limits.SHED_ROUNDS_KEPT)
+        """Each recent round with the time at which it ran."""
 
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
         """Change the membership, and wait until the change is committed and no longer joint.
@@ -116,6 +133,20 @@ class Operations:
         """Accept clients and leadership again."""
         self._driver.draining = self._driver.leader_placement.drained = False
         self._driver.engine.undrain()
+
+    def shed(self, count: int, imbalance: int) -> int:
+        """Disconnect up to `count` clients so that they move to other members, and return how many."""
+        driver, rounds = self._driver, self._shed_rounds
+        number = rounds[-1][1].number + 1 if rounds else 1
+        shed = driver.engine.shed(count)
+        rounds.append((driver.clock.now_us(), ShedRound(number, 0, shed, imbalance)))
+        driver.runner.schedule()
+        return shed
+
+    def shed_rounds(self) -> list[ShedRound]:
+        """Return the recent rounds of shedding, oldest first."""
+        now_us = self._driver.clock.now_us()
+        return [replace(done, age_ms=(now_us - at_us) // 1000) for at_us, done in self._shed_rounds]
 
     async def _wait(self, done: Callable[[], bool], timeout_s: float) -> None:
         await wait_until(self._driver, done, timeout_s)

@@ -4,8 +4,30 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use super::handshake::ConnectResponse;
-use super::{Connections, State, find_mut};
+use super::{Connection, Connections, State, find_mut};
 use crate::front::Action;
+use crate::front::limits::MOVABLE_SESSION_TIMEOUT_MS_MIN;
+
+impl Connection {
+    /// Returns true if the connection is idle and can be closed now. Otherwise, it is closed after its last response.
+    pub fn begin_closing(&mut self) -> bool {
+        let is_idle = self.queue.is_empty() && self.suspended.is_empty();
+        if !is_idle {
+            self.state = State::Closing;
+        }
+        is_idle
+    }
+
+    /// Returns whether the client can be expected to resume its session on another member.
+    ///
+    /// ClickHouse never does: it opens a new session, and its replicated tables are read-only meanwhile.
+    fn is_movable(&self) -> bool {
+        self.state == State::Open
+            && !self.is_clickhouse_client
+            && !self.read_only
+            && self.timeout_ms >= MOVABLE_SESSION_TIMEOUT_MS_MIN
+    }
+}
 
 impl Connections {
     /// Binds a session to a connection and writes the handshake response.
@@ -70,18 +92,31 @@ impl Connections {
                 continue;
             }
             quota -= 1;
-            if connection.queue.is_empty() && connection.suspended.is_empty() {
+            if connection.begin_closing() {
                 idle.push(connection.id);
-            } else {
-                connection.state = State::Closing;
             }
         }
         remaining -= idle.len();
         (idle, remaining)
     }
 
+    /// Returns up to `count` connections whose clients can move to another member.
+    ///
+    /// The oldest come first, so a client that reconnects to this member is not chosen again before all others.
+    pub fn oldest_movable(&self, count: usize) -> Vec<u64> {
+        let movable = self.iter().filter(|connection| connection.is_movable());
+        let mut found: Vec<_> = movable.map(|c| (c.metrics.established_us, c.id)).collect();
+        found.sort_unstable();
+        found.into_iter().take(count).map(|(_, id)| id).collect()
+    }
+
     pub const fn undrain(&mut self) {
         self.draining = false;
+    }
+
+    /// Returns the reason to log when a connection with a live session is closed by a drain or by shedding.
+    pub const fn closing_reason(&self) -> &'static str {
+        if self.draining { "the node is being drained" } else { "clients are being rebalanced" }
     }
 
     pub const fn is_draining(&self) -> bool {

@@ -178,3 +178,37 @@ fn drain_finishes_requests_closes_gradually_and_rejects_new_clients() {
     node.front.undrain();
     node.client();
 }
+
+#[test]
+fn shedding_closes_the_oldest_connections_after_their_responses() {
+    let mut node = Node::new();
+    let gone = node.client();
+    let (busy, idle) = (node.client(), node.client());
+    node.front.disconnect(gone.conn);
+    node.tick(1);
+    let newest = node.client(); // reuses the first slot
+    node.feed(busy.conn, &create(1, "/a", b""));
+    assert_eq!(node.front.shed(2), 2);
+    assert_eq!(node.actions(), [(idle.conn, Action::Close)]);
+    let responses = node.commit().remove(&busy.conn).unwrap_or_default();
+    assert_eq!(statuses(&responses), [(1, OK)]);
+    assert_eq!(node.actions(), [(busy.conn, Action::Close)]);
+    assert_eq!(node.front.sessions().len(), 4, "sessions survive");
+    assert_eq!(node.call(newest, &get(1, "/a")).error, OK);
+    let late = node.client();
+    assert_eq!(node.call(late, &get(1, "/a")).error, OK);
+}
+
+#[test]
+fn shedding_skips_clients_that_would_lose_their_session() {
+    let mut node = Node::new();
+    let clickhouse = node.client();
+    node.call(clickhouse, &get(1, "/keeper/feature_flags"));
+    let hasty = node.front.connect("::1", node.now_us);
+    node.feed_raw(hasty, &connect_request(0, [0; 16], 5_000));
+    node.commit_raw();
+    node.front.connect("::1", node.now_us); // has not sent a handshake
+    let movable = node.client();
+    assert_eq!(node.front.shed(10), 1);
+    assert_eq!(node.actions(), [(movable.conn, Action::Close)]);
+}

@@ -1,0 +1,151 @@
+"""Gradual rebalancing of client connections after members have started or restarted.
+
+A client stays connected until its member stops. After a rollout, the member that restarted last
+therefore has no clients, and neither has a new member. A server cannot redirect a client. It can
+only disconnect it, and the client then picks a member by its own rules, possibly the same one.
+
+So the operator works in rounds: it disconnects a few clients from the busiest member, waits, and
+counts again. Every disconnect can fail a request that is in flight, which calls for four limits:
+
+- **Rate.** One round per interval in the whole cluster, with a bounded number of clients.
+- **Hysteresis.** Rebalancing starts at a large imbalance, and continues until it is small.
+- **Progress.** A member is left alone if its recent rounds had no effect. Its clients then know
+  only its address, prefer its zone, or cannot be moved.
+- **Time.** Rebalancing ends some time after the last member became ready. An imbalance that
+  appears later is the clients' own choice.
+
+The nodes report their recent rounds, so these limits hold even if the operator restarts.
+"""
+
+import math
+from dataclasses import dataclass
+
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import Plan, ShedClients, act
+from raftkeeper_operator.decide.target_template import target_revision
+from raftkeeper_operator.observe.desired_state import Strategy
+from raftkeeper_operator.observe.ensemble import ShedRound
+from raftkeeper_operator.observe.observed_state import Pod
+
+SETTLE_MS = 15_000
+"""Time for which all members must be ready, so that Services route to them and clients have reconnected."""
+WINDOW_MS = 30 * 60_000
+"""Time after the last member became ready at which rebalancing ends."""
+INTERVAL_MS = 10_000
+"""Minimum time between rounds, in which the disconnected clients reconnect."""
+
+START_SPREAD, START_SPREAD_MIN = 0.4, 10
+"""Difference between the busiest and the idlest member above which rebalancing starts.
+
+It is a fraction of the mean, with a minimum in connections.
+"""
+STOP_SPREAD, STOP_SPREAD_MIN = 0.2, 4
+"""Difference at which rebalancing stops."""
+
+ROUND_FRACTION, ROUND_CLIENTS_MIN, ROUND_CLIENTS_MAX = 0.1, 5, 500
+"""Limit of one round: a fraction of the member's connections, within these bounds."""
+ROUNDS_WITHOUT_PROGRESS_MAX = 4
+"""Rounds over which a member's progress is measured. Fewer would mistake bad luck for pinned clients."""
+PROGRESS_MIN = 0.25
+"""Fraction of the expected progress that these rounds must exceed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Load:
+    """A member's connections, and its rounds since the last member became ready."""
+
+    pod: Pod
+    clients: int
+    rounds: tuple[ShedRound, ...]
+    next_round: int
+
+
+def rebalance_clients(facts: Facts) -> Plan | None:
+    """Disconnect a few clients from the busiest member, if the connections are uneven."""
+    loads = _loads(facts) if facts.desired.rebalance_clients and _is_stable(facts) else []
+    if not loads:
+        return None
+    counts = [load.clients for load in loads]
+    mean = sum(counts) / len(counts)
+    ages_ms = [done.age_ms for load in loads for done in load.rounds]
+    spread, minimum = (STOP_SPREAD, STOP_SPREAD_MIN) if ages_ms else (START_SPREAD, START_SPREAD_MIN)
+    tolerance = max(spread * mean, minimum)
+    overloaded = [
+        load for load in loads if load.clients > mean and load.clients - min(counts) > tolerance
+    ]
+    if not overloaded:
+        return None
+    summary = "/".join(map(str, counts))
+    if ages_ms and min(ages_ms) < INTERVAL_MS:
+        message = f"the members have {summary} connections; waiting for clients to reconnect"
+        return Plan(None, "RebalancingClients", message, recheck_ms=INTERVAL_MS - min(ages_ms))
+    imbalance = round(sum(max(0.0, count - mean) for count in counts))
+    pinned = _pinned_pods(loads, imbalance)
+    movable = [load for load in overloaded if load.pod.name not in pinned]
+    if not movable:
+        pods = ", ".join(load.pod.name for load in overloaded)
+        message = (
+            f"the members have {summary} connections, but the clients of {pods} do not move: "
+            "they are pinned to a member or zone, or cannot resume their sessions"
+        )
+        return Plan(None, "ClientsPinned", message)
+    busiest = max(movable, key=lambda load: load.clients)
+    limit = min(max(int(ROUND_FRACTION * busiest.clients), ROUND_CLIENTS_MIN), ROUND_CLIENTS_MAX)
+    count = min(math.ceil(busiest.clients - mean), limit)
+    return act(
+        ShedClients(busiest.pod.name, busiest.pod.uid, count, busiest.next_round, imbalance),
+        "RebalancingClients",
+        f"the members have {summary} connections; disconnecting up to {count} clients from "
+        f"{busiest.pod.name}, which keep their sessions",
+        busiest.pod.name,
+    )
+
+
+def _is_stable(facts: Facts) -> bool:
+    """Return whether all members are healthy, and no scaling or rollout is about to move the clients again."""
+    ensemble, pods = facts.settled, facts.state.pods
+    if ensemble is None or not pods or len(pods) != len(ensemble.members):
+        return False
+    outdated = any(pod.revision != target_revision(facts) for pod in pods)
+    return (
+        len(ensemble.voters) == facts.desired.replicas
+        and not (outdated and facts.desired.strategy is Strategy.AUTO)
+        and all(facts.healthy(member) for member in ensemble.members)
+    )
+
+
+def _loads(facts: Facts) -> list[_Load]:
+    """Return the load of every member, or nothing if this is not the time to rebalance."""
+    ready_ms = facts.state.now_ms - max(pod.ready_since_ms for pod in facts.state.pods)
+    if not SETTLE_MS <= ready_ms < WINDOW_MS:
+        return []
+    loads = []
+    for pod in facts.state.pods:
+        if pod.node is None or pod.node.draining or pod.node.shed_rounds is None:
+            return []
+        rounds = pod.node.shed_rounds
+        recent = tuple(done for done in rounds if done.age_ms < ready_ms)
+        loads.append(_Load(pod, pod.node.clients, recent, rounds[-1].number + 1 if rounds else 1))
+    return loads
+
+
+def _pinned_pods(loads: list[_Load], imbalance: int) -> set[str]:
+    """Return the pods whose last rounds have not reduced the cluster's imbalance.
+
+    A member's own count would be misleading, because clients that are pinned to a zone move between
+    its members. Of the clients that choose at random, one in `len(loads)` reaches the idlest member.
+    """
+    history = sorted(
+        ((done, load.pod.name) for load in loads for done in load.rounds),
+        key=lambda item: -item[0].age_ms,
+    )
+    imbalances = [*(done.imbalance for done, _ in history), imbalance]
+    pinned = set()
+    for load in loads:
+        own = [at for at, (_, pod) in enumerate(history) if pod == load.pod.name]
+        last = own[-ROUNDS_WITHOUT_PROGRESS_MAX:]
+        progress = sum(imbalances[at] - imbalances[at + 1] for at in last)
+        expected = sum(history[at][0].shed for at in last) / len(loads)
+        if len(last) == ROUNDS_WITHOUT_PROGRESS_MAX and progress <= PROGRESS_MIN * expected:
+            pinned.add(load.pod.name)
+    return pinned

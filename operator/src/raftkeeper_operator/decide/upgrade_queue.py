@@ -1,0 +1,47 @@
+"""The order in which clusters roll out the changes of an operator upgrade.
+
+A new operator changes the pod template of every cluster that follows its version. Restarting them
+all at the same time would expose all of them to a bad release. A counter in memory would be lost
+when the operator restarts, and a lock would need cleanup when its holder is deleted or paused.
+
+Instead, every cluster sorts the same list of pending clusters, and starts only if it is near the
+front. Clusters that have started come first, so a stalled rollout stops the queue. Unhealthy
+clusters come last, so that they do not delay the others. Changes by users never wait.
+"""
+
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import Plan, wait
+from raftkeeper_operator.observe.desired_state import Strategy
+
+RECHECK_MS = 10_000
+"""Reconcile interval of a waiting cluster, which gets no event when another cluster finishes."""
+
+
+def wait_in_upgrade_queue(facts: Facts, target: str) -> Plan | None:
+    """Return a waiting plan if other clusters must finish before this one starts to roll out `target`."""
+    state, queue = facts.state, facts.state.upgrade_queue
+    started = any(stateful_set.revision == target for stateful_set in state.stateful_sets)
+    is_rollback = target != facts.desired.revision
+    if queue is None or started or is_rollback or facts.desired.strategy is not Strategy.AUTO:
+        return None
+    order = sorted(queue.clusters, key=lambda each: (not each.started, not each.healthy, each.name))
+    names = [each.name for each in order]
+    own = f"{state.namespace}/{state.name}"
+    ahead = names[: names.index(own)] if own in names else names
+    if len(ahead) < queue.concurrency:
+        return None
+    current = ", ".join(ahead[: queue.concurrency])
+    return wait(
+        "UpgradeQueued",
+        f"the operator was upgraded, and this cluster is number {len(ahead) + 1} in the queue; "
+        f"to start now, run `kubectl raftkeeper restart {state.name}`",
+        f"{current} must finish upgrading",
+        recheck_ms=RECHECK_MS,
+    )
+
+
+def is_rolled_out(facts: Facts, target: str) -> bool:
+    """Return whether all pods have been healthy on `target`, so that the next cluster may start."""
+    state = facts.state
+    revisions = {each.revision for each in state.stateful_sets} | {p.revision for p in state.pods}
+    return revisions <= {target} and state.revisions.good == target

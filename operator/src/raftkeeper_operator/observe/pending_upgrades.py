@@ -1,0 +1,96 @@
+"""Reading of the clusters that have not rolled out the changes of an operator upgrade yet.
+
+`status.operatorRevision` identifies the operator whose changes a cluster has rolled out. While it
+differs from the running operator's, the cluster is pending. `decide/upgrade_queue.py` orders the
+pending clusters.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterable
+
+from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.conditions import Reason
+from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.clients.resources import CLUSTERS
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
+from raftkeeper_operator.observe.fields import (
+    Object,
+    annotation,
+    condition,
+    get_field,
+    is_deleting,
+    name_of,
+)
+from raftkeeper_operator.observe.observed_state import PendingUpgrade, UpgradeQueue
+
+CACHE_TTL_MS = 5_000
+"""Time for which all waiting clusters share one list. A stale list has more pending clusters, which only delays."""
+
+STARTED = frozenset({Reason.ROLLING_OUT, Reason.POD_NOT_RUNNING, Reason.UPGRADE_STALLED})
+"""Reasons of the Upgraded condition during a rollout."""
+REJECTED = frozenset({Reason.VERSION_SKEW, Reason.SPEC_INVALID})
+"""Reasons of the Upgraded condition with which no rollout will start."""
+
+
+class PendingUpgrades:
+    """Reader of the upgrade queue, shared by all clusters."""
+
+    def __init__(self, kube: Kube, operator: OperatorContext, clock_ms: Callable[[], int]) -> None:
+        self._kube = kube
+        self._operator = operator
+        self._clock_ms = clock_ms
+        self._lock = asyncio.Lock()
+        self._cached: tuple[int, UpgradeQueue] | None = None
+
+    async def queue_of(self, body: Object, stateful_sets: Iterable[Object]) -> UpgradeQueue | None:
+        """Return the queue, or None if this cluster does not have to wait in it.
+
+        Raises:
+            KubeError: The clusters could not be listed.
+        """
+        restart = annotation(body, labels.RESTART)
+        templates = (get_field(each, "spec", "template") or {} for each in stateful_sets)
+        restart_requested = any(annotation(each, labels.RESTART) != restart for each in templates)
+        if restart_requested or not is_pending(body, self._operator.revision):
+            return None
+        async with self._lock:
+            if self._cached is None or self._clock_ms() - self._cached[0] >= CACHE_TTL_MS:
+                self._cached = (self._clock_ms(), await self._read())
+            return self._cached[1]
+
+    async def _read(self) -> UpgradeQueue:
+        bodies: list[Object] = []
+        for namespace in self._operator.watched_namespaces or ("",):
+            bodies += await self._kube.list_objects(CLUSTERS, namespace)
+        revision = self._operator.revision
+        pending = [body for body in bodies if is_pending(body, revision) and can_roll_out(body)]
+        return UpgradeQueue(self._operator.concurrent_upgrades, tuple(map(read_pending, pending)))
+
+
+def is_pending(body: Object, operator_revision: str) -> bool:
+    """Return whether the operator has changed since the cluster's last rollout, while its spec has not."""
+    status = get_field(body, "status") or {}
+    return (
+        bool(status.get("clusterId"))
+        and status.get("observedGeneration") == get_field(body, "metadata", "generation")
+        and status.get("operatorRevision") != operator_revision
+    )
+
+
+def can_roll_out(body: Object) -> bool:
+    """Return whether the operator would restart the cluster's pods. If not, it must not block the queue."""
+    spec = get_field(body, "spec") or {}
+    return (
+        not (is_deleting(body) or spec.get("paused") or spec.get("hibernate"))
+        and get_field(spec, "upgrade", "strategy") in {None, "Auto"}
+        and condition(body, "Upgraded").get("reason") not in REJECTED
+    )
+
+
+def read_pending(body: Object) -> PendingUpgrade:
+    """Parse a pending cluster's place in the queue from its status."""
+    return PendingUpgrade(
+        f"{get_field(body, 'metadata', 'namespace')}/{name_of(body)}",
+        started=condition(body, "Upgraded").get("reason") in STARTED,
+        healthy=condition(body, "FullyReplicated").get("status") == "True",
+    )

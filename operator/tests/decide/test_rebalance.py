@@ -1,0 +1,134 @@
+"""Tests of when and how the operator rebalances client connections."""
+
+from dataclasses import replace
+
+import pytest
+from tests.decide.states import (
+    NOW,
+    change_ensemble,
+    change_member,
+    change_node,
+    change_pod,
+    healthy_cluster,
+    want,
+)
+
+from raftkeeper_operator.decide.backoff import key_of
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import ShedClients
+from raftkeeper_operator.decide.rebalance import SETTLE_MS, WINDOW_MS, rebalance_clients
+from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.observe.desired_state import Strategy
+from raftkeeper_operator.observe.ensemble import ShedRound
+from raftkeeper_operator.observe.observed_state import Backoff, DriftedObject, ObservedState
+
+READY_MS = 300_000
+
+
+def with_clients(*counts: int) -> ObservedState:
+    """Return a cluster with these connections, whose member x-1 restarted five minutes ago."""
+    state = healthy_cluster(replicas=len(counts))
+    for ordinal, count in enumerate(counts):
+        state = change_node(state, f"x-{ordinal}", clients=count, shed_rounds=())
+    return change_pod(state, "x-1", ready_since_ms=NOW - READY_MS)
+
+
+def after_rounds(
+    state: ObservedState, *imbalances: int, age_ms: int = 10_000, shed: int = 5
+) -> ObservedState:
+    """Record rounds on x-2, given the imbalance before each."""
+    rounds = tuple(
+        ShedRound(number, age_ms + 10_000 * (len(imbalances) - number), shed, imbalance)
+        for number, imbalance in enumerate(imbalances, 1)
+    )
+    return change_node(state, "x-2", shed_rounds=rounds)
+
+
+UNEVEN = with_clients(35, 0, 55)
+
+
+@pytest.mark.parametrize(
+    ("counts", "expected"),
+    [
+        ((35, 0, 55), 5),
+        ((350, 0, 550), 55),
+        ((0, 0, 20_000), 500),
+        ((11, 0, 12), 5),
+        ((11, 11, 12, 11, 0), 3),
+    ],
+)
+def test_busiest_member_sheds_a_bounded_number(counts: tuple[int, ...], expected: int) -> None:
+    assert decide(with_clients(*counts)).action == ShedClients("x-2", "uid-x-2", expected, 1)
+
+
+@pytest.mark.parametrize("counts", [(31, 30, 29), (0, 0, 10), (0, 0, 0), (900, 1000, 1200)])
+def test_small_imbalance_is_ignored(counts: tuple[int, ...]) -> None:
+    assert decide(with_clients(*counts)).reason == "Reconciled"
+
+
+def test_rebalancing_continues_below_the_threshold_at_which_it_starts() -> None:
+    state = with_clients(30, 25, 35)
+    assert decide(state).reason == "Reconciled"
+    assert decide(after_rounds(state, 40)).action == ShedClients("x-2", "uid-x-2", 5, 2)
+    assert decide(after_rounds(with_clients(30, 27, 33), 40)).reason == "Reconciled"
+
+
+def test_next_round_waits_without_blocking_the_cluster() -> None:
+    plan = decide(after_rounds(with_clients(55, 5, 30), 60, age_ms=4_000))
+    assert (plan.idle, plan.reason, plan.recheck_ms) == (True, "RebalancingClients", 6_000)
+
+
+def test_waiting_for_the_next_round_does_not_hide_a_failing_action() -> None:
+    state = replace(
+        after_rounds(UNEVEN, 60, age_ms=4_000), drifted=(DriftedObject("Service", "x"),)
+    )
+    action = decide(state).action
+    assert action is not None
+    state = replace(state, backed_off=(Backoff(key_of(action), "denied"),))
+    assert decide(state).reason == "ActionBackOff"
+
+
+@pytest.mark.parametrize("shed", [0, 5])
+def test_member_whose_clients_do_not_move_is_left_alone(shed: int) -> None:
+    state = with_clients(0, 0, 55)
+    assert decide(after_rounds(state, 37, 37, 37, shed=shed)).action is not None
+    plan = decide(after_rounds(state, 37, 37, 37, 37, shed=shed))
+    assert (plan.idle, plan.reason) == (True, "ClientsPinned")
+    assert "clients of x-2 do not move" in plan.message
+
+
+def test_pinned_member_does_not_stop_the_others() -> None:
+    assert decide(after_rounds(UNEVEN, 30, 30, 30, 30)).target == "x-0"
+
+
+def test_member_that_makes_progress_continues() -> None:
+    assert decide(after_rounds(UNEVEN, 36, 35, 33, 32)).target == "x-2"
+
+
+def test_rounds_before_the_last_restart_are_ignored() -> None:
+    state = after_rounds(UNEVEN, 30, 30, 30, 30, age_ms=READY_MS)
+    assert decide(state).action == ShedClients("x-2", "uid-x-2", 5, 5)
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        pytest.param(want(UNEVEN, rebalance_clients=False), id="disabled"),
+        pytest.param(want(UNEVEN, replicas=5), id="scaling"),
+        pytest.param(want(UNEVEN, revision="v2"), id="rolling out"),
+        pytest.param(change_ensemble(UNEVEN, is_joint=True), id="membership change"),
+        pytest.param(replace(UNEVEN, ensemble=None), id="no leader"),
+        pytest.param(change_member(UNEVEN, 2, caught_up=False), id="lagging"),
+        pytest.param(change_pod(UNEVEN, "x-1", ready=False), id="not ready"),
+        pytest.param(change_node(UNEVEN, "x-1", draining=True), id="draining"),
+        pytest.param(change_node(UNEVEN, "x-2", shed_rounds=None), id="older release"),
+        pytest.param(change_pod(UNEVEN, "x-1", ready_since_ms=NOW - SETTLE_MS + 1), id="too early"),
+        pytest.param(change_pod(UNEVEN, "x-1", ready_since_ms=NOW - WINDOW_MS), id="too late"),
+    ],
+)
+def test_no_client_is_disconnected(state: ObservedState) -> None:
+    assert rebalance_clients(Facts(state)) is None
+
+
+def test_paused_rollout_does_not_prevent_rebalancing() -> None:
+    assert decide(want(UNEVEN, revision="v2", strategy=Strategy.PAUSED)).target == "x-2"
