@@ -27,8 +27,8 @@ from raftkeeper.admin.api_messages import (
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
-from raftkeeper.server.import_record import ImportRecord
 from raftkeeper.server import limits
+from raftkeeper.server.import_record import ImportRecord
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.superuser_token import read_token
