@@ -68,7 +68,9 @@ def rebalance_clients(facts: Facts) -> Plan | None:
     counts = [load.clients for load in loads]
     mean = sum(counts) / len(counts)
     ages_ms = [done.age_ms for load in loads for done in load.rounds]
-    spread, minimum = (STOP_SPREAD, STOP_SPREAD_MIN) if ages_ms else (START_SPREAD, START_SPREAD_MIN)
+    spread, minimum = (
+        (STOP_SPREAD, STOP_SPREAD_MIN) if ages_ms else (START_SPREAD, START_SPREAD_MIN)
+    )
     tolerance = max(spread * mean, minimum)
     overloaded = [
         load for load in loads if load.clients > mean and load.clients - min(counts) > tolerance

@@ -1,7 +1,7 @@
 """Inputs shared by all manifest builders: the cluster, its names and the operator's settings."""
 
-import ipaddress
 import hashlib
+import ipaddress
 import re
 from dataclasses import dataclass
 from functools import cached_property
