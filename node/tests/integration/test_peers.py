@@ -217,6 +217,15 @@ async def test_waiting_node_rejects_a_handshake_for_another_incarnation() -> Non
 
 
 @on_uvloop
+async def test_waiting_node_reports_names_that_do_not_resolve() -> None:
+    node = await PeerNode(1).start()
+    assert await node.transport.discover("a..invalid:2888", 30.0) is None
+    (error,) = node.transport.errors()
+    assert error.startswith("cannot resolve a..invalid")
+    await stop(node)
+
+
+@on_uvloop
 async def test_discovery_returns_the_member_or_none_if_unreachable() -> None:
     async with linked_pair() as (one, two):
         assert await one.transport.discover("127.0.0.1:1", 2.0) is None
