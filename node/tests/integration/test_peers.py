@@ -218,7 +218,8 @@ async def test_waiting_node_rejects_a_handshake_for_another_incarnation() -> Non
 
 @on_uvloop
 async def test_waiting_node_reports_names_that_do_not_resolve() -> None:
-    node = await PeerNode(1).start()
+    node = PeerNode(1)
+    await node.transport.start(node.socket)
     assert await node.transport.discover("a..invalid:2888", 30.0) is None
     (error,) = node.transport.errors()
     assert error.startswith("cannot resolve a..invalid")

@@ -132,6 +132,9 @@ async def restore_another(world: World) -> None:
     spec = {"bootstrap": {"restore": {"backupName": "none"}}}
     meta = {"namespace": SPACE, "name": "zoo"}
     world.api.objects.by_key.pop(("raftkeeperclusters", SPACE, "zoo"))
+    # With retained volumes, the backup would not be needed.
+    for claim in world.controllers.of("persistentvolumeclaims"):
+        world.api.objects.by_key.pop(("persistentvolumeclaims", SPACE, claim))
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
     world.api.put({**kind, "metadata": meta, "spec": spec})
     await world._start("")((SPACE, "zoo"))
