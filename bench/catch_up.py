@@ -1,8 +1,8 @@
 """Measures how long a member takes to catch up on a million znodes, and the effect on clients.
 
 The member is stopped while the znodes are created. RaftKeeper is measured twice, catching up from
-the log and from a snapshot; ZooKeeper chooses its own method. The load runs against the other two
-members in consecutive windows before, during and after the catch-up.
+the log and from a snapshot; ZooKeeper chooses its own method. The load generator sends requests to
+the other two members, in consecutive windows before, during and after the catch-up.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ WINDOW_S = 0.5
 WINDOW_WARM_UP_S = 0.1
 WINDOWS_BEFORE = 8
 WARM_UP_S = {"raftkeeper": 2.0, "zookeeper": 8.0}
-"""The JVM needs longer, for JIT compilation."""
+"""Warm-up time by server type. ZooKeeper needs longer because of JIT compilation."""
 CATCH_UP_DEADLINE_S = 120.0
 POLL_S = 0.02
 
@@ -41,12 +41,12 @@ class Method:
     kind: str
     environment: Mapping[str, str] = field(default_factory=dict)
     by_snapshot: bool | None = None
-    """None if the server decides."""
+    """Whether the member must catch up from a snapshot instead of the log, or None if the server decides."""
 
 
 MIB = 1024 * 1024
 BY_LOG = Method("raftkeeper by log", "raftkeeper", {}, by_snapshot=False)
-"""With default settings, the missing entries are still in the log."""
+"""Catch-up from the log, which with default settings still holds the missing entries."""
 BY_SNAPSHOT = Method(
     "raftkeeper by snapshot",
     "raftkeeper",
@@ -57,7 +57,7 @@ BY_SNAPSHOT = Method(
     },
     by_snapshot=True,
 )
-"""Frequent snapshots compact the log past the stopped member's position."""
+"""Catch-up from a snapshot, forced by compacting the log past the stopped member's position."""
 METHODS = (BY_LOG, BY_SNAPSHOT, Method("zookeeper", "zookeeper"))
 
 
@@ -79,7 +79,7 @@ class CatchUpResult:
 
 @dataclass(frozen=True, slots=True)
 class Others:
-    """A subset of an ensemble, used as a load target."""
+    """The members that keep running and receive the generated requests."""
 
     members: Sequence[servers.Server]
 
@@ -155,7 +155,7 @@ def _measure_one(program: Path, directory: Path, method: Method, znodes: int) ->
 
 
 def _check_method(method: Method, directory: Path) -> None:
-    """Verify the catch-up method, using the file name suffix of installed snapshots."""
+    """Raise `UnexpectedMethodError` unless a snapshot was installed exactly when `method` expects one."""
     if method.by_snapshot is None:
         return
     installed = sorted(path.name for path in directory.rglob("*.installed.snap"))

@@ -29,7 +29,7 @@ WARM_UP_S = 3.0
 MEASURED_S = 10.0
 CPU_COUNTS = (4, 16, 64)
 IO_THREADS_MAX = 8
-"""`THREADS_MAX` in node/crates/client-io/src/limits.rs."""
+"""The maximum number of client I/O threads. Mirrors `THREADS_MAX` in node/crates/client-io/src/limits.rs."""
 READS, WRITES = ("get", "list"), ("set", "create")
 
 

@@ -18,7 +18,7 @@ from harness.cluster import Node
 from raftkeeper.client import wire
 
 TIMEOUT_MS = 3_600_000
-"""Long enough that no session expires during the measurement."""
+"""The session timeout, long enough that no session expires during the measurement."""
 DEADLINE_S = 60.0
 BATCH_SIZE = 100
 """Number of sessions opened concurrently."""

@@ -38,7 +38,7 @@ class LoadError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One measurement of one cell on one server."""
+    """One measurement of one workload on one server."""
 
     per_second: float
     p50_us: float
@@ -82,7 +82,7 @@ def measure(
     measured_s: float,
     at_edge: Callable[[], None] = lambda: None,
 ) -> Sample:
-    """Run one cell's load against preloaded servers.
+    """Run the workload of one benchmark cell against servers that already hold its znodes.
 
     `at_edge` is called at the start and at the end of the measurement window.
     """

@@ -39,7 +39,7 @@ class Plan:
     warm_up_s: float
     measured_s: float
     server_warm_up_s: float
-    """Duration of the load before the first cell, which lets the JVM's JIT compiler warm up."""
+    """How long requests are sent before the first measurement, so that the JVM's JIT compiler warms up."""
     million_znodes: int
     idle_sessions: int
     idle_s: float
@@ -63,7 +63,7 @@ def plan_quick() -> Plan:
 
 
 def plan_default() -> Plan:
-    """Return the 15-minute plan: all cells with 100-byte values, and 1 KiB with 30 connections."""
+    """Return the 15-minute plan: every workload with 100-byte values, plus 1 KiB values at 30 connections."""
     small = [
         Cell(op, connections, depth, 100)
         for op, connections, depth in product(OPERATIONS, CONNECTIONS, DEPTHS)

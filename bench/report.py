@@ -30,7 +30,7 @@ DEFAULT_OUTPUT = REPOSITORY / "build" / "bench-report"
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """When, where and how one part was measured."""
+    """When, where and how one part of the report, such as throughput, was measured."""
 
     date: str
     command: str
@@ -72,7 +72,7 @@ FIELDS = {
     "million": "million",
     "idle": "idle",
 }
-"""The `Report` field of each part, in report order."""
+"""The `Report` field that holds the results of each benchmark, in report order."""
 
 
 def write(report: Report, directory: Path) -> None:

@@ -15,7 +15,7 @@ P99_SHARE = 0.5
 CPU_SHARE = 1 / 3
 ENSEMBLE_READS_TIMES = 4.0
 ENSEMBLE_WRITES_TIMES = {30: 2.5, 300: 3.0}
-"""Write speedups by connection count. More connections allow larger batches."""
+"""Required write throughput as a multiple of ZooKeeper's, by connection count."""
 ENSEMBLE_ONE_TIMES = 1.2
 ENSEMBLE_CPU_SHARE = 0.5
 BEHIND_P99_TIMES = 2.0
@@ -23,7 +23,7 @@ MEMORY_SHARE = 0.5
 RESTART_SHARE = 0.5
 
 FEW_CONNECTIONS = 10
-"""At or below this count batches are small, and the target is only to match ZooKeeper."""
+"""Connection count up to which write batches are small, so the target is only to match ZooKeeper."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ ZNODES = 1000
 
 @dataclass(frozen=True, slots=True)
 class CellResult:
-    """The samples of one cell and their medians, by server type."""
+    """The samples of one workload and their medians, by server type."""
 
     cell: Cell
     medians: dict[str, Sample]

@@ -27,7 +27,7 @@ BETWEEN_TRANSFERS_S = 0.3
 
 @dataclass(slots=True)
 class Gaps:
-    """The gaps that each client saw, in milliseconds, with one value per fault."""
+    """How long writes were unavailable to each client, in milliseconds, with one value per fault."""
 
     raw: list[float] = field(default_factory=list)
     kazoo: list[float] = field(default_factory=list)

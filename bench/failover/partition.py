@@ -1,9 +1,8 @@
 """Measure write unavailability after partitioning a RaftKeeper leader from its followers.
 
-Packets are dropped silently, so the followers must detect the failure by timeout. This needs root
-for the fault
-testbed. A process cannot leave the testbed's namespaces, so `measure_partitions` runs this module as
-a subprocess.
+Packets are dropped silently, so the followers must detect the failure by timeout. The
+fault-injection testbed needs root. A process cannot leave the testbed's namespaces, so
+`measure_partitions` runs this module as a subprocess.
 """
 
 from __future__ import annotations
@@ -31,11 +30,11 @@ from .measure import Gaps
 FOUNDERS = (1, 2, 3)
 START_DEADLINE_S = 120.0
 TURN_DEADLINE_S = 180.0
-"""An upper bound for one partition, including recovery."""
+"""The time limit for one partition and the recovery from it."""
 
 
 class PartitionError(Exception):
-    """The machine supports the measurement, but it failed."""
+    """The partition measurement failed on a machine that supports it."""
 
 
 def measure_partitions(times: int) -> Gaps:
@@ -83,11 +82,11 @@ async def _measure(directory: Path, times: int) -> Gaps:
 
 
 async def _partition(ensemble: Ensemble, turn: int, result: Gaps) -> None:
-    """Partition the leader once and record the gaps.
+    """Partition the leader once and record how long writes were unavailable.
 
     The exact moment at which iptables takes effect is unknown, and on a busy machine the command
-    can outlast an election.
-    The gap is therefore the longest interval between acknowledgements around the command.
+    can outlast an election. The recorded gap is therefore the longest interval between
+    acknowledgements around the command.
     """
     leader = await ensemble.leader()
     survivors = sorted(ensemble.members - {leader})

@@ -18,7 +18,6 @@ ROW = "| partitioned (all packets dropped) |"
 
 
 def test_report_counts_gaps_above_two_election_timeouts() -> None:
-    """Only frozen and partitioned RaftKeeper leaders count."""
     ensemble = Config().ensemble
     two_ms = 2 * ensemble.election_ticks * ensemble.tick_ms
     longer = Gaps([two_ms + 1.0], [9.0])
@@ -44,7 +43,7 @@ def test_report_omits_the_partition_row_when_not_measured() -> None:
 
 
 def test_longest_gap_starts_at_the_last_write_before_the_fault() -> None:
-    """The old leader may keep acknowledging writes until the partition takes effect."""
+    """The gap must start there because the old leader may acknowledge writes until the partition takes effect."""
     writes = Writes(
         [Write(0, 100), Write(100, 110), Write(110, 140), Write(140, 900), Write(900, 910)]
     )

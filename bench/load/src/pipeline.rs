@@ -6,7 +6,8 @@ use mio::{Events, Poll, Token};
 
 use crate::channel::{Channel, Scratch};
 
-/// Outstanding requests per connection: enough to fill a batch, but below the servers' limits.
+/// Outstanding requests per connection: enough to fill a write batch, but few enough that no server throttles the
+/// connection.
 const WINDOW: usize = 500;
 /// Fail if the server sends no response for this long.
 const RESPONSE_TIMEOUT: Duration = Duration::from_mins(2);

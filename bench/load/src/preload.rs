@@ -11,7 +11,7 @@ use crate::pipeline;
 use crate::report;
 use crate::wire;
 
-/// Each connection pipelines hundreds of requests, so more would not be faster.
+/// Number of preloading connections. Each pipelines hundreds of requests, so more would not be faster.
 const CONNECTIONS: usize = 4;
 
 pub fn preload(options: &Options) -> Result<(), String> {

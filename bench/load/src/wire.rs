@@ -13,7 +13,8 @@ pub const ERROR_NODE_EXISTS: i32 = -110;
 
 /// Size of a response header: xid, zxid and error.
 pub const REPLY_HEADER_BYTES: usize = 16;
-/// No expected response is nearly this large. A larger length means that framing was lost.
+/// Maximum response length. No expected response is nearly this large, so a larger length means that frame boundaries
+/// were lost.
 pub const REPLY_BYTES_MAX: usize = 64 << 20;
 
 const ANY_VERSION: i32 = -1;

@@ -1,4 +1,5 @@
-//! System clocks in the node's units. Each write reads them six times, so this avoids the unit conversion in Python.
+//! Reads the system clocks in the units that the node uses. Each write reads them six times, so converting units in
+//! Python would be costly.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

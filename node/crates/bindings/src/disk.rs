@@ -41,7 +41,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// Ignores poisoning: no code panics while it holds the lock.
+    /// Locks the state. Ignores poisoning, because no code panics while it holds the lock.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! Bindings for decoding log blocks and for the durability mark.
+//! Bindings for decoding log blocks and for `Mark`, the record of where the durable part of the log ends.
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -14,7 +14,7 @@ pub fn crc32c(data: &[u8], seed: u32) -> u32 {
     frame::crc32c(data, seed)
 }
 
-/// The fields of `Mark`: (end, last, lost end, closed).
+/// The fields of `Mark`: (`end`, `last`, `lost_tail`, `closed`).
 pub type MarkFields = ((u64, u64), (u64, u64), (u64, u64), bool);
 
 pub const fn from_fields((end, last, lost_tail, closed): MarkFields) -> Mark {

@@ -204,8 +204,8 @@ impl LogWriter {
 }
 
 impl LogWriter {
-    /// Completes finished rounds, given the number of `done` jobs. Returns the highest write number that became
-    /// durable.
+    /// Given that the disk has completed `done` jobs, ends the finished rounds of log writes and starts the next one.
+    /// Returns the highest write number that became durable.
     fn advance(&mut self, py: Python<'_>, done: u64) -> PyResult<Option<u64>> {
         let mut durable = None;
         while done >= self.last_job

@@ -21,7 +21,8 @@ use rmp::{decode, encode};
 const HEADER_BYTES: usize = 8;
 /// Initial buffer capacity, enough for a frame with a few small writes.
 const SHORT_FRAME_BYTES: usize = 512;
-/// A longer field is copied straight into the frame. A second copy of a large write would delay heartbeats.
+/// Size above which a field is copied straight into the frame instead of being buffered first. Copying a large write
+/// twice would delay heartbeats.
 const BUFFERED_FIELD_BYTES_MAX: usize = 256 * 1024;
 /// Upper bound for indexes, terms and zxids, so that adding one cannot overflow a `u64`.
 const COUNT_MAX: u64 = (1 << 63) - 1;

@@ -1,7 +1,8 @@
 //! Accepts connections and assigns each to the I/O thread with the fewest sockets.
 //!
-//! The first I/O thread does this in addition to its other work. It keeps accepting even at a connection limit, because
-//! clients in the kernel's backlog would wait behind the address that opens the most sockets.
+//! The first I/O thread does this in addition to its other work. It keeps accepting even at a connection limit.
+//! Otherwise the address that opens the most sockets would fill the kernel's backlog, and other clients would wait
+//! behind it.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener as BoundListener};

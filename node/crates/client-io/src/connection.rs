@@ -40,24 +40,24 @@ pub enum Stage {
 pub struct Connection {
     pub stream: Stream,
     pub peer: SocketAddr,
-    /// Identifies its connection slot. Never reused.
+    /// Identifies this socket in `ConnectionLimits` and `HandshakeSlots`. Never reused.
     pub ticket: u64,
-    /// The engine has responded to its session request.
+    /// Whether the engine has responded to the client's session request.
     pub has_session: bool,
-    /// Charged bytes that have arrived from the engine since the last report.
+    /// Output bytes that are charged to the memory budget and have reached this thread since its last `SocketReport`.
     pub arrived_bytes: usize,
-    /// The unsent bytes and TLS bytes of the last report.
+    /// The unsent bytes and TLS bytes in the last `SocketReport` to the engine.
     reported: (usize, usize),
     pub stage: Stage,
     pub identity: Option<Identity>,
     pub output: Output,
     /// Whether the socket may have unread data.
     pub is_readable: bool,
-    /// Whether it is in the thread's `readable` list.
+    /// Whether the socket is in its thread's `readable` list.
     pub is_listed: bool,
-    /// Whether it is in the thread's `dirty` list.
+    /// Whether the socket is in its thread's `dirty` list, because it has unsent output.
     pub is_dirty: bool,
-    /// Whether it is in the thread's `watched` list.
+    /// Whether the socket is in its thread's `watched` list, because it has a deadline.
     pub is_watched: bool,
     /// Whether the engine has paused reading.
     pub is_paused: bool,

@@ -17,11 +17,11 @@ struct Slot {
     since_us: i64,
 }
 
-/// The slot of a new connection.
+/// The result of admitting a new connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Admitted {
     pub ticket: u64,
-    /// The thread and ticket of the connection that held the slot, and must be closed.
+    /// The thread and ticket of the connection that must be closed to make space for the new one, if any.
     pub evicted: Option<(usize, u64)>,
 }
 
@@ -29,9 +29,9 @@ pub struct Admitted {
 #[derive(Debug, Default)]
 pub struct ConnectionLimits {
     total_max: usize,
-    /// 0 means unlimited.
+    /// Maximum number of connections per client address. 0 means unlimited.
     per_address_max: usize,
-    /// Tickets increase, so the rankings yield the oldest connection of an address.
+    /// The ticket of the newest connection. Tickets increase, so an address's lowest ticket is its oldest connection.
     last_ticket: u64,
     slots: HashMap<u64, Slot>,
     all: Ranking<IpAddr>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// More threads would only wait for the engine: one thread serves about 170,000 requests per second, and the engine
 /// about a million.
 pub const THREADS_MAX: usize = 8;
-/// Maximum turns for which an I/O thread lets a batch grow while more input keeps arriving.
+/// Maximum iterations of the poll loop for which an I/O thread lets a write batch grow while more input keeps arriving.
 pub const BATCH_TURNS_MAX: u32 = 2;
 
 // ---- one turn of a thread
@@ -15,26 +15,28 @@ pub const BATCH_TURNS_MAX: u32 = 2;
 /// Events per poll. A smaller number lets served clients send again sooner. With 300 connections, 64 gave higher read
 /// throughput than 16 or 256.
 pub const EVENTS_MAX: usize = 64;
-/// Maximum bytes read from one socket per turn.
+/// Maximum bytes read from one socket per iteration of the poll loop.
 pub const READ_BYTES_MAX: usize = 64 * 1024;
 /// Maximum encrypted bytes per read. It leaves space for completing a TLS record that was started earlier.
 pub const ENCRYPTED_BYTES_MAX: usize = READ_BYTES_MAX - TLS_RECORD_BYTES_MAX;
-/// Size of the buffer for all input of one turn. Any remaining input is read in the next turn.
+/// Size of the buffer for all input of one iteration of the poll loop. Any remaining input is read in the next
+/// iteration.
 pub const INPUT_BYTES: usize = 8 * READ_BYTES_MAX;
 /// Request and response bytes after which a thread releases the engine lock: a few hundred small requests, or about
 /// 0.25 ms.
 pub const ENGINE_BYTES_MAX: usize = 64 * 1024;
-/// What a disconnect counts toward `ENGINE_BYTES_MAX`. Each takes a few microseconds, and all clients may disconnect
-/// together.
+/// The number of bytes that a disconnect counts as toward `ENGINE_BYTES_MAX`. It must count because each takes a few
+/// microseconds, and all clients may disconnect together.
 pub const DISCONNECT_BYTES: usize = 1024;
 /// Steps of work after which a thread releases the engine lock (see the engine's `machine/work.rs`).
 pub const ENGINE_STEPS_MAX: u64 = 20_000;
 /// Steps after which a thread postpones unfinished requests and polls its sockets again: about a millisecond.
 pub const ROUND_STEPS_MAX: u64 = 100_000;
-/// After `ROUND_STEPS_MAX`, the input already read shares this many full engine turns. With input from 64 sockets, each
-/// still gets about a hundred small reads.
+/// Work allowed for the input already read once a thread has reached `ROUND_STEPS_MAX`, in multiples of the allowance
+/// of one engine call. With input from 64 sockets, each still gets about a hundred small reads.
 pub const ROUND_FULL_TURNS: usize = 3;
-/// Maximum connections accepted per turn, so that a reconnect storm does not starve existing clients.
+/// Maximum connections accepted per iteration of the poll loop, so that a reconnect storm does not starve existing
+/// clients.
 pub const ACCEPTS_MAX: usize = 64;
 
 // ---- sockets
@@ -63,8 +65,8 @@ pub const TLS_BUFFER_STEP_BYTES: usize = 4 * 1024;
 pub const TLS_RECORD_BYTES_MAX: usize = 18 * 1024;
 /// The most that the TLS library buffers in each direction.
 pub const TLS_BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of one delivery that are not charged between the engine and the first attempt to send them. Small responses
-/// thus need no second call into the engine.
+/// Output bytes per delivery to the I/O threads that are not charged to the memory budget while in transit. Small
+/// responses thus need no second call into the engine to release the charge.
 pub const UNCHARGED_MAIL_BYTES: usize = 32 * 1024;
 /// High watermark: above this many unsent bytes, a connection is not read.
 pub const UNSENT_HIGH_BYTES: usize = 16 * 1024;

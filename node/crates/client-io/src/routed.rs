@@ -31,7 +31,8 @@ pub enum Mail {
     Connected { socket: u32, conn: u64 },
     /// The connection was rejected because the node is not serving clients.
     NotServed { socket: u32 },
-    /// Output for a client. If `is_charged`, the engine expects a report when it arrives.
+    /// Output for a client. If `is_charged`, it counts against the memory budget until the I/O thread reports its
+    /// arrival.
     Write { socket: u32, conn: u64, bytes: Vec<u8>, is_charged: bool },
     /// An action that the engine requests for a connection.
     Act { socket: u32, conn: u64, action: Action, reason: Reason },
@@ -97,7 +98,7 @@ pub struct RoutedEngine {
     pub is_admitting: bool,
     /// Whether client input is passed to the engine.
     is_reading: bool,
-    /// Each feed gets this fraction (1/n) of a turn of the engine.
+    /// The number of `Feed` requests that share the work allowance of one engine call.
     pub sharers: usize,
     /// An instant and the engine's time at that instant. `None` until an I/O thread has used the engine.
     pub clock: Option<(Instant, i64)>,
@@ -209,8 +210,8 @@ impl RoutedEngine {
     }
 }
 
-/// Wraps output as mail, and charges it to the memory budget while in transit. `mailed_bytes` is the total for this
-/// delivery.
+/// Wraps output as mail. `mailed_bytes` is the running total of this delivery; above `UNCHARGED_MAIL_BYTES`, the output
+/// is charged to the memory budget while in transit.
 fn write_mail(
     front: &mut Front,
     socket: u32,

@@ -24,7 +24,7 @@ use crate::tls::TlsConfig;
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub connections_max: usize,
-    /// 0 means unlimited.
+    /// Maximum number of connections per client address. 0 means unlimited.
     pub connections_per_address_max: usize,
     pub unsent_bytes_max: usize,
     pub unsent_stall_us: i64,

@@ -96,7 +96,8 @@ pub struct SharedEngine<E: Routing> {
     state: Mutex<State<E>>,
     next: Mutex<()>,
     io_turn: Mutex<()>,
-    /// Unset until the I/O threads start. Until then, responses stay in the engine.
+    /// The mailboxes and wakeups of the I/O threads. Unset until the threads start; until then, responses stay in the
+    /// engine.
     threads: OnceLock<Threads<E::Mail>>,
     /// A copy of the engine's pending work mask, readable without the lock.
     pending_work: AtomicU8,
@@ -247,7 +248,8 @@ impl<E: Routing> SharedEngine<E> {
         state
     }
 
-    /// Implements rule 1. Returns a bit mask of the threads to wake after the lock is released.
+    /// Moves client output to the mailboxes while the lock is held (rule 1 in the module documentation). Returns a bit
+    /// mask of the threads to wake after the lock is released.
     fn deliver_from(&self, state: &mut State<E>, own: Option<(usize, &mut Vec<E::Mail>)>) -> u64 {
         let Some(threads) = self.threads.get() else { return 0 };
         let State { engine, sorted, .. } = state;

@@ -114,8 +114,8 @@ impl Stream {
         if self.tls.is_some() { TLS_STATE_BYTES + steps * TLS_BUFFER_STEP_BYTES } else { 0 }
     }
 
-    /// Returns the bytes that are buffered after a `write`. Anything left over means that the kernel's buffer is full,
-    /// and that counts against the container's memory too.
+    /// Estimates the memory of the output that is still unsent after a `write`. If there is any, the kernel's send
+    /// buffer is full, so it is included: it counts against the container's memory too.
     pub fn buffered_bytes(&self, output: &Output) -> usize {
         let own = output.bytes.len() + if self.has_encrypted() { TLS_BUFFER_BYTES_MAX } else { 0 };
         if own == 0 { 0 } else { own + KERNEL_UNSENT_BYTES as usize }

@@ -16,7 +16,7 @@
 use crate::auth::AuthId;
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
-/// The format of an entry without any of the `Rules`. Each rule adds a bit to it.
+/// The format byte of an entry with none of the `Rules` enabled. Each enabled rule adds one bit to this value.
 pub const FORMAT: u8 = 2;
 /// The highest supported format.
 pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
@@ -80,11 +80,12 @@ pub struct Request<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchId {
     pub member: u32,
-    /// Increases each time the member restarts its batch numbering.
+    /// Identifies one gapless sequence of batches. It increases each time the member restarts its batch numbering.
     pub run: u32,
     /// A random number that identifies the process.
     pub origin: u64,
-    /// Starts at 1 in each run. 0 marks a batch that the leader generated itself, which is not deduplicated.
+    /// The batch's number within its run, starting at 1. 0 marks a batch that the leader generated itself, which is not
+    /// deduplicated.
     pub sequence: u64,
 }
 

@@ -62,19 +62,20 @@ pub struct IoThread {
     /// Sockets that have a deadline.
     watched: Vec<u32>,
     sweep_at_us: i64,
-    /// Requests for the engine, for this turn or the next.
+    /// Requests for the engine, to run in this iteration of the poll loop or the next.
     requests: Vec<Request>,
-    /// Memory reports. They precede all requests, so that the engine decides on current figures.
+    /// Reports of socket memory usage. They are passed to the engine before any request, so that it decides on current
+    /// figures.
     reports: Vec<(u64, SocketReport)>,
-    /// Reports may have freed memory, and the connections that wait for it have not been resumed yet.
+    /// Whether connections that wait for memory still have to be resumed, because a socket report may have freed some.
     needs_resume: bool,
     mail: Vec<Mail>,
     /// Sent buffers, to return to the engine for reuse.
     spent: Vec<Vec<u8>>,
-    /// The bytes read in this turn. Requests refer to ranges of it.
+    /// The bytes read in this iteration of the poll loop. Requests refer to ranges of this buffer.
     input: Box<[u8]>,
     encrypted: Box<[u8]>,
-    /// Turns for which waking the event loop has been delayed.
+    /// Iterations of the poll loop for which waking the event loop has been delayed, to let the write batch grow.
     batch_turns: u32,
     commands: u32,
     /// False once the node is shutting down.

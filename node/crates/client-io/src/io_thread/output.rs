@@ -82,7 +82,7 @@ impl IoThread {
         self.queue(socket, &stage, bytes);
     }
 
-    /// Queues output for a socket, if it is still at this stage.
+    /// Queues output for a socket, if the socket is still in `stage`.
     pub(super) fn queue(&mut self, socket: u32, stage: &Stage, bytes: Vec<u8>) {
         if !self.is_at(socket, stage) {
             return;
@@ -214,7 +214,7 @@ impl IoThread {
         }
     }
 
-    /// Closes a socket whose slot another client needs.
+    /// Closes the socket with this ticket, because another client needs its connection slot or handshake slot.
     pub(super) fn evict(&mut self, ticket: u64, reason: &'static str) {
         if let Some(&socket) = self.by_ticket.get(&ticket) {
             self.common.metrics.evicted.fetch_add(1, Relaxed);
@@ -349,7 +349,8 @@ fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// A thread that serves only four-letter commands never returns its buffers to the engine.
+    /// The bound is needed because a thread that serves only four-letter commands never returns its buffers to the
+    /// engine.
     #[test]
     fn spent_buffers_are_bounded() {
         let mut spent = Vec::new();

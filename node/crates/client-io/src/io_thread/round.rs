@@ -1,7 +1,9 @@
-//! Bounds the work between two polls of the sockets, however many connections have expensive requests.
+//! Bounds the work of a round, the time between two polls of the sockets, however many connections have expensive
+//! requests.
 //!
-//! The engine bounds each connection's turn to about a millisecond. Without a bound on their sum, a thousand clients
-//! that list a large znode would delay every other request of their thread by a second.
+//! The engine spends about a millisecond at most on one connection per call, which is called a turn. Without a bound on
+//! the sum of turns, a thousand clients that list a large znode would delay every other request of their thread by a
+//! second.
 
 use crate::limits::{ROUND_FULL_TURNS, ROUND_STEPS_MAX};
 use crate::routed::Request;
@@ -10,18 +12,19 @@ use crate::routed::Request;
 #[derive(Debug, Default)]
 pub struct Round {
     pub steps: u64,
-    /// How many requests were left when the round was over.
+    /// How many requests were still waiting when the round reached `ROUND_STEPS_MAX`.
     left: Option<usize>,
 }
 
 impl Round {
-    /// Returns how many requests share one engine turn, given that `waiting` remain in this round.
+    /// Returns how many requests must share the work allowance of one engine call, given that `waiting` requests remain
+    /// in this round. The result is 1 until the round reaches `ROUND_STEPS_MAX`.
     pub fn sharers(&mut self, waiting: usize) -> usize {
         if self.is_over() { self.left.get_or_insert(waiting).div_ceil(ROUND_FULL_TURNS) } else { 1 }
     }
 
-    /// Once the round is over, moves the requests that only continue earlier work to the front of `next`. New input
-    /// stays: it may be cheap, and its buffer is reused by the next round.
+    /// Once the round has reached `ROUND_STEPS_MAX`, moves the requests that only continue earlier work to the front of
+    /// `next`. Requests with new input stay, because they may be cheap and the next round reuses their buffer.
     pub fn defer_continuations(&self, requests: &mut Vec<Request>, next: &mut Vec<Request>) {
         if self.is_over() {
             let is_continuation = |request: &mut Request| match request {

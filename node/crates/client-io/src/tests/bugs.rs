@@ -5,9 +5,9 @@ use super::{IoKey, MutexGuard, Routing, SharedEngine, State, lock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Violates rule 1: responses are put into mailboxes after the lock is released.
+    /// Violates rule 1 of `shared_engine.rs`: responses are put into mailboxes after the lock is released.
     LateDelivery,
-    /// Violates rule 2: the mailbox is emptied after the engine is used.
+    /// Violates rule 2 of `shared_engine.rs`: the mailbox is emptied after the engine is used.
     LateMail,
 }
 

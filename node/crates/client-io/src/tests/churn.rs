@@ -22,7 +22,7 @@ const SHORT_CONNECTIONS: usize = 12;
 /// Requests per pipelined burst.
 const PIPELINED: i32 = 50;
 const NAME: &str = "node";
-/// Written by the short-lived connections and watched by all.
+/// The znode that the short-lived connections write and all connections watch.
 const SHARED: &str = "/shared";
 
 /// Returns the path that only this client's final connection writes to.

@@ -23,7 +23,7 @@ type Task = Option<Box<dyn FnOnce(&mut RoutedEngine) + Send>>;
 
 pub struct Node {
     pub address: SocketAddr,
-    /// Handshakes on this address fail until `server` has a TLS configuration.
+    /// The address of the TLS port. Handshakes fail until `server` has a TLS configuration.
     pub tls_address: SocketAddr,
     pub server: Server,
     /// Number of times that the event loop was woken.

@@ -39,7 +39,7 @@ struct Session {
 struct Outstanding {
     xid: i32,
     op: i32,
-    /// `None` for the session's own znode.
+    /// The path of the shared znode, or `None` for the session's own znode.
     shared: Option<&'static str>,
     /// The value that a read of the session's own znode must return.
     value: u64,

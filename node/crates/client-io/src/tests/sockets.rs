@@ -33,7 +33,7 @@ fn reads_do_not_wake_the_loop_and_a_write_batch_wakes_it_once() {
     }
 }
 
-/// Each connection needs several turns, so most are deferred in every round.
+/// Each pipeline is too long for one engine call, so most connections are deferred between two polls of the sockets.
 #[test]
 fn many_long_pipelines_get_all_responses_in_order() {
     let node = Node::start(1, None, settings());
@@ -95,7 +95,7 @@ fn abort_disconnects_clients_and_rejects_new_ones_until_readmitted() {
     assert!(Client::connect(node.address).is_ok());
 }
 
-/// Watch events caused by other clients count toward the limit.
+/// The unsent output consists of watch events that another client causes, which must count toward the limit too.
 #[test]
 fn client_that_never_reads_is_closed_at_the_unsent_limit() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 * 1024, ..settings() });

@@ -36,7 +36,7 @@ fn truncated_certificate_is_rejected() {
     }
 }
 
-/// Older CAs use these string types instead of UTF-8.
+/// Older CAs encode subjects in string types other than UTF-8, so those must be supported.
 #[test]
 fn legacy_string_types_are_decoded() {
     for (value, expected) in

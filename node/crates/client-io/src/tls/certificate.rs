@@ -5,12 +5,12 @@ use x509_cert::der::{Decode, Encode, Error};
 use x509_cert::ext::pkix::BasicConstraints;
 use x509_cert::time::Time;
 
-/// The fields that the node needs.
+/// The fields of an X.509 certificate that the node needs.
 #[derive(Clone, Debug)]
 pub struct Certificate {
     /// The DER-encoded `SubjectPublicKeyInfo`.
     pub public_key: Vec<u8>,
-    /// Whether it may sign other certificates.
+    /// Whether this is a CA certificate, which may sign others.
     pub is_authority: bool,
     /// Start and end of the validity period, in seconds since 1970.
     pub validity: (i64, i64),

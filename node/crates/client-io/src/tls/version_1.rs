@@ -20,7 +20,7 @@ type Version1Fields<'a> = [AnyRef<'a>; 6];
 #[derive(Debug)]
 pub struct ClientCertificate<'a> {
     pub encoded: CertificateDer<'a>,
-    /// `None` if `encoded` is what the client sent.
+    /// The change made to a version 1 certificate, or `None` if `encoded` is exactly what the client sent.
     conversion: Option<Conversion>,
 }
 
@@ -60,7 +60,8 @@ impl<'a> ClientCertificate<'a> {
     }
 }
 
-/// Verifies the original bytes when asked to verify the converted ones.
+/// A signature algorithm that checks the signature against the original certificate when `webpki` passes it the
+/// converted copy.
 #[derive(Debug)]
 pub struct Algorithm<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,

@@ -1,13 +1,13 @@
 //! Applies committed entries incrementally, and takes and restores snapshots.
 //!
 //! A single request can take half a second to apply, for example a 1 MB multi or closing a session with 400,000
-//! ephemeral znodes. Raft must keep running meanwhile, so `apply` yields after `apply_steps_max` steps and is called
-//! again.
+//! ephemeral znodes. Raft must keep running meanwhile, so `apply` yields after `apply_steps_max` steps of work and is
+//! called again. Each such call is a turn.
 //!
 //! - Between requests the state is consistent, and other clients are served from it.
 //! - While a request is partially applied, no client may observe the state. Connections with work to do are postponed
-//!   and barriers wait, but pings still get responses. The turn ends when such a request finishes, so that no client
-//!   waits for two of them in a row.
+//!   and read barriers wait, but pings still get responses. The turn ends when a request that spanned several turns
+//!   finishes, so that no client waits for two long requests in a row.
 
 use std::collections::BTreeSet;
 
@@ -40,14 +40,14 @@ struct Progress {
     is_publishing: bool,
 }
 
-/// Each applied entry triggers compaction work in proportion to its size, so that neither a fast writer nor log replay
-/// can fragment memory faster than it is compacted.
+/// Bytes of an applied entry that trigger one step of memory compaction. Compacting in proportion to entry size ensures
+/// that neither a fast writer nor log replay fragments memory faster than it is compacted.
 const ENTRY_BYTES_PER_STEP: usize = 4;
 
 /// The work limit for one slice of compaction: about a millisecond.
 const COMPACTION_STEPS_MAX: usize = 100_000;
 
-/// The state that `Front::apply` carries from one turn to the next.
+/// The state that `Front::apply` carries from one call to the next.
 pub struct ApplyState {
     /// The position in a partially applied entry.
     progress: Option<Progress>,
@@ -57,7 +57,7 @@ pub struct ApplyState {
     effects: Effects,
     /// Connections to resume when the partially applied request is finished.
     postponed: BTreeSet<u64>,
-    /// Steps for which writes have waited for suspended reads since they last proceeded.
+    /// How long writes have been blocked by suspended reads, in steps of work. Reset when writes proceed.
     overdue_steps: u64,
     snapshot_backlog_bytes_max: usize,
 }
@@ -76,7 +76,8 @@ impl Default for ApplyState {
 }
 
 impl Front {
-    /// Applies one committed entry, or as much of it as fits in a turn. An empty payload is a no-op entry.
+    /// Applies one committed entry, or as much of it as `Config::apply_steps_max` allows. An empty payload is a no-op
+    /// entry.
     ///
     /// Returns whether the entry is fully applied. If not, the next call must pass the same entry.
     ///
@@ -258,7 +259,8 @@ impl Front {
         outcome.map(|()| true)
     }
 
-    /// Delivers the events of a request until the turn is over. Returns whether the request is finished.
+    /// Delivers the watch events of a request until this call's work limit is reached. Returns whether the request is
+    /// finished.
     fn publish(
         &mut self,
         request: &Request<'_>,
@@ -314,8 +316,8 @@ impl Front {
         sent
     }
 
-    /// Counts the current event against its write's limit. Above the limit, closes the recipients that have received
-    /// many events from this write.
+    /// Counts the current watch event toward `WRITE_EVENTS_MAX`, the limit for one write. Above it, closes the
+    /// recipients that have received many events from this write.
     fn limit_fan_out(&mut self, zxid: i64) {
         if !self.watches.count_events(zxid, self.watches.recipients().len()) {
             return;
@@ -431,11 +433,11 @@ impl Front {
         }
     }
 
-    /// Keeps the old versions saved for suspended reads within their memory limit. Returns whether writes may proceed
-    /// in this turn.
+    /// Keeps the old znode versions that suspended reads need within their memory limit. Returns whether writes may
+    /// proceed in this call.
     ///
-    /// At the limit, the turn goes to the oldest read instead, so that writes do not starve it. A connection that
-    /// delays writes for too long is closed, so that it does not starve them.
+    /// At the limit, the oldest read is continued instead of applying writes, so that writes do not starve it. A
+    /// connection whose reads delay writes for too long is closed, so that reads do not starve writes.
     fn limit_history(&mut self) -> bool {
         let has_pruned = self.machine.prune_history();
         if self.machine.history_bytes() <= self.config.memory_bytes_max / HISTORY_SHARE {
@@ -487,7 +489,7 @@ impl Front {
         }
     }
 
-    /// Runs one slice of compaction. Returns whether to call it again soon.
+    /// Compacts the tree's memory for a bounded time. Returns whether to call it again soon.
     pub fn compact(&mut self) -> bool {
         !self.machine.is_unfinished() && self.machine.compact(COMPACTION_STEPS_MAX)
     }

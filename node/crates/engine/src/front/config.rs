@@ -47,7 +47,7 @@ pub struct Config {
     pub linearizable_reads: bool,
     /// Whether clients that opt in may read while this node has no leader.
     pub read_only_mode: bool,
-    /// The steps of work (see `machine::work`) after which `apply` yields. At least 1.
+    /// The steps of work (see `machine::work`) after which `apply` yields. Must be at least 1.
     pub apply_steps_max: usize,
 }
 

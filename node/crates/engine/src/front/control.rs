@@ -95,12 +95,13 @@ impl Front {
         self.proposals.wants_batch()
     }
 
-    /// Like `wants_batch`, but only if the clients send their next write as soon as they get a response.
+    /// Like `wants_batch`, but true only if the writers are prompt: they send their next write as soon as they get a
+    /// response.
     pub fn wants_prompt_batch(&self) -> bool {
         self.proposals.wants_prompt_batch()
     }
 
-    /// Like `wants_batch`, but only if no prompt client is still expected to join the batch.
+    /// Like `wants_batch`, but true only once no further write is expected from clients that just got a response.
     pub fn wants_complete_batch(&self) -> bool {
         self.proposals.wants_complete_batch(&self.config)
     }
@@ -137,7 +138,8 @@ impl Front {
         self.resume_stopped();
     }
 
-    /// Starts a new run of batches, and aborts every connection with a write in flight, since its outcome is unknown.
+    /// Gives up the pending batches and restarts batch numbering. Aborts every connection with a write in flight, since
+    /// the outcome of that write is unknown.
     pub(super) fn abandon_batches(&mut self, reason: &'static str) {
         self.proposals.abandon_run(self.auth.sets_mut());
         let waits = self.connections.iter().filter(|connection| connection.has_writes());
@@ -168,8 +170,9 @@ impl Front {
         self.proposals.discard_queued_batches(member);
     }
 
-    /// On the leader: builds the next entry from its decisions and the queued batches. Its own clients' writes are
-    /// queued first, unless at least `pending_bytes_max` bytes are in flight.
+    /// On the leader: builds the next entry from the leader's own requests, such as session expiries, and the queued
+    /// batches. The writes of its own clients are queued first, unless at least `pending_bytes_max` bytes are in
+    /// flight.
     pub fn next_entry(&mut self, wall_ms: i64, pending_bytes_max: usize) -> Option<Proposal> {
         let is_prompt = self.proposals.has_prompt_clients();
         if let Some((_, bytes)) = self.next_batch(pending_bytes_max) {
@@ -208,7 +211,7 @@ impl Front {
         self.resume_stopped();
     }
 
-    /// Returns whether `take_barrier` would return a token.
+    /// Returns whether any request needs a new read barrier, so that `take_barrier` would return a token.
     pub const fn wants_barrier(&self) -> bool {
         self.barriers.is_gathering()
     }
@@ -285,21 +288,24 @@ impl Front {
         }
     }
 
-    /// Returns whether a lease is running out, so that the next activity report should be sent early.
+    /// Returns whether a session lease is running out, so that the next activity report should be sent to the leader
+    /// early.
     pub fn has_urgent_touches(&self) -> bool {
         self.sessions.has_urgent_touches(self.turn.now_us())
     }
 
-    /// Returns the next activity report for the leader. If it is lost, a later one repeats its connections.
+    /// Returns the next report of session activity for the leader. If it is lost, a later report covers the same
+    /// connections.
     pub fn take_touches(&mut self, now_us: i64) -> Vec<u8> {
         self.observe(now_us);
         self.sessions.take_touches(&mut self.connections, &self.config, now_us)
     }
 
-    /// On the leader: extends the sessions in an activity report, and returns the grant for it.
+    /// On the leader: extends the sessions in a member's activity report, and returns the grant, the acknowledgement
+    /// that renews that member's session leases.
     ///
-    /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms
-    /// the leadership after it.
+    /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms the
+    /// leadership after it.
     ///
     /// # Errors
     ///
@@ -309,7 +315,8 @@ impl Front {
         self.sessions.merge_touches(report, &self.machine)
     }
 
-    /// Renews the leases that a grant covers. Returns false if it matches no report in flight.
+    /// Renews the session leases that a grant from the leader covers. Returns false if the grant matches no activity
+    /// report in flight.
     ///
     /// # Errors
     ///
@@ -325,7 +332,7 @@ impl Front {
         self.sessions.require_leases(required, &mut self.connections, now_us);
     }
 
-    /// Stops or resumes serving sessions. `check_leases` closes their connections.
+    /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes their connections.
     pub fn suspend_leases(&mut self, suspended: bool) {
         self.sessions.suspend_leases(suspended, &mut self.connections);
     }
@@ -337,7 +344,7 @@ impl Front {
 
     /// Closes connections whose lease has expired, and returns how many connections it examined.
     ///
-    /// `grace_us` is how long a healthy ensemble may go without a grant.
+    /// `grace_us` is how long a member of a healthy ensemble may go without a lease renewal from the leader.
     pub fn check_leases(&mut self, now_us: i64, grace_us: i64) -> usize {
         self.observe(now_us);
         self.sessions.set_lease_grace(grace_us);

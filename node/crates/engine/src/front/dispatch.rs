@@ -319,8 +319,8 @@ impl Front {
         Some(ErrorCode::NO_AUTH)
     }
 
-    /// Handles an auth packet. Its identities apply to all later requests immediately, but its response keeps its
-    /// order.
+    /// Handles an auth packet. Its identities apply to all later requests immediately, but its response is sent only
+    /// after those of earlier requests.
     fn on_auth(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         if !self.config.ensemble_names.is_empty()
             && let Ok(("ensemble", name)) = decode_auth(body)

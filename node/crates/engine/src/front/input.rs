@@ -46,7 +46,7 @@ impl Front {
         self.feed_shared(id, data, now_us, 1);
     }
 
-    /// Like `feed`, but divides one turn of work among `sharers` such calls.
+    /// Like `feed`, but with only 1/`sharers` of the usual work allowance.
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
@@ -266,7 +266,7 @@ impl Front {
         }
     }
 
-    /// Resumes connections that wait for memory, as far as memory and the work limit of this turn allow.
+    /// Resumes connections that wait for memory, as far as free memory and the work limit of this call allow.
     pub fn resume_memory_waiters(&mut self) {
         for _ in 0..self.budget.waiter_count() {
             let Some(id) = self.admission().next_due_waiter() else { return };

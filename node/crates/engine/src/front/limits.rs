@@ -12,8 +12,8 @@ pub const AUTH_IDS_BYTES_MAX: usize = 4096;
 /// Maximum number of full batches waiting for the log before writers are no longer read. Two keep the disk busy, and
 /// two more absorb a slow fsync.
 pub const BATCHES_WAITING_MAX: usize = 4;
-/// A client is prompt if it sends its next write within this time of its last response. A batch waits equally long for
-/// prompt clients (`BATCH_SPACING_US`).
+/// A client counts as prompt if it sends its next write within this time of its last response. A batch waits this long
+/// for the writes of prompt clients (`BATCH_SPACING_US`).
 pub const PROMPT_US: i64 = 3_000;
 /// Maximum advance of the session clock per tick, equal to the driver's longest tick interval. This keeps a stalled
 /// node from counting the stall against its sessions.
@@ -39,8 +39,8 @@ pub const HANDSHAKE_US_MAX: i64 = 10_000_000;
 /// Unsent output at which a connection's remaining requests are deferred. Otherwise one socket read with a few hundred
 /// large reads could allocate hundreds of megabytes.
 pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
-/// Maximum work per turn, in steps of about 10 ns: about 1 ms during which no other client is served. Size limits are
-/// not enough, since a small request with a small response can scan every znode.
+/// Maximum work per turn (one call into the engine), in steps of about 10 ns: about 1 ms during which no other client
+/// is served. Size limits are not enough, since a small request with a small response can scan every znode.
 pub const STEPS_MAX: u64 = 100_000;
 /// Size of queued reads at which a connection is no longer read. A thousand typical reads use a tenth of this.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
@@ -49,10 +49,11 @@ pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 pub const STOPPED_CHECKED_MAX: usize = 256;
 /// Maximum capacity retained by an empty request queue. A larger allocation is left over from a burst and is freed.
 pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
-/// Steps that a read may use even after the turn is exhausted. Suspending a small read costs more than finishing it.
+/// Steps of work that a read may use even after `STEPS_MAX` is reached. Suspending a small read costs more than
+/// finishing it.
 pub const STEPS_MIN: u64 = 500;
-/// Steps per subsequent turn of a suspended read. Kept small because other clients may wait for one such turn at every
-/// stage of their requests.
+/// Steps of work each time that a suspended read is continued. Kept small because other clients may have to wait this
+/// long at every stage of their requests.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
 /// Old values that are saved for suspended reads may use an eighth of `memory_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
@@ -61,10 +62,10 @@ pub const BUFFERED_SHARE: usize = 16;
 /// Steps for which writes wait for suspended reads once `HISTORY_SHARE` is exhausted: about 0.2 s, enough to list a
 /// million znodes.
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
-/// Steps per turn of applying writes: about 4 ms. A typical batch fits in one turn.
+/// Steps of work per call to `apply`: about 4 ms. A typical batch needs only one call.
 pub const APPLY_STEPS_MAX: usize = 400_000;
-/// A member that receives no grants keeps a connection for 1/n of its session timeout. A client is idle for at most a
-/// third of the timeout, which leaves another third to move to a healthy member.
+/// A member whose leases the leader no longer renews keeps a connection for 1/n of its session timeout. A client is
+/// idle for at most a third of the timeout, which leaves another third to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;
 /// A lease ends this fraction (1/n) of the session timeout early. Half of it covers clocks whose rates differ by 1%
 /// (NTP slews by 0.05%); the rest lets the disconnect reach the client.
@@ -73,14 +74,17 @@ pub const LEASE_MARGIN_PARTS: i64 = 50;
 pub const LEASE_CHECKS_MAX: usize = 8192;
 /// Maximum number of connections in one activity report: about 2 ms of work.
 pub const REPORT_SESSIONS_MAX: usize = 8192;
-/// Number of unacknowledged reports at which the oldest is considered lost: six seconds at one report per default tick.
+/// Number of unacknowledged activity reports at which the oldest is considered lost: six seconds at one report per
+/// default tick.
 pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
-/// Maximum number of connections in all unacknowledged reports (8 MiB). Others stay queued until a grant arrives.
+/// Maximum number of connections in all unacknowledged activity reports (8 MiB). Further connections stay queued until
+/// the leader acknowledges a report.
 pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
-/// Maximum number of reconnecting sessions in one report. Any others are not extended.
+/// Maximum number of reconnecting sessions in one activity report. The timeouts of sessions beyond this number are not
+/// extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 4096;
-/// Size at which the leader stops adding decisions to its next entry. One round of expiries or one long path may exceed
-/// it.
+/// Size at which the leader stops adding its own requests, such as session expiries, to its next entry. One round of
+/// expiries or one long path may exceed it.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of watches of closed connections removed per sweep: about 2 ms. One client can leave 100,000.
 pub const WATCHES_SWEPT_MAX: usize = 2000;
@@ -106,8 +110,8 @@ pub const WATCH_RESERVE_PARTS: usize = 8;
 /// The last eighth of the ensemble's sessions is reserved for addresses that have less than 1/64 of the limit.
 pub const SESSION_RESERVE_PARTS: u64 = 8;
 pub const SESSION_HOG_PARTS: u64 = 64;
-/// The budget holds at least this many of the largest requests, since only a quarter of it is certain to be available.
-/// A ClickHouse client may use all of that quarter for one request.
+/// The memory budget must be at least this many times the maximum request size, since only a quarter of the budget is
+/// certain to be available. A ClickHouse client may use all of that quarter for one request.
 pub const BUDGET_FRAMES_MIN: usize = 4;
 /// Requests and responses up to this size never wait for memory. Most are far smaller.
 pub const SMALL_BYTES: usize = 4096;
@@ -120,7 +124,8 @@ pub const MEMORY_WAIT_PARTS: i64 = 4;
 pub const STALL_PERIOD_US: i64 = 100_000;
 /// Periods without progress after which a transfer counts as stalled: half a second, more than a TCP retransmission.
 pub const STALLED_PERIODS_MIN: usize = 5;
-/// Maximum number of stalled periods counted against a connection, so that a few bytes never outrank megabytes.
+/// Cap on the stall periods that multiply a connection's usage when choosing one to evict, so that a few stalled bytes
+/// never outrank megabytes.
 pub const STALLED_PERIODS_MAX: usize = 64;
 /// How long the log counts as contended after writes from two sessions. Covers clients that write every few seconds.
 pub const CONTENTION_US: i64 = 10_000_000;

@@ -69,8 +69,8 @@ impl Front {
 
     /// Serves queued requests up to the next write, pending barrier or driver request.
     ///
-    /// Stops early if the responses are large or the turn is exhausted, unless a write is queued: requests ahead of a
-    /// write must be served before that write is applied.
+    /// Stops early if the responses are large or the work limit is reached, unless a write is queued: requests ahead of
+    /// a write must be served before that write is applied.
     pub(super) fn serve_queued(&mut self, id: u64, now_us: i64) {
         if self.machine.is_unfinished() {
             return self.postpone(id);
@@ -175,7 +175,7 @@ impl Front {
         }
     }
 
-    /// Starts a local request. Responds if it finishes in this turn, and suspends it otherwise.
+    /// Starts a local request. Responds if it finishes within the work limit of this call, and suspends it otherwise.
     pub(super) fn run_local(&mut self, id: u64, header: Header, body: &[u8], now_us: i64) {
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
@@ -206,7 +206,7 @@ impl Front {
         self.enforce_budget();
     }
 
-    /// Continues the suspended reads of a connection for one turn. Returns whether all are finished.
+    /// Continues the suspended reads of a connection until the work limit is reached. Returns whether all are finished.
     pub(super) fn resume_suspended(&mut self, id: u64, now_us: i64) -> bool {
         let turn = self.turn.remaining(&self.machine).min(self.machine.turn(SUSPENDED_STEPS_MAX));
         loop {
@@ -281,7 +281,8 @@ impl Front {
         self.record_response(id, header.xid, header.op, now_us - header.start_us, now_us);
     }
 
-    /// Counts one response and charges its memory, which may close any connection.
+    /// Counts one response and charges it to the memory budget. If that exceeds the budget, this or any other
+    /// connection may be closed.
     pub(super) fn record_response(
         &mut self,
         id: u64,
@@ -314,7 +315,8 @@ impl Front {
         self.enforce_budget();
     }
 
-    /// Keeps output charged after `take_output` or `take_reply`, until `report_socket` reports that it has arrived.
+    /// Keeps output charged to the memory budget after `take_output` or `take_reply`, until `report_socket` reports
+    /// that it has reached the I/O thread.
     pub fn charge_in_transit(&mut self, id: u64, bytes: usize) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.charge.add_in_transit(bytes);

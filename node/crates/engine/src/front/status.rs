@@ -11,8 +11,8 @@ use super::read::clickhouse::features;
 use crate::machine::Capacity;
 use crate::ops;
 
-/// The metric names by event type. Each has the number of watched changes, and the total, minimum and maximum number of
-/// events per change.
+/// The names of the watch metrics, by event type. Each metric has the number of watched changes, and the total, minimum
+/// and maximum number of events per change.
 const WATCHES_FIRED: [&str; 4] = [
     "node_created_watch_count",
     "node_deleted_watch_count",
@@ -171,7 +171,7 @@ impl Front {
         self.watches.data_counts()
     }
 
-    /// Returns the capacities that were applied last.
+    /// Returns the members' capacities as last recorded in the log.
     pub fn capacities(&self) -> &[Capacity] {
         self.machine.capacities()
     }
@@ -191,7 +191,8 @@ impl Front {
         self.config.unsent_bytes_max
     }
 
-    /// Returns how many bytes a connection may buffer in one step, such that all can do so at the same time.
+    /// Returns how many bytes one connection may buffer at a time, so that the budget holds even if all connections do
+    /// so.
     pub fn fair_share_bytes(&self) -> usize {
         self.admission().fair_share_bytes()
     }

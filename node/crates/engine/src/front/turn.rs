@@ -25,18 +25,18 @@ impl CurrentTurn {
         self.steps_before = machine.steps();
     }
 
-    /// Begins a turn that gets one of `count` equal parts of the full allowance.
+    /// Starts a new work allowance of 1/`count` of the usual size.
     pub fn begin_shared(&mut self, machine: &Machine, count: usize) {
         let share = (STEPS_MAX / count as u64).max(STEPS_MIN);
         self.steps_before = machine.steps().wrapping_sub(STEPS_MAX - share);
     }
 
-    /// Excludes `steps` from the work counted against this turn.
+    /// Excludes `steps` from the work counted against the current allowance.
     pub const fn exclude(&mut self, steps: u64) {
         self.steps_before = self.steps_before.wrapping_add(steps);
     }
 
-    /// Returns the rest of this turn, which is always enough for a small read.
+    /// Returns the remaining work allowance, which is always enough for a small read.
     pub fn remaining(&self, machine: &Machine) -> Turn {
         let used = machine.steps().wrapping_sub(self.steps_before);
         machine.turn(STEPS_MAX.saturating_sub(used).max(STEPS_MIN))

@@ -187,7 +187,7 @@ impl Authenticator {
         self.audit.as_mut().map(|audit| core::mem::take(&mut audit.lines)).unwrap_or_default()
     }
 
-    /// Logs a `reconfig` request. It bypasses the state machine, so it is logged when the response is sent.
+    /// Logs a `reconfig` request. Such requests bypass the state machine, so they are logged when the response is sent.
     pub fn audit_reconfig(&mut self, connection: &Connection, succeeded: bool) {
         let Some(audit) = &mut self.audit else {
             return;

@@ -54,8 +54,8 @@ impl Authenticator {
         self.sets.release(connection.auth);
     }
 
-    /// Returns whether a connection has authenticated with one of `Config::required_schemes`, or only with the
-    /// node's token. Every other superuser also has the identity that it authenticated with.
+    /// Returns whether a connection has authenticated with one of `Config::required_schemes`, or solely with the node's
+    /// superuser token. Any other superuser must have used a required scheme.
     pub fn has_required_scheme(&self, connection: &Connection, config: &Config) -> bool {
         let (ids, required) = (self.ids(connection.auth), &config.required_schemes);
         ids.iter().any(|id| required.iter().any(|scheme| **scheme == *id.scheme))

@@ -21,7 +21,7 @@ struct AuthSet {
     ids: Vec<AuthId>,
     bytes: usize,
     references: u32,
-    /// The batch that this list was last added to, and its index there.
+    /// The batch that this list was last added to, and the list's index in that batch.
     epoch: u64,
     index: u16,
 }

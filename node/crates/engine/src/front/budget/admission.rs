@@ -7,8 +7,9 @@
 //! as free, and all waiters are admitted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both cases the
 //! budget then evicts the largest consumers.
 //!
-//! A few requests above `frame_bytes_max` can exhaust the memory for transfers, and only executing them frees it. So
-//! once received, they take priority and wait only for responses, not for each other.
+//! A few requests larger than `frame_bytes_max` can exhaust the memory for transfers, and only executing them frees it.
+//! So once fully received, they take priority: they wait only for memory held by unsent responses, not by other
+//! requests.
 
 use super::Budget;
 use crate::front::config::Config;
@@ -29,7 +30,7 @@ use crate::machine::Machine;
 pub enum WaitReason {
     /// Earlier requests have to complete.
     Log,
-    /// The client has to read its responses, or this turn's work limit is reached.
+    /// The client has to read its responses, or the work limit of the current engine call is reached.
     Feed,
     /// Transfers of other connections have to free memory.
     Memory,
@@ -94,12 +95,14 @@ impl Admission<'_> {
             || (is_contended && connection.write_bytes >= self.config.batch_bytes_max)
     }
 
-    /// Returns how many bytes a connection may buffer in one step, such that all can do so at the same time.
+    /// Returns how many bytes one connection may buffer at a time, so that the budget holds even if all connections do
+    /// so.
     pub fn fair_share_bytes(&self) -> usize {
         (self.free_bytes() / 4 / self.connections.len().max(1)).clamp(SMALL_BYTES, OUTPUT_BYTES_MAX)
     }
 
-    /// Estimates the bytes that would be in transfer for the connection if `frame` were accepted.
+    /// Estimates the bytes of partial requests and unsent responses that the connection would hold if `frame` were
+    /// accepted.
     fn bytes_needed(&self, connection: &Connection, frame: &Frame<'_>) -> usize {
         match frame.request() {
             _ if !frame.is_complete() => frame.length,
@@ -111,7 +114,7 @@ impl Admission<'_> {
         }
     }
 
-    /// Returns whether a response of the given size must wait until its connection is fed again.
+    /// Returns whether a response of the given size must wait until the next `feed` call for its connection.
     pub fn must_defer(&self, bytes: impl FnOnce() -> usize) -> bool {
         self.budget.defers_large && bytes() > SMALL_BYTES
     }
@@ -120,7 +123,8 @@ impl Admission<'_> {
         frame.length > self.config.frame_bytes_max
     }
 
-    /// Returns whether large transfers should wait. With `ignores_requests`, only responses count as in transfer.
+    /// Returns whether memory is so short that large requests and responses should wait. With `ignores_requests`, only
+    /// unsent responses count, not partial requests.
     pub fn is_congested(&self, ignores_requests: bool) -> bool {
         let usage = &self.budget.usage;
         let in_transfer = if ignores_requests { usage.responses } else { usage.in_transfer() };

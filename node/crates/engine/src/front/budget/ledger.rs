@@ -15,7 +15,7 @@ struct Account {
     is_stale: bool,
 }
 
-/// One account for each connection slot.
+/// The usage of one resource, such as memory, by each connection.
 #[derive(Debug, Default)]
 pub struct Ledger {
     accounts: Vec<Account>,
@@ -52,7 +52,8 @@ impl Ledger {
         self.ranking.largest()
     }
 
-    /// Returns whether a connection is within a factor of two of the largest, both by address and within its address.
+    /// Returns whether a connection is among the largest consumers: its address uses at least half as much as the
+    /// largest address, and the connection at least half as much as the largest one from its address.
     pub fn is_among_largest(&mut self, conn: u64) -> bool {
         self.rank();
         self.accounts.get(conn as u32 as usize).is_none_or(|own| {

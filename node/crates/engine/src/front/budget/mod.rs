@@ -51,7 +51,7 @@ pub struct Usage {
     pub queued: usize,
     /// Identities and TLS state.
     pub overhead: usize,
-    /// The part of `in_transfer` whose client makes no progress.
+    /// The bytes of `in_transfer` that belong to clients that have stopped reading or sending.
     pub stalled: usize,
 }
 
@@ -93,7 +93,7 @@ pub struct SocketReport {
 pub struct Charge {
     usage: Usage,
     stalled_periods: usize,
-    /// Periods since the transfer began or last freed memory.
+    /// Time since the current transfer began or last freed memory, in units of `STALL_PERIOD_US`.
     transfer_periods: usize,
     /// The length of the partial frame when its growth last counted as progress.
     received_bytes: usize,
@@ -123,7 +123,7 @@ impl Charge {
         self.has_progressed |= report.has_progressed;
     }
 
-    /// Charges an event before it is written.
+    /// Charges the memory of a watch event before the event is written.
     pub const fn reserve(&mut self, bytes: usize) {
         self.reserved_bytes = bytes;
     }
@@ -138,7 +138,7 @@ impl Charge {
 pub struct Budget {
     usage: Usage,
     ledger: Ledger,
-    /// The session clock at the last tick, in stall periods.
+    /// The session clock at the last tick, in units of `STALL_PERIOD_US`.
     period: i64,
     /// When a large transfer last advanced, or the first of the current waiters arrived.
     progress_us: i64,
@@ -146,7 +146,7 @@ pub struct Budget {
     waiters: VecDeque<(u64, i64)>,
     /// The waiter that is being resumed although memory is short.
     exempt: Option<u64>,
-    /// Whether large responses have to wait for their connection's next feed.
+    /// Whether large responses have to wait until the next `feed` call for their connection.
     defers_large: bool,
     last_writer: i64,
     contended_until_us: i64,

@@ -12,8 +12,8 @@ use crate::front::config::Config;
 use crate::front::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES};
 
 impl Connections {
-    /// Pauses a connection until its next feed. Requests that feed only once, because the driver feeds once per
-    /// request.
+    /// Pauses a connection until the driver next calls `feed` for it. If it is already paused, the driver is not asked
+    /// again, because it calls `feed` once for each time that it is asked.
     pub fn pause(&mut self, id: u64, pause: Pause) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
         if pause == Pause::Responses {
@@ -86,7 +86,8 @@ impl Connections {
         &self.stopped
     }
 
-    /// Returns the connections that are stopped because of this node, not because their clients are slow.
+    /// Returns the connections that are not being read because this node is busy, as opposed to their clients being
+    /// slow.
     pub fn stopped_by_server(&self) -> Vec<u64> {
         let waits =
             |c: &Connection| c.outstanding() > 0 || (c.is_blocked && c.pause == Pause::None);
@@ -111,7 +112,8 @@ pub fn is_busy(connection: &Connection, config: &Config) -> bool {
         || connection.queued_bytes >= QUEUED_BYTES_MAX
 }
 
-/// Returns whether a connection is back to half of its limits. The hysteresis avoids stopping and resuming constantly.
+/// Returns whether a connection has dropped to half of its flow control limits, so that reading can resume. The
+/// hysteresis avoids stopping and resuming constantly.
 pub fn can_resume_input(connection: &Connection, config: &Config, full: bool) -> bool {
     connection.pause == Pause::None
         && connection.queue.len() <= config.connection_outstanding_max / 2
@@ -123,7 +125,7 @@ fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> b
     !has_backlog(connection) && can_resume_input(connection, config, full)
 }
 
-/// Returns whether reading more would only add to input that has to wait.
+/// Returns whether the connection already has input that cannot be processed yet, so that reading more would not help.
 const fn has_backlog(connection: &Connection) -> bool {
     // Clients send a few requests right after the handshake. Keep reading so that a disconnect is noticed.
     let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);

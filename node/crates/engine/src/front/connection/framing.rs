@@ -32,7 +32,7 @@ impl<'a> Frame<'a> {
         self.payload.len() == self.length
     }
 
-    /// Returns the operation code and the body so far.
+    /// Returns the request's opcode and the part of its body that has arrived.
     pub fn request(&self) -> Option<(i32, &'a [u8])> {
         let (header, body) = self.payload.split_first_chunk::<REQUEST_HEADER_BYTES>()?;
         Some((i32::from_be_bytes(*header.last_chunk()?), body))

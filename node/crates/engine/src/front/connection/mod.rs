@@ -42,8 +42,8 @@ pub enum State {
     Closed,
 }
 
-/// The work that is deferred until a connection's next feed. The driver feeds it as soon as the socket can take more
-/// output, with no data if none has arrived.
+/// The work of a paused connection that is deferred until the next `feed` call. The driver makes that call as soon as
+/// the socket can take more output, with no data if none has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
     None,
@@ -155,7 +155,8 @@ pub struct Connection {
     /// Whether the driver has been asked to stop reading.
     pub stopped: bool,
     pub pause: Pause,
-    /// Unfinished reads. `out` follows their responses, and the connection is paused while there are any.
+    /// Reads that are still producing their responses. The output in `out` is sent after those responses, and the
+    /// connection is paused while there are any.
     pub suspended: Suspended,
     /// Whether the client's handshake had the readOnly field.
     pub has_read_only: bool,
@@ -175,10 +176,11 @@ pub struct Connection {
     pub queued_response_bytes: usize,
     /// The total size of the bodies of the queued reads.
     pub queued_bytes: usize,
-    /// Bytes of the writes in flight, and of the largest write since the queue was last empty.
+    /// The size of the writes in flight, and of the largest write since the queue was last empty, in bytes.
     pub write_bytes: usize,
     pub largest_write_bytes: usize,
-    /// The estimated number of znodes that its writes scan, since the queue was last empty.
+    /// The estimated number of znodes scanned by the writes that this connection has sent since its queue was last
+    /// empty.
     pub scanned_znodes: u64,
     /// The size of the last request. In state `AwaitingDriver` the driver holds a copy of it.
     pub last_request_bytes: usize,
@@ -275,7 +277,7 @@ struct Slot {
 pub struct Connections {
     slots: Vec<Slot>,
     free: Vec<u32>,
-    /// Slots that were borrowed mutably since the budget last measured them.
+    /// Indexes of the connections that were borrowed mutably since the memory budget last measured them.
     changed: Vec<u32>,
     /// The number of outstanding requests on all connections.
     outstanding: usize,
@@ -418,7 +420,7 @@ impl Connections {
         self.slots.len() - self.free.len()
     }
 
-    /// Returns the first connection at or after `slot`.
+    /// Returns the first connection whose table index is `slot` or higher.
     pub fn next(&self, slot: u32) -> Option<&Connection> {
         self.slots.get(slot as usize..)?.iter().find_map(|slot| slot.connection.as_deref())
     }

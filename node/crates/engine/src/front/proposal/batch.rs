@@ -111,12 +111,13 @@ impl Batches {
         self.backlog.is_empty() && self.filling.is_empty()
     }
 
-    /// Returns whether the log must take some batches before more writes are accepted.
+    /// Returns whether so many batches are waiting for the log that no more writes should be accepted.
     pub const fn is_full(&self) -> bool {
         self.bytes() >= BATCHES_WAITING_MAX * self.bytes_max
     }
 
-    /// Returns whether the next batch is not worth delaying: it is full, or nearly all prompt clients have joined it.
+    /// Returns whether the next batch should be sent now: it is full, or nearly all clients that are expected to write
+    /// again (see `prompt_clients.rs`) have done so.
     pub fn is_complete(&self) -> bool {
         self.has_full_batch() || self.clients.have_returned()
     }

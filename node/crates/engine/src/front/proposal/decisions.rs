@@ -76,7 +76,7 @@ impl Proposals {
         self.collecting = self.collecting.saturating_sub(1);
     }
 
-    /// Returns whether writes are accepted and the next entry has space for another decision.
+    /// Returns whether writes are accepted and the next entry has space for another of the leader's own requests.
     pub const fn can_decide(&self) -> bool {
         !self.rejects_writes() && self.decisions.bytes() < DECISIONS_BYTES_MAX
     }

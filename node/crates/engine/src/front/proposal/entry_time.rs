@@ -26,7 +26,7 @@ const SLOWDOWN: i64 = 2;
 pub struct EntryTime {
     /// The last timestamp returned.
     last_ms: i64,
-    /// The monotonic clock at that moment.
+    /// The monotonic clock when `last_ms` was returned.
     at_us: i64,
     /// The `newest_ms` of the previous call. Only a changed value is adopted, so a rejected timestamp stays rejected.
     newest_ms: i64,

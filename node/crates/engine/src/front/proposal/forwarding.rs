@@ -14,7 +14,8 @@ use crate::front::auth::sets::AuthSets;
 use crate::front::config::Config;
 use crate::machine::Machine;
 
-/// The sequence numbers of this process's batches. A run is a gapless sequence, and a new run starts after a loss.
+/// The sequence numbers of this process's batches. A run is a gapless sequence, and a new run starts after a batch is
+/// lost.
 #[derive(Debug, Default)]
 pub struct Numbering {
     /// The current run, or 0 until its first batch is numbered.

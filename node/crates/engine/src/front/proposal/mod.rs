@@ -35,13 +35,14 @@ pub struct Proposals {
     queue: ProposalQueue,
     /// The leader's own requests for its next entry, such as session expiries.
     decisions: BatchBuilder,
-    /// `COLLECT` requests that are not applied yet. No new round starts until there are none.
+    /// The number of `COLLECT` requests that are not applied yet. No new scan for empty containers and expired TTL
+    /// znodes starts until there are none.
     collecting: usize,
     /// (connection, request body) of the `reconfig` requests that the driver has not taken yet.
     reconfigs: Vec<(u64, Box<[u8]>)>,
     leading: bool,
     entry_time: EntryTime,
-    /// The rules of the entries that this node builds.
+    /// The options, such as quota enforcement, that this node stores in the entries that it builds.
     rules: Rules,
     /// The reason why writes are rejected, if they are.
     rejection: Option<Box<str>>,
@@ -91,7 +92,7 @@ impl Proposals {
         self.batches.clients.are_prompt()
     }
 
-    /// Returns whether the log must take some batches before more writes are accepted.
+    /// Returns whether so many batches are waiting for the log that no more writes should be accepted.
     pub const fn is_full(&self) -> bool {
         self.batches.is_full()
     }

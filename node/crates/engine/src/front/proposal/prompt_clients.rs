@@ -64,7 +64,8 @@ impl PromptClients {
         self.prompt > ALL / 4 * 3
     }
 
-    /// Returns whether at least 7/8 of this round's clients have written again. The rest may be doing something else.
+    /// Returns whether at least 7/8 of the clients that got a write response since the previous batch have written
+    /// again. The last eighth is not awaited, because some clients may not write again soon.
     pub const fn have_returned(&self) -> bool {
         self.returned * 8 >= self.responded * 7
     }

@@ -32,7 +32,8 @@ pub struct Proposal {
 struct Queued {
     member: u32,
     bytes: BatchBytes,
-    /// Whether the batch comes from prompt clients (see `prompt_clients.rs`).
+    /// Whether the batch comes from prompt clients, which write again as soon as they get a response (see
+    /// `prompt_clients.rs`).
     is_prompt: bool,
 }
 
@@ -41,11 +42,12 @@ pub struct ProposalQueue {
     batches: FairQueue<u32, Queued>,
     /// The next batch number expected from each follower.
     expected: BTreeMap<u32, u64>,
-    /// Members that had prompt clients in the last entry and have not sent another batch yet.
+    /// Members whose clients are expected to write again immediately after the last entry, and that have not sent
+    /// another batch yet.
     awaited: Vec<u32>,
-    /// Whether the last entry had prompt clients.
+    /// Whether the last entry held writes of prompt clients (see `prompt_clients.rs`).
     was_prompt: bool,
-    /// Whether the leader's decisions did not fit into the last entry.
+    /// Whether the leader's own requests, such as session expiries, did not fit into the last entry.
     deferred_decisions: bool,
 }
 
@@ -110,7 +112,7 @@ impl Proposals {
         self.queue.push(Queued { member, bytes, is_prompt });
     }
 
-    /// Builds the next entry from the leader's decisions and the queued batches.
+    /// Builds the next entry from the leader's own requests, such as session expiries, and the queued batches.
     pub fn next_entry(
         &mut self,
         config: &Config,
@@ -164,15 +166,16 @@ impl Proposals {
         !(self.batches.is_empty() && self.decisions.is_empty() && self.queue.batches.is_empty())
     }
 
-    /// Like `wants_batch`, but only if the writers are prompt clients.
+    /// Like `wants_batch`, but true only if the writers are prompt: they send their next write as soon as they get a
+    /// response.
     pub fn wants_prompt_batch(&self) -> bool {
         let clients = &self.batches.clients;
         self.wants_batch()
             && if self.leading { self.queue.was_prompt } else { clients.are_prompt() }
     }
 
-    /// Like `wants_batch`, but only if no prompt client is still expected. The leader also waits for followers'
-    /// clients.
+    /// Like `wants_batch`, but true only once no further write is expected from clients that just got a response. On
+    /// the leader, this includes the clients of followers.
     pub fn wants_complete_batch(&self, config: &Config) -> bool {
         let own_have_returned = !self.batches.is_empty() && self.batches.is_complete();
         let is_back = |&member: &u32| member == config.member && own_have_returned;

@@ -22,7 +22,8 @@ const API_VERSION: &str = "api_version";
 const MAX_REQUEST_SIZE: &str = "max_request_size";
 const ZONE: &str = "availability_zone";
 
-/// API version 2 means filtered lists and multiRead. Older clients read this instead of the feature flags.
+/// The content of `/keeper/api_version`, which older clients read instead of the feature flags. Version 2 means
+/// filtered lists and multiRead.
 const VERSION: &[u8] = b"2";
 
 /// ClickHouse's feature flags, in the order of their bit numbers.

@@ -55,8 +55,8 @@ pub struct ReadExecutor<'a> {
 }
 
 impl ReadExecutor<'_> {
-    /// Starts a request, and appends to the connection's output as much of the response body as `turn` allows.
-    /// Unfinished work is left in `task`.
+    /// Starts a request, and appends to the connection's output as much of the response body as the work allowance
+    /// `turn` permits. Unfinished work is left in `task`.
     pub fn start(
         &mut self,
         op: i32,

@@ -1,11 +1,11 @@
 //! Sends a large response in parts, so that its size is not limited by memory (ADR 16).
 //!
 //! A frame starts with its length, which is unknown until the read is finished. So a suspended read whose response
-//! becomes large runs twice on its pinned version. The first pass discards the output and counts it. The second pass
-//! produces the same bytes, as fast as the client receives them.
+//! becomes large runs twice on its pinned version of the state. The first pass discards the output and counts it. The
+//! second pass produces the same bytes, as fast as the client receives them.
 //!
-//! Only final bytes can be discarded or sent (`Task::revisable_bytes`). The names of one list are not final until all
-//! are counted, so they must fit into `unsent_bytes_max`.
+//! Only bytes that the read can no longer change are discarded or sent (see `Task::revisable_bytes`). A list of names
+//! can change until all of them are counted, so one list must fit into `unsent_bytes_max`.
 
 use super::ReadExecutor;
 use super::suspended::SuspendedRead;
@@ -20,14 +20,16 @@ use crate::jute::patch_i32;
 pub enum Delivery {
     /// The response is sent once it is complete.
     Buffered,
-    /// The first pass. The response holds its header and the revisable bytes.
+    /// The first pass, which only measures the response. It keeps just the header and the bytes that may still change.
     Measuring { discarded_bytes: usize },
-    /// The second pass. The header is sent, so an error can only close the connection.
+    /// The second pass, which sends the response. The header is already sent, so an error can only close the
+    /// connection.
     Streaming { remaining_bytes: usize },
 }
 
 impl ReadExecutor<'_> {
-    /// Keeps, discards or sends the output of the last turn of a read. Fails if the response is too large.
+    /// Buffers, discards or sends the latest output of a suspended read, according to its `Delivery`. Fails if the
+    /// response is too large.
     pub fn deliver(
         &mut self,
         read: &mut SuspendedRead,
@@ -58,7 +60,7 @@ impl ReadExecutor<'_> {
         Ok(())
     }
 
-    /// Counts and discards the final bytes, and starts the second pass when the first is finished.
+    /// Counts and discards the output that can no longer change, and starts the second pass when the first is finished.
     fn measure(
         &mut self,
         read: &mut SuspendedRead,
@@ -94,8 +96,8 @@ impl ReadExecutor<'_> {
     }
 }
 
-/// Makes the final bytes sendable. Fails if the passes differ in length, which is possible because the data of
-/// /zookeeper/config is not versioned.
+/// Releases the output that can no longer change for sending. Fails if the measuring pass and this pass differ in
+/// length, which is possible because the data of /zookeeper/config is not versioned.
 fn stream(
     read: &mut SuspendedRead,
     final_bytes: usize,

@@ -1,14 +1,14 @@
-//! Reads that did not finish in their first turn (ADR 16).
+//! Reads that did not finish within the work limit of one engine call (ADR 16).
 //!
-//! A suspended read pins the version that it started on, so writes continue. Its connection is paused, and each feed
-//! continues the read for one turn. Events and later responses are held back behind it:
+//! A suspended read pins the version of the state that it started on, so writes continue. Its connection is paused, and
+//! each `feed` call continues the read for a bounded time. Events and later responses are held back behind it:
 //!
 //! ```text
 //! read 1: before, response | read 2: before, response | connection.out
 //!         ▲ only this can be sent
 //! ```
 //!
-//! A connection has more than one only if its own later write was applied before they finished.
+//! A connection has more than one suspended read only if its own later write was applied before they finished.
 
 use std::collections::VecDeque;
 
@@ -29,7 +29,7 @@ pub struct Suspended {
     /// The expected size of the first request and its response. Charging it early makes other large reads wait,
     /// instead of all growing together until the budget is exceeded.
     reserved_bytes: usize,
-    /// Steps for which writes have waited for these reads.
+    /// How long writes have been blocked by these reads, in steps of work.
     overdue_steps: u64,
 }
 
@@ -38,7 +38,7 @@ pub struct SuspendedRead {
     pub(super) header: Header,
     pub(super) body: Box<[u8]>,
     pub(super) task: Task,
-    /// `None` once the result is complete.
+    /// The pinned version of the state that the read sees, or `None` once its result is complete.
     pub(super) version: Option<Version>,
     error: ErrorCode,
     pub(super) delivery: Delivery,
@@ -48,13 +48,13 @@ pub struct SuspendedRead {
 }
 
 impl SuspendedRead {
-    /// Continues the read for one turn.
+    /// Continues the read until it is finished or the work allowance `turn` is used up.
     pub fn resume(&mut self, executor: &mut ReadExecutor<'_>, turn: Turn) -> Result<(), ErrorCode> {
         let Self { task, body, response, version, .. } = self;
         executor.with_context(*version, turn, response, |context| context.resume(task, body))
     }
 
-    /// Records the outcome of a turn, and unpins the version if the read no longer needs it.
+    /// Records the outcome of `resume`, and unpins the version of the state if the read no longer needs it.
     pub fn end_turn(&mut self, outcome: Result<(), ErrorCode>, machine: &mut Machine) {
         if let Err(error) = outcome {
             (self.error, self.task) = (error, Task::default());

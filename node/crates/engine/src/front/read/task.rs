@@ -1,8 +1,8 @@
 //! The resumable part of a local request: one read, a multiRead, or the watches of a setWatches.
 //!
 //! A task first produces its result from one version of the state, and then sets the watches that it could not set at
-//! that version. Each of those is compared with the current state, as after a reconnect, and fires immediately if its
-//! znode has changed.
+//! that version. As after a reconnect, each of those watches fires immediately if its znode has changed since that
+//! version.
 
 use std::collections::VecDeque;
 
@@ -28,7 +28,7 @@ pub struct Task {
     watches: VecDeque<(u32, Watch)>,
     /// The zxid of the state that these watches refer to.
     since: i64,
-    /// Events for the watches whose znodes have changed since then.
+    /// Events for the watches whose znodes have changed after the zxid `since`.
     events: Vec<u8>,
     /// Whether a multiRead uses ClickHouse's format.
     is_clickhouse: bool,
@@ -39,7 +39,7 @@ pub struct Task {
 #[derive(Debug)]
 enum Work {
     Single(Read),
-    /// `offset` is where the next sub-request starts.
+    /// A multiRead in progress. `offset` is where its next sub-request starts in the request body.
     Multi {
         offset: usize,
         current: Option<SubRead>,
@@ -48,12 +48,13 @@ enum Work {
 
 #[derive(Debug)]
 struct SubRead {
-    /// `None` if the result is already written.
+    /// The unfinished part of the sub-request, or `None` if its result is already written.
     read: Result<Option<Read>, ErrorCode>,
     result_op: i32,
-    /// Bytes at the end of the output that an error would replace: its result so far, including the header.
+    /// The size of this sub-request's result so far, including its header. An error would replace these bytes at the
+    /// end of the output.
     written: usize,
-    /// The offset of its path and its query, if it requests a watch.
+    /// If the sub-request asks for a watch: the offset of its path in the request, and the kind of read.
     watch: Option<(u32, Query)>,
 }
 
@@ -139,7 +140,7 @@ pub const fn is_set_watches(op: i32) -> bool {
 }
 
 impl ReadContext<'_> {
-    /// Starts a single read. Work that does not fit into this turn is left in `task`.
+    /// Starts a single read. Work that exceeds the work limit of this call is left in `task`.
     pub fn begin_single(
         &mut self,
         request: ReadRequest<'_>,
@@ -204,7 +205,7 @@ impl ReadContext<'_> {
         Ok(())
     }
 
-    /// Continues a task until it is finished or the turn is over.
+    /// Continues a task until it is finished or the work limit of this call is reached.
     pub fn resume(&mut self, task: &mut Task, body: &[u8]) -> Result<(), ErrorCode> {
         while !task.is_finished() && !self.machine.is_over(self.turn) {
             if task.is_reading() {

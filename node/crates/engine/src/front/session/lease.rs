@@ -1,15 +1,16 @@
 //! Session leases: a member stops responding to a session before the leader can expire it (ADR 13).
 //!
-//! Receiving heartbeats does not prove that the leader receives this member's reports of client activity. So the
-//! leader acknowledges each report (`touches.rs`), and a connection is served only until the earlier of two deadlines:
+//! Receiving heartbeats does not prove that the leader receives this member's reports of client activity. So the leader
+//! acknowledges each report with a grant (`touches.rs`), and a connection is served only until the earlier of two
+//! deadlines:
 //!
 //! ```text
 //! safety         latest acknowledged activity + session timeout - margin
 //! availability   arrival of the latest grant  + grace + a third of the session timeout
 //! ```
 //!
-//! The first is the invariant. The second disconnects the clients of an isolated member while they still have time to
-//! move their sessions to another one.
+//! The first guarantees that an expired session gets no response. The second disconnects the clients of an isolated
+//! member while they still have time to move their sessions to another one.
 //!
 //! Both are checked whenever a connection's input arrives or its output leaves, so they hold even if no timer runs.
 //! `check_leases` closes idle connections. Times are on this member's monotonic clock, which, unlike the session clock,
@@ -29,9 +30,9 @@ pub struct MemberLease {
     pub(super) required: bool,
     /// Whether serving is suspended because the member cannot apply committed entries.
     suspended: bool,
-    /// When the latest grant arrived.
+    /// When the leader last acknowledged one of this member's activity reports.
     renewed_us: i64,
-    /// How long a healthy ensemble may go without a grant, for example during an election.
+    /// How long a member of a healthy ensemble may go without a lease renewal, for example during an election.
     grace_us: i64,
     /// (when to check, connection). Renewals do not update it: a check that comes too early is rescheduled.
     checks: BTreeSet<(i64, u64)>,
@@ -42,8 +43,8 @@ pub struct MemberLease {
 pub struct SessionLease {
     /// When the client was last active.
     pub active_us: i64,
-    /// The latest activity from which every leader counts the session's timeout. `None` until the session is open, and
-    /// for read-only clients.
+    /// The time of the latest client activity that the leader has acknowledged. No leader starts the session's timeout
+    /// earlier. `None` until the session is open, and for read-only clients.
     pub acknowledged_us: Option<i64>,
     /// Whether the connection is queued for the next activity report.
     pub unreported: bool,
@@ -106,7 +107,7 @@ impl Sessions {
         self.check_all_leases(connections);
     }
 
-    /// Stops or resumes serving sessions. `check_leases` closes their connections.
+    /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes their connections.
     pub fn suspend_leases(&mut self, suspended: bool, connections: &mut Connections) {
         if core::mem::replace(&mut self.lease.suspended, suspended) != suspended {
             self.check_all_leases(connections);
@@ -118,7 +119,7 @@ impl Sessions {
         self.lease.required && now_us >= self.admission_deadline_us(config)
     }
 
-    /// Sets how long a healthy ensemble may go without a grant.
+    /// Sets how long a member of a healthy ensemble may go without a lease renewal from the leader.
     pub const fn set_lease_grace(&mut self, grace_us: i64) {
         self.lease.grace_us = grace_us;
     }
@@ -133,7 +134,7 @@ impl Sessions {
         self.lease.deadline_us(connection).is_some_and(|deadline_us| deadline_us <= now_us)
     }
 
-    /// Records the arrival of a grant.
+    /// Records that the leader has acknowledged an activity report, which renews this member's lease.
     pub fn renew_member_lease(
         &mut self,
         connections: &mut Connections,
@@ -189,7 +190,7 @@ impl Sessions {
         self.lease.checks = connections.iter_mut().map(due_now).collect();
     }
 
-    /// A read-only connection lasts until the member has a lease again or its client times out.
+    /// Checks a read-only connection, which stays open until the member has a lease again or the client times out.
     fn check_read_only(
         &mut self,
         connection: &mut Connection,

@@ -1,4 +1,5 @@
-//! Activity reports to the leader, and the leader's grants, which renew leases (`lease.rs`).
+//! Reports of client activity that members send to the leader, and the grants with which it acknowledges them. A grant
+//! renews session leases (`lease.rs`).
 //!
 //! ```text
 //! report = number u64, (session i64, age u32 in ms, timeout i32 in ms)*
@@ -86,7 +87,7 @@ impl Sessions {
         self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
     }
 
-    /// Returns the next report for the leader. If it is lost, a later one repeats its connections.
+    /// Returns the next activity report for the leader. If it is lost, a later report covers the same connections.
     pub fn take_touches(
         &mut self,
         connections: &mut Connections,

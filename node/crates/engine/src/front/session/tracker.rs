@@ -70,8 +70,8 @@ impl SessionTracker {
         self.reopen(session, timeout_ms, false);
     }
 
-    /// Restarts a session with a new timeout. With `is_leased_elsewhere`, a shorter timeout does not cut that lease
-    /// short.
+    /// Restarts a session's timer with a new timeout. `is_leased_elsewhere` means that another member may still serve
+    /// the session under the old timeout, so the session must not expire before that lease ends.
     pub fn reopen(&mut self, session: i64, timeout_ms: i32, is_leased_elsewhere: bool) {
         let former_lifetime_us = self.sessions.get(&session).map_or(0, |entry| {
             entry.former_lifetime_us.max(if is_leased_elsewhere { entry.lifetime_us } else { 0 })

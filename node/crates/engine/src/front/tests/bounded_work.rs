@@ -1,4 +1,4 @@
-//! Every opcode, alone and nested, stays within bounds on work per turn and on allocated memory.
+//! Tests that every opcode, alone and nested, stays within bounds on work per engine call and on allocated memory.
 
 use super::super::limits::{EVENTS_PER_WATCHER_MIN, STEPS_MAX, WRITE_EVENTS_MAX};
 use super::catalog::{Arguments, Bench, multi, opcodes};
@@ -8,11 +8,12 @@ use super::*;
 const FIXED_BYTES: usize = 256 * 1024;
 const EPHEMERAL: Arguments<'_> = Arguments { flags: 1, ..Arguments::at("") };
 
-/// A tree under /t, large enough that processing it in one turn or copying it would exceed a limit.
+/// A tree under /t, large enough that processing it in one engine call, or copying it, would exceed those bounds on
+/// work or memory.
 struct Shape {
     /// Builds the tree, and returns the path of a leaf.
     build: fn(&mut Bench) -> String,
-    /// The longest path or value in it. A turn cannot end in the middle of one znode.
+    /// The size of the longest path or value in the tree. An engine call cannot yield in the middle of one znode.
     znode_bytes: usize,
 }
 
@@ -252,7 +253,7 @@ fn snapshot_encodes_large_acls_incrementally() {
     assert_eq!(front.digest(), digest);
 }
 
-/// Searching the watch table costs time even if it reaches one connection, or none.
+/// The search must count as work because it takes time even if it finds only one watcher, or none.
 #[test]
 fn searching_watches_is_counted_as_work() {
     let mut bench = Bench::new(config());

@@ -1,4 +1,4 @@
-//! A request for every opcode, and a driver that records the work of each turn. Shared by the generative tests.
+//! A request for every opcode, and a driver that records the work of each engine call. Shared by the generative tests.
 
 use super::super::connection::State;
 use super::*;
@@ -177,7 +177,7 @@ impl Bench {
         self.run_observed(op, body, |_| {})
     }
 
-    /// Like `run`, and calls `between_turns` after each turn of applying.
+    /// Like `run`, and calls `between_turns` after each call to `apply`.
     pub fn run_observed(
         &mut self,
         op: i32,

@@ -9,7 +9,8 @@ use super::*;
 use crate::machine::{Machine, Viewer};
 use crate::store::Version;
 
-/// Parents come first. The quotas on /zookeeper count their own znodes, which exposes the order of deletions.
+/// The paths to use, parents first. The quotas on /zookeeper count their own znodes, which exposes the order of
+/// deletions.
 const PATHS: &[&str] = &[
     "/a",
     "/a/b",
@@ -94,7 +95,8 @@ fn run(bench: &mut Bench, step: &Step, mut between_turns: impl FnMut(&mut Node))
     outputs.collect()
 }
 
-/// The ephemeral znodes of a session are an unordered set, as in ZooKeeper. All other output must match exactly.
+/// Normalizes the order of a session's ephemeral znodes, which is unspecified as in ZooKeeper. All other output must
+/// match exactly.
 fn normalized(op: i32, mut output: Vec<u8>) -> Vec<u8> {
     if matches!(op, ops::GET_EPHEMERALS | ops::CLOSE_SESSION | ops::EXPIRE_SESSIONS) {
         output.sort_unstable();

@@ -214,7 +214,7 @@ fn session_does_not_expire_while_blocked_by_a_slow_log() {
     assert!(node.front.wants_batch());
 }
 
-/// The client's pings may be stuck behind its large responses.
+/// Reading must count as activity because the client's pings may be stuck behind its large responses.
 #[test]
 fn reading_responses_keeps_the_session_alive() {
     for touches in [true, false] {

@@ -1,4 +1,4 @@
-//! Reads that take several turns: consistency, watches, ordering and limits.
+//! Tests of reads that span several engine calls: consistency, watches, ordering and limits.
 
 use super::super::limits::OVERDUE_STEPS_MAX;
 use super::catalog::{Arguments, Bench, multi};
@@ -7,7 +7,7 @@ use crate::machine::{EventKind, put_end, put_error, put_header};
 
 const VALUE_BYTES: usize = 100_000;
 
-/// Returns a node on which listing /t with its data takes several turns, and a second client.
+/// Returns a node on which listing /t with its data takes several engine calls, and a second client.
 pub fn with_tree(config: Config) -> (Bench, Client) {
     let mut bench = Bench::new(config);
     bench.fill_children("/t", 40, Arguments { data: &vec![7; VALUE_BYTES], ..Arguments::at("") });

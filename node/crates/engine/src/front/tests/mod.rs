@@ -154,7 +154,7 @@ impl Node {
         self.written()
     }
 
-    /// Applies an entry for one turn. Returns whether it is finished.
+    /// Calls `apply` once for an entry. Returns whether the entry is fully applied.
     fn apply_some(&mut self, payload: &[u8]) -> bool {
         let finished = self.front.apply(self.index, payload, self.now_us);
         assert!(finished.is_ok(), "{finished:?}");

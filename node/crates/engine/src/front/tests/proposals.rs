@@ -48,7 +48,7 @@ impl Trio {
     }
 }
 
-/// This lets one fsync cover the writes of all members.
+/// Sharing an entry lets one fsync cover the writes of all members.
 #[test]
 fn batches_of_all_members_share_an_entry() {
     let mut trio = Trio::new(10_000);
@@ -66,7 +66,7 @@ fn batches_of_all_members_share_an_entry() {
     assert!(!trio.leader().wants_batch());
 }
 
-/// After a term change, a follower resends its pending batches over the same link.
+/// Duplicates occur because a follower resends its pending batches over the same link after a term change.
 #[test]
 fn resent_batch_is_queued_once() {
     let mut trio = Trio::new(10_000);

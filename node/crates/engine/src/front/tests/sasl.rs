@@ -90,7 +90,7 @@ fn oversized_user_name_fails_authentication() {
     assert_eq!(statuses(&responses), [(1, ErrorCode::AUTH_FAILED.0)]);
 }
 
-/// This matches ZooKeeper without SASL. Clients would hang on any other response.
+/// ZooKeeper without SASL also sends a null token, and clients would hang on any other response.
 #[test]
 fn token_gets_a_null_response_when_sasl_is_disabled() {
     let mut node = Node::new();

@@ -61,7 +61,7 @@ fn wrong_password_or_unknown_session_is_reported_as_expired() {
     assert_eq!(statuses(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
 }
 
-/// Such a client predates a restore of the ensemble. It can still open a new session.
+/// A client can be ahead if the ensemble was restored from an older backup. It can still open a new session.
 #[test]
 fn client_ahead_of_the_ensemble_is_reported_as_expired() {
     let mut node = Node::new();

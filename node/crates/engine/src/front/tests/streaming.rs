@@ -6,7 +6,8 @@ use super::*;
 
 const BUDGET: usize = 4 << 20;
 
-/// The two limits are equal by default in a small container.
+/// Returns a configuration with low memory and unsent-output limits that are equal, as they are by default in a small
+/// container.
 fn small() -> Config {
     Config { unsent_bytes_max: BUDGET, memory_bytes_max: BUDGET, ..config() }
 }
@@ -56,7 +57,7 @@ fn streamed_response_equals_the_buffered_one_and_needs_little_memory() {
     assert_eq!(bench.node.front.metrics.reads_streamed, 2);
 }
 
-/// /t/0 is watched from the first turn. The other two watches are set after the first pass.
+/// The watch on /t/0 is set when the read starts. The other two are set after the pass that measures the response.
 #[test]
 fn writes_during_a_stream_are_invisible_and_fire_each_watch_once() {
     let (mut bench, other) = with_tree(small());

@@ -11,7 +11,7 @@ use crate::front::limits::WRITE_EVENTS_MAX;
 use crate::machine::EventKind;
 use crate::meter::Meter;
 
-/// Counts the events of the latest write that had any.
+/// Counts the watch events of the most recent write that fired any.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EventCount {
     zxid: i64,
@@ -28,8 +28,8 @@ impl EventCount {
 }
 
 impl Watches {
-    /// Fires the watches on `path`, and selects as recipients the watchers for which `may_read` holds. Returns the work
-    /// of the search.
+    /// Fires the watches on `path`, and selects as recipients the watchers for which `may_read` holds. Returns the
+    /// steps of work that the search took.
     pub fn select_recipients(
         &mut self,
         kind: EventKind,
@@ -46,7 +46,7 @@ impl Watches {
         &self.recipients
     }
 
-    /// Adds events of the write `zxid`. Returns whether that write has exceeded its limit.
+    /// Counts watch events of the write `zxid`. Returns whether that write has exceeded `WRITE_EVENTS_MAX`.
     pub const fn count_events(&mut self, zxid: i64, events: usize) -> bool {
         self.write_events.add(zxid, events) > WRITE_EVENTS_MAX
     }

@@ -51,7 +51,7 @@ struct Watcher {
 #[derive(Debug)]
 struct WatchedPath {
     path: Box<str>,
-    /// Sorted by connection, so that lookups stay cheap when thousands watch one path.
+    /// The watchers of this path, sorted by connection so that lookups stay cheap when there are thousands.
     watchers: Vec<Watcher>,
     /// The number of watchers with a kind in `DATA_TABLE`.
     in_data_table: u32,
@@ -64,7 +64,7 @@ struct ConnectionWatches {
     paths: BTreeSet<u32>,
     /// The number of paths with a kind in `DATA_TABLE`.
     in_data_table: u32,
-    /// The memory of its watches, as if it shared no path with other connections.
+    /// The memory of this connection's watches, counted as if it shared no path with other connections.
     bytes: usize,
 }
 
@@ -92,7 +92,8 @@ pub struct Watches {
     /// The number of watches rejected for lack of memory.
     rejected: u64,
     ledger: Ledger,
-    /// Connections that lost their watches to smaller consumers. They must be closed so that their clients notice.
+    /// Connections whose watches were evicted to free memory for other clients. They must be closed so that their
+    /// clients notice.
     evicted: Vec<u64>,
     /// The connections that the event being published is sent to.
     recipients: Vec<u64>,
@@ -133,7 +134,7 @@ impl Watches {
         self.rejected
     }
 
-    /// Returns a connection that lost its watches to smaller consumers and must be closed.
+    /// Returns a connection whose watches were evicted to free memory for other clients. The caller must close it.
     pub fn next_evicted(&mut self) -> Option<u64> {
         self.evicted.pop()
     }
