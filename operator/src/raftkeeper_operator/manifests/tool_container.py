@@ -25,7 +25,7 @@ def build_tool_container(
         The container, and the volumes from spec.podTemplate that it mounts.
     """
     temporary = {"name": "temporary", "mountPath": "/tmp"}  # noqa: S108  # an emptyDir volume
-    own = {
+    own: Object = {
         "name": container["name"],
         **{name: node[name] for name in INHERITED_FIELDS if name in node},
         **container,
@@ -45,7 +45,7 @@ def build_tool_container(
         for mount in (mounts if isinstance(mounts, list) else ())
         if isinstance(mount, dict) and mount.get("name") in shareable
     ]
-    additions = {name: user[name] for name in ("env", "envFrom") if name in user}
+    additions: Object = {name: user[name] for name in ("env", "envFrom") if name in user}
     additions |= {"name": own["name"], "volumeMounts": mounts}
     merged, _ = apply_overlay(
         {"spec": {"containers": [own]}}, PodTemplateSpec(spec={"containers": [additions]})
