@@ -29,7 +29,8 @@ async def measure(
     kinds = [arguments.only] if arguments.only else list(KINDS)
     kills, freezes = ({kind: Gaps() for kind in kinds} for _ in range(2))
     transfers = Transfers()
-    # Always run one block, because freezes and transfers are measured in the first.
+    # Run at least one block even if no kills are requested, because freezes and transfers are
+    # measured in the first block.
     for begin in range(0, max(arguments.kills, 1), BLOCK):
         for kind in kinds:
             if not _has_work(arguments, kind):

@@ -125,7 +125,8 @@ def run_peer(data: bytes) -> None:
         if isinstance(message, ForwardedBatch):
             _, number, batch, is_prompt = message
             node = populated_node()
-            # Peers are trusted not to forge writes of this node's own connections; that stops a node by design.
+            # Disconnect this node's clients first. A peer that forges their writes stops the node
+            # by design, because peers are trusted.
             for row in list(node.engine.connections()):
                 node.engine.disconnect(row["conn"])
             node.engine.queue_batch(2, number, batch, is_prompt)
@@ -141,7 +142,8 @@ def peer_seeds() -> Iterator[bytes]:
     batch = follower.engine.next_batch(1 << 20)
     assert batch is not None
     config = Entry(1, 1, EntryKind.CONFIG, Membership.of(voters=[1, 2]).encode())
-    # The recorded payloads of these two are placeholders that the engine would reject.
+    # Skip these two message types, because their sample payloads are placeholders that the engine
+    # would reject.
     messages = [
         one for one, _ in ON_THE_WIRE if not isinstance(one, ForwardedBatch | codec.Touches)
     ]

@@ -202,7 +202,8 @@ def test_leadership_transfer_by_api_and_four_letter_commands(
     assert four_letter(ensemble.nodes[requester].port, "ydld") == "Sent yield leadership request.\n"
 
     def yielded() -> bool:
-        # A transfer is aborted after an election timeout, which a busy machine can exceed.
+        # Retry, because a transfer is aborted after an election timeout, which a busy machine can
+        # exceed.
         four_letter(ensemble.nodes[requester].port, "ydld")
         return ensemble.leader() != requester
 

@@ -150,7 +150,7 @@ def test_required_client_auth_rejects_missing_and_untrusted_certificates(
         connect(node, client).create("/in")
         untrusted = CertificateAuthority(tmp_path / "other").issue("client", tmp_path / "no.pem")
         for certificate in (None, untrusted):
-            # TLS 1.3 fails at the first read.
+            # With TLS 1.3, the client sees the rejection only on its first read.
             with pytest.raises((ssl.SSLError, ConnectionError)):
                 send_ruok(node, node.authority.client_context(certificate))
         wait_until(lambda: node.metric("unsuccessful_handshake") == 2)

@@ -36,7 +36,9 @@ class LockContest:
             disk=DiskOptions(),
             intervals=FaultIntervals(),
             mixed_releases=False,
-            window_count=2,  # a muted follower soon receives no entries, as under load
+            # With this window, a follower that cannot send soon stops receiving entries, as it
+            # would under load.
+            window_count=2,
             apply_steps_max=600_000,
         )
         self.world = world = World(options, level="node")

@@ -127,7 +127,7 @@ impl LogWriter {
     #[pyo3(signature = (closed = false))]
     fn sync_mark(&mut self, py: Python<'_>, closed: bool) -> PyResult<()> {
         if closed {
-            self.log.in_flight = None; // no caller waits for it after closing
+            self.log.in_flight = None; // no caller waits for the write in flight once the log is closed
             self.write_waiting(py)?;
         }
         match self.log.sync_mark(closed) {

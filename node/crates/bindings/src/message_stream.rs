@@ -81,7 +81,7 @@ impl MessageStream {
         }
         let class = message.get_type();
         let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
-        // Other messages bypass the queue, so queued bytes do not count toward their limit.
+        // Non-bulk messages are sent ahead of the queue, so the queued bytes do not count toward their limit.
         let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
         if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);

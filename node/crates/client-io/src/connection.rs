@@ -123,7 +123,8 @@ impl Connection {
 
     /// Returns the number of unsent bytes.
     pub fn unsent(&self) -> usize {
-        // rustls does not expose how much it buffers (at most 64 KiB), so count any as over the high watermark.
+        // rustls does not report how much it has buffered (at most 64 KiB), so treat any buffered data as exceeding the
+        // high watermark.
         let encrypted = if self.stream.has_encrypted() { UNSENT_HIGH_BYTES + 1 } else { 0 };
         self.output.unsent() + encrypted
     }
@@ -187,7 +188,7 @@ impl Connection {
             }
             (self.is_slow, self.since_us) = (true, now_us);
         } else if made_progress {
-            // Pings are not read while paused, so count consuming responses as session activity.
+            // Pings are not read while the connection is paused, so a client that reads its responses counts as active.
             requests.push(Request::Touch { conn });
         }
         if unsent > UNSENT_LOW_BYTES {

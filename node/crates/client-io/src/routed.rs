@@ -196,7 +196,7 @@ impl RoutedEngine {
         now_us: i64,
         mail: &mut Vec<Mail>,
     ) -> usize {
-        // An empty feed resumes buffered input, which is still allowed.
+        // After reading has stopped, only an empty feed is allowed. It resumes input that is already buffered.
         if !self.is_reading && !data.is_empty() {
             return 0;
         }

@@ -44,7 +44,7 @@ async def read_body(request: web.Request, fields: Fields) -> dict[str, Any]:
     try:
         text = await request.text()
         given = json.loads(text) if text.strip() else {}
-    # invalid UTF-8, invalid JSON or excessive nesting
+    # These cover invalid UTF-8, invalid JSON and excessive nesting.
     except (ValueError, RecursionError) as error:
         raise bad_request(f"request body is not valid JSON: {error}") from error
     if not isinstance(given, dict):

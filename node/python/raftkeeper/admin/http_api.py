@@ -69,7 +69,7 @@ class HttpApi:
         return _json(body, status=503 if reason else 200)
 
     async def _ready(self, _request: web.Request) -> web.Response:
-        """Report whether a new client can open a session. Existing sessions may still be able to read."""
+        """Report whether a new client can open a session. An unready node may still serve existing sessions."""
         view = self._view
         reason = why_not_ready(view)
         parts = view.parts
@@ -114,7 +114,8 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
         for portion in chunk_response(encode_pieces(body)):
             async with asyncio.timeout(limits.COMMAND_DRAIN_TIMEOUT_S):
                 await response.write(portion)
-            await asyncio.sleep(0)  # ends this step of the scheduler
+            # Yield, so that the scheduler can run other work between chunks.
+            await asyncio.sleep(0)
         await response.write_eof()
     except TimeoutError:
         if request.transport is not None:

@@ -66,7 +66,8 @@ class ScheduledTransport:
         try:
             self._parse(part)
         except Exception:
-            self._transport.abort()  # as the loop does when a protocol raises
+            # Abort the connection, as the event loop does when a protocol raises an exception.
+            self._transport.abort()
             raise
         self._cancel = None
         self._advance()

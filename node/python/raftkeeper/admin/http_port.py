@@ -85,7 +85,8 @@ class HttpPort:
                 connection.task = loop.create_task(connection.open(accepted, tls))
                 connection.task.add_done_callback(partial(self._on_opened, accepted, connection))
                 self._touch(connection)
-                # Accepting faster than input is parsed would evict connections before their request is seen.
+                # Wait for this address's queued input to be parsed. Otherwise a flood of new
+                # connections would evict earlier ones before their requests are seen.
                 await self._view.scheduler.wait_turn(Lane.HTTP_INPUT, address)
 
     def _evictable(self) -> "dict[_Connection, str]":
@@ -106,7 +107,7 @@ class HttpPort:
         connection = request.protocol
         assert isinstance(connection, _Connection)
         if connection not in self._connections:
-            raise asyncio.CancelledError  # it closed before this task started
+            raise asyncio.CancelledError  # The connection was closed before this task started.
         self._touch(connection).cancel()
         connection.task = asyncio.current_task()
         connection.owes_response = True
@@ -116,7 +117,8 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # An unauthenticated request is rejected within this step, so it never benefits from this.
+            # Protect the connection from eviction. An unauthenticated request is rejected before
+            # the handler yields, so it is never protected for long.
             connection.is_protected = self._requires_auth
             return await handler(request)
 
@@ -175,7 +177,8 @@ class _Connection(web.RequestHandler):
         """Hand the socket to the loop and complete the TLS handshake, if any."""
         accepted.setblocking(False)
         if tls is not None:
-            # The loop processes a ClientHello as soon as it owns the socket, so that has to wait for a turn.
+            # The event loop processes the ClientHello as soon as it owns the socket. Wait for the
+            # ClientHello here first, so that the scheduler controls when that work runs.
             await wait_readable(accepted)
             await self._scheduler.wait_turn(Lane.HTTP_INPUT, self.address)
         await asyncio.get_running_loop().connect_accepted_socket(lambda: self, accepted, ssl=tls)
@@ -189,10 +192,11 @@ class _Connection(web.RequestHandler):
         super().connection_made(cast("asyncio.Transport", self._input))
 
     def data_received(self, data: bytes) -> None:
-        if not data:  # aiohttp calls this itself to continue with input that it already has
+        if not data:  # aiohttp passes empty data to resume parsing the input that it has buffered.
             super().data_received(data)
         elif self._input is not None:
-            # A probe is recognized only after parsing, so short requests must not queue behind long input.
+            # A health probe is recognized only after parsing, so give all short requests priority
+            # over long input.
             is_short = not self.owes_response and len(data) <= limits.HTTP_PARSE_BYTES
             self._input_lane = Lane.HTTP_INPUT if is_short else Lane.HTTP_BULK_INPUT
             self.owes_response = True

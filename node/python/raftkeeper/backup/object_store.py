@@ -168,7 +168,8 @@ def _open_store(
 def _check_endpoints(scheme: str) -> None:
     for variable in _ENDPOINT_VARIABLES[scheme]:
         if endpoint := os.environ.get(variable):
-            with suppress(ValueError):  # the port is not a number
+            # Reading `url.port` raises ValueError if the port is not a number.
+            with suppress(ValueError):
                 url = urlsplit(endpoint)
                 if url.scheme in {"http", "https"} and url.hostname and url.port != 0:
                     continue

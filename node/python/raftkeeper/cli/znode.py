@@ -59,7 +59,8 @@ class Connector:
     @contextmanager
     def session(self, path: str) -> Iterator[KazooClient]:
         """Open a session. Any failure is reported as an error about `path`, and exits."""
-        logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # avoid reporting errors twice
+        # kazoo would log the same errors that this command reports.
+        logging.getLogger("kazoo").setLevel(logging.CRITICAL)
         try:
             self.client.start(timeout=self.timeout_s)
             yield self.client

@@ -263,7 +263,8 @@ class AdminClient:
 
 def _read_body(response: http.client.HTTPResponse) -> bytes:
     data = response.read(RESPONSE_BYTES_MAX)
-    if response.length:  # a bounded read does not raise on a truncated body
+    # read() with a size limit does not raise an exception if the body is truncated.
+    if response.length:
         raise http.client.IncompleteRead(data, response.length)
     return data
 

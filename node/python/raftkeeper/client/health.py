@@ -108,7 +108,8 @@ def _probe(address: str, member_id: int | None, timeout_s: float) -> MemberRepor
         report.role, report.error = "unreachable", str(error)
         return report
     report.role = report.metrics.get("server_state", "unknown")
-    with suppress(ProbeError):  # `conf` is needed only to discover the other members
+    # Ignore a failure, because `conf` is needed only to discover the other members.
+    with suppress(ProbeError):
         conf = send_command(address, "conf", timeout_s)
         if match := _SERVER_ID.search(conf):
             report.id = int(match[1])

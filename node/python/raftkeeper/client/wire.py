@@ -355,7 +355,8 @@ def parse_multi_data(body: bytes) -> list[bytes | int]:
     at, unpack = 0, struct.Struct(">i5xi").unpack_from
     end = len(body) - len(MULTI_END)
     while at < end:
-        operation, number = unpack(body, at)  # the length of the data, or the error
+        # `number` is the length of the data, or an error code.
+        operation, number = unpack(body, at)
         start = at + MULTI_HEADER.size
         if operation == GET_DATA:
             at = start + 4 + STAT_BYTES + max(number, 0)

@@ -173,7 +173,7 @@ class RaftCore(Elections):
         had_ready, self.may_have_ready = self.may_have_ready, True
         if message.term != self.term and not self._accepts_term(message):
             return
-        # Ordered by frequency.
+        # The cases are ordered by how often the messages occur.
         match message:
             case Append():
                 self._on_leader_contact(message.sender)
@@ -366,7 +366,8 @@ class RaftCore(Elections):
             if self.leader.step_down_due:
                 self._resign(self.leader)
         elif was_behind and self.is_log_durable and self.candidate and self.role is Role.CANDIDATE:
-            self.candidate.ask_for_votes()  # the requests were deferred until the log was durable
+            # The vote requests were deferred until the log was durable.
+            self.candidate.ask_for_votes()
             self.may_have_ready = True
         if self.applying_index < self.commit_index:
             self.may_have_ready = True

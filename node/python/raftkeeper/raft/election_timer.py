@@ -108,7 +108,8 @@ class ElectionTimer:
             return role is Role.FOLLOWER
         wait_ticks = self.timeout_ticks + (0 if self.attempts else priority_delay_ticks)
         if self.elapsed_ticks == 1:
-            self._is_shortened = False  # the timer was restarted
+            # The timer was restarted, so the shortened timeout no longer applies.
+            self._is_shortened = False
         is_expired = self.elapsed_ticks >= wait_ticks * self._backoff.factor
         if is_expired and not self._is_shortened:
             self._backoff.timed_out = True

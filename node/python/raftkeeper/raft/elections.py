@@ -312,7 +312,8 @@ class Elections(RaftState):
         if not self.may_campaign:
             return
         me = self.config.member_id
-        # A member that is being removed campaigns last. The others need it only if its log is longer.
+        # A member that is being removed campaigns last, because it is needed as a leader only if
+        # its log is the longest.
         rank = order.index(me) if me in order else len(order)
         if rank == 0:
             self._campaign()
@@ -374,7 +375,7 @@ class Elections(RaftState):
     def _on_pre_vote_request(self, request: PreVoteRequest) -> None:
         """Reply whether this member would vote for the sender."""
         if self._is_persisting_vote():
-            return  # the sender repeats its request with every tick
+            return  # Dropping the request is safe, because the sender repeats it on every tick.
         me, sender = self.config.member_id, request.sender
         is_due = request.term > self.term and not self._has_live_leader()
         granted = is_due and self._is_up_to_date(request)
@@ -384,7 +385,8 @@ class Elections(RaftState):
             self.messages.append(Removed(me, sender, self.term))
         may_yield = self.role is Role.PRE_CANDIDATE and self._yields < YIELDS_MAX
         if granted and may_yield and self._is_preferred(sender):
-            # Otherwise both members would win their pre-votes and then split the vote.
+            # Yield to the preferred candidate. Otherwise both members would win their pre-votes and
+            # then split the vote.
             self._yields += 1
             self._become_follower(self.term, NO_MEMBER)
             self.follower.timer.restart()
@@ -393,8 +395,9 @@ class Elections(RaftState):
             # early.
             self.follower.timer.campaign_within(STAGGER_TICKS)
         elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
-            # A request with an empty log is only a removal query. Otherwise, campaign at the next
-            # timeout.
+            # This member may not campaign, but its longer log blocks the sender's election, so let
+            # it campaign at the next timeout. (A request with an empty log only asks whether the
+            # sender has been removed.)
             self._set_leader(NO_MEMBER)
             self._blocks_election = True
 

@@ -73,9 +73,9 @@ class Follower:
         if commit > self._acknowledged_commit:
             self._acknowledged_commit = commit
         if state.log.last_term == state.term:
-            # Only this leader creates entries in this term, so the whole log matches the leader's.
-            # Without such an entry, the disk could be an old copy whose entries differ from the
-            # committed ones.
+            # The last entry is from the current term, so it came from this leader and the whole log
+            # matches the leader's. Otherwise the log could be from an old copy of the disk and
+            # differ from the committed entries.
             state.commit(commit)
         if heartbeat.sequence:
             # The reply only states that this member has not voted in a later term. That is true even if the current

@@ -51,7 +51,8 @@ class Leader(Replication):
         self.step_down_due = False
         """Whether a membership in which this member is not a voter has been committed."""
         self._heartbeat_ticks = 0
-        # The first heartbeat responses may take as long as the votes did.
+        # Extend the first quorum check, because heartbeat replies may take as long as the votes
+        # did.
         self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
         """The index of the term's first entry. Until it commits, the leader's commit index may be stale."""

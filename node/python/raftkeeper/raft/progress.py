@@ -97,7 +97,8 @@ class CommitLatency:
         if state.commit_index < self._target:
             self._ticks += 1
             return
-        # Without a target, every recent entry was committed between two ticks, or there was none.
+        # If no entry was being timed, recent entries committed within one tick, so let the estimate
+        # decay.
         self._last_ticks = self._ticks if self._target else max(0, self._last_ticks - 1)
         self._ticks = 0
         self._target = state.log.last_index if state.log.last_index > state.commit_index else 0

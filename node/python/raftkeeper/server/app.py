@@ -322,8 +322,8 @@ class Node:
         Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
             return False
-        # A full collection takes 13 ms to scan imported objects, which never become garbage.
-        # Exclude them from future collections.
+        # Objects created by imports never become garbage, and scanning them costs 13 ms per full
+        # collection. Freeze them, so that future collections skip them.
         gc.collect()
         gc.freeze()
         if self._audit is not None:

@@ -221,7 +221,8 @@ class Clients:
                 self._log("rejected", peer, f"{word!r} is not a four-letter command")
                 return
             yield from chunk_response((output,) if isinstance(output, str) else output)
-        except Exception as error:  # ending the response closes the connection
+        # Log the error and end the output, which closes the connection.
+        except Exception as error:
             log.critical("command.internal_error", command=word, exc_info=error)
 
     def _queue_part(self, number: int) -> None:

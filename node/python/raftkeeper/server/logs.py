@@ -102,7 +102,8 @@ def _limit_event(
 
 def _limit_record(record: logging.LogRecord) -> bool:
     """Limit standard library records by call site, because their text may vary with remote input."""
-    if isinstance(record.msg, dict):  # from structlog, and already counted
+    # This record comes from structlog, which has already applied the limit.
+    if isinstance(record.msg, dict):
         return True
     return limiter.allows(f"{record.name}:{record.filename}:{record.lineno}")
 

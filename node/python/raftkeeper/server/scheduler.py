@@ -147,7 +147,8 @@ class Scheduler:
         try:
             self._measure(queue, step)
         finally:
-            # After the step, so that a task it has woken runs and is measured before the next choice.
+            # Schedule the next step only now, so that any task that this step has woken runs and is
+            # measured first.
             loop.call_soon(self._run_next)
 
     def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:

@@ -227,7 +227,9 @@ def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
     if recovery is None or recovery.survivor != config.peer_address:
         return
     if identity is None or identity.is_waiting:
-        return  # the survivor's disk has since been replaced, so it waits to be added
+        # This node's disk was replaced after the recovery. It has no data to recover and must
+        # rejoin as a new member.
+        return
     if identity.recovery_epoch >= recovery.epoch:
         return
     survivor = Survivor(recovery.epoch, config.peer_address, config.ensemble.zone)

@@ -179,7 +179,8 @@ def _move_out(files: Files, root: Path, old_dir: Path) -> None:
     old_log_dir = old_dir / LOG
     for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
-    files.close(files.create(old_dir / LOCK))  # lets `raftkeeper data inspect` open the directory
+    # Create a lock file, so that `raftkeeper data inspect` can open the directory.
+    files.close(files.create(old_dir / LOCK))
     for old in list(_old_data(files, root)):
         new = old_dir / old.relative_to(root)
         try:

@@ -82,6 +82,6 @@ def read_identity(files: Files, path: Path) -> Identity | None:
         member_id=value["member_id"],
         incarnation=bytes.fromhex(value["incarnation"]),
         bootstraps=value["bootstraps"],
-        # Absent in directories written before forced recovery existed.
+        # Directories that were never recovered may lack this field.
         recovery_epoch=value.get("recovery_epoch", 0),
     )

@@ -259,7 +259,7 @@ class LogScan:
     def _find_early_end(self) -> StorageError | None:
         """Return an error if the log ends before the durable mark, otherwise None."""
         if not self._image.segments:
-            return None  # `recover` checks this against the hard state and the snapshots
+            return None  # `recover` checks an empty log against the hard state and the snapshots.
         last = self._image.segments[-1]
         if LogEnd(last.sequence, last.end) >= self._durable_end:
             return None

@@ -163,7 +163,7 @@ def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: i
     The largest record might not fit in them, which would block all writes.
     """
     if any(spare.size != segment_bytes for spare in spares):
-        # remove the last one first, so that a crash leaves no gap in the sequence
+        # Remove the last segment first, so that a crash leaves no gap in the sequence.
         spares.reverse()
         remove_segments(files, spares[0].path.parent, spares)
 
@@ -262,7 +262,7 @@ def _check_consistency(
     index = image.index
     snapshot_index = snapshot.index if snapshot else 0
     if image.restart_index > snapshot_index:
-        # This member has already acknowledged that snapshot to its leader.
+        # The snapshot is required, because this member has already acknowledged it to the leader.
         problem = f"the snapshot covering entry {image.restart_index} is missing"
         raise StorageError(root / SNAPSHOTS, problem, CORRUPTION_HINT)
     if index.is_empty:

@@ -101,7 +101,7 @@ class SegmentAllocator:
             files.sync_directory(self._directory)
         except OSError:
             files.close(fd)
-            # it may already be renamed, in which case the retry replaces it
+            # The temporary file may already have been renamed, in which case a retry replaces it.
             with suppress(OSError):
                 files.remove(temporary)
             raise
@@ -157,7 +157,7 @@ def remove_segments(files: Files, directory: Path, segments: list[Segment]) -> N
     """
     while segments:
         segments[0].close(files)
-        # an earlier attempt may have removed the file before it failed
+        # An earlier attempt may have removed the file before it failed.
         with suppress(FileNotFoundError):
             files.remove(segments[0].path)
         files.sync_directory(directory)

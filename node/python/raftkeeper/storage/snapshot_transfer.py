@@ -96,7 +96,7 @@ class IncomingSnapshot:
         try:
             self._files.remove(self._path)
         except OSError:
-            # the file is already gone, or the disk has a fault that the log writer will report
+            # The file is already gone, or the disk has a fault that the log writer will report.
             pass
 
     def close(self) -> None:

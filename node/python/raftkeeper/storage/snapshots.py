@@ -269,7 +269,7 @@ class SnapshotStore:
     def _remove_part(self) -> None:
         index, term, size = self._part
         if size:
-            with suppress(OSError):  # the next start removes it
+            with suppress(OSError):  # If this fails, the next start removes the file.
                 name = snapshot_name(index, term, installed=True)
                 self._files.remove(temporary_path(self._directory / name))
 

@@ -92,7 +92,7 @@ class Wal:
         purgeable: list[Segment] = []
         while len(self._segments) > 1 and self._segments[0].last_index <= index:
             if self._segments[0].fd != CLOSED:
-                break  # its last block may still be in flight
+                break  # The segment is still open, so its last block may be in flight.
             segment = self._segments.pop(0)
             self._index.drop_segment(segment)
             purgeable.append(segment)

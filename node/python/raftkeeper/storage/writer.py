@@ -126,7 +126,7 @@ class Writer(LogWriter):
 
     def _on_segment_needed(self) -> None:
         self._check_threads()
-        if not self.allocation_error:  # otherwise the next tick retries
+        if not self.allocation_error:  # After an allocation error, the next tick retries instead.
             self._make_spare()
 
     # Maintenance

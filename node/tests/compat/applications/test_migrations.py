@@ -18,7 +18,7 @@ from tests.compat.clickhouse.engine import Engine
 from harness.cluster import Ensemble, Server
 from harness.polling import wait_until
 
-# The first run fetches the applications.
+# The timeout allows for downloading the applications on the first run.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(1200)]
 
 DAY_MS = 86_400_000

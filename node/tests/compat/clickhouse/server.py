@@ -73,7 +73,8 @@ class ClickHouse(Process):
         return ["clickhouse-server", f"--config-file={configuration}"]
 
     def close(self) -> None:
-        # A server whose keeper is gone may hang during shutdown. It is killed, which does not fail the test.
+        # ClickHouse may hang during shutdown if its ZooKeeper is gone. It is then killed, which
+        # does not fail the test.
         with contextlib.suppress(ProcessError):
             super().close()
 

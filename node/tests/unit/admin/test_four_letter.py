@@ -38,9 +38,8 @@ def test_whitelist_setting_lists_exactly_the_implemented_commands() -> None:
 
 
 def test_clrs_runs_the_garbage_collector() -> None:
-    garbage = weakref.ref(
-        type("Unused", (), {})
-    )  # a class refers to itself, so only a collection frees it
+    # A class refers to itself, so only the garbage collector can free it.
+    garbage = weakref.ref(type("Unused", (), {}))
     assert run_command("clrs") == "ok"
     assert garbage() is None
 

@@ -181,7 +181,7 @@ def test_recovery_adopts_term_of_received_snapshot(
     writer.write(1, (3, 1), [(index, 3, 2, b"x") for index in range(1, 11)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
-    if restarted:  # older versions could leave this state
+    if restarted:  # The log may already have been restarted at the snapshot.
         writer.write(2, None, [], restart=(50, 4))
         settle(writer)
     writer.close()

@@ -197,7 +197,8 @@ def test_mark_is_written_after_each_block_without_fsync() -> None:
     for index in (1, 2, 3):
         fixture.writer.write(index, None, [(index, 2, 2, b"x")])
         fixture.writer.poll()
-    assert mark_on_disk(fixture).last == (2, 1)  # from the segment's first block
+    # The mark was written with the segment's first block.
+    assert mark_on_disk(fixture).last == (2, 1)
     before = fixture.files.steps
     fixture.writer.write(4, None, [(4, 2, 2, b"x")])
     assert fixture.files.steps == before + 3  # the block, its fsync, the mark

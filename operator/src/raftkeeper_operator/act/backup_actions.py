@@ -106,8 +106,8 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
     try:
         await context.kube.create(job)
     except Conflict:
-        # The operator created the Job but stopped before writing the status. A Job with a different
-        # owner is ignored by the observer.
+        # An earlier reconcile created the Job but stopped before writing the status. The observer
+        # ignores a Job with a different owner.
         pass
     except Rejected as error:
         message = f"the backup Job cannot be created: {error}"

@@ -107,7 +107,7 @@ class Lease:
                 self._access.request(Call("PUT", self._path(), (), lease), CALL_DEADLINE_S)
             log.info("lease.released", lease=self._wanted.name)
         except KubeError as error:
-            # Harmless, because the Lease will expire.
+            # This is harmless, because the Lease will expire.
             log.info("lease.release_failed", lease=self._wanted.name, error=str(error))
 
     def _renew(self) -> None:

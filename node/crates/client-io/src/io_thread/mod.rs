@@ -264,7 +264,7 @@ impl IoThread {
         });
         requests.drain(..done);
         if has_emptied {
-            // Shutdown waits for the last client to disconnect.
+            // Wake the event loop, because shutdown waits for the last client to disconnect.
             (self.common.notice_wakeup)();
         }
     }

@@ -155,8 +155,8 @@ impl IoThread {
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
                 connection.is_paused = true;
-                // The engine may have paused only because it produced a lot of output. Resume it now, unless the client
-                // is slow; then `read_again` does so once the output is sent.
+                // The engine may have paused the connection only because it produced a lot of output, so resume it now.
+                // If the client is slow, `read_again` resumes it once the output has been sent.
                 if !connection.is_slow {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
@@ -305,7 +305,7 @@ impl IoThread {
             self.start_handshakes();
         }
         let mut watched = mem::take(&mut self.watched);
-        // A reused socket number can be listed twice.
+        // A socket number that was reused can appear twice in the list.
         watched.sort_unstable();
         watched.dedup();
         for &socket in &watched {

@@ -166,7 +166,7 @@ fn drain(node: &Node) {
     node.server.broadcast(Broadcast::StopAccepting);
     node.with(RoutedEngine::stop_reading);
     node.server.broadcast(Broadcast::StopReading);
-    // Wait until all earlier writes are applied and their responses delivered.
+    // Taking the engine lock waits until all earlier writes are applied and their responses are delivered.
     node.with(|_| ());
     node.server.broadcast(Broadcast::Close);
 }

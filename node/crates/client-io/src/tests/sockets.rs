@@ -198,7 +198,7 @@ fn next_command_chunk_is_requested_only_after_the_client_reads() {
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
     node.server.send_command_output(id, vec![b'x'; length]);
-    // Half of the chunk is more than the kernel buffers, so no request is due yet.
+    // Half of the chunk exceeds the kernel's buffers, so the server must not ask for the next chunk yet.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
     assert!(!node.server.take_notices().contains(&Notice::CommandContinue { id }));

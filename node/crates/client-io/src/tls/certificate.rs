@@ -27,7 +27,7 @@ impl Certificate {
         let fields = certificate.tbs_certificate();
         let is_authority = match fields.get_extension::<BasicConstraints>()? {
             Some((_, constraints)) => constraints.ca,
-            // Version 1 has no extensions. Like OpenSSL, treat only self-issued ones as CAs.
+            // Version 1 certificates have no extensions. Like OpenSSL, treat them as CAs only if they are self-issued.
             None => fields.version() == Version::V1 && fields.issuer() == fields.subject(),
         };
         let seconds = |time: Time| time.to_unix_duration().as_secs().cast_signed();

@@ -119,7 +119,8 @@ impl Front {
         let (count, turn) =
             (self.applying.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
         for id in core::mem::take(&mut self.applying.postponed) {
-            // One step can copy a megabyte, so small shares alone do not bound the sum.
+            // A single step can copy a megabyte, so limiting each connection's steps does not bound the total. Defer
+            // large responses once the turn's budget is spent.
             self.budget.defer_large(self.machine.is_over(turn));
             self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
@@ -229,7 +230,7 @@ impl Front {
         progress.is_publishing =
             progress.is_publishing || self.machine.apply(request, auth, &mut effects, turn);
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
-        // Reads have their own allowance in this turn.
+        // Do not charge the write's steps to reads, which have a separate budget.
         let used = self.machine.steps() - before;
         self.turn.exclude(used);
         if !is_finished {
@@ -300,7 +301,7 @@ impl Front {
             connection.is_some_and(|c| machine.can_read(acl, auth.ids(c.auth)))
         };
         let work = watches.select_recipients(kind, path, may_read);
-        // The fixed charge for an event covers an ordinary search.
+        // The fixed charge per event already covers a typical search for watchers, so charge only the excess.
         machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
         if self.watches.recipients().is_empty() {
             return 0;
@@ -368,7 +369,8 @@ impl Front {
         };
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
-            // A rejected handshake would mean "session expired". A closed connection makes the client retry.
+            // A negative connect response would mean "session expired" to the client. Close the connection instead, so
+            // that it retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
                 self.close(
                     id,
@@ -448,8 +450,8 @@ impl Front {
         let Some((version, id)) = oldest else { return false };
         let Some(connection) = self.connections.get(id) else { return false };
 
-        // The allowance is shared, or the wait would grow with the number of connections. Once it is used up, each
-        // connection still gets one turn, so that short reads survive.
+        // All connections share one step budget, or the write's delay would grow with their number. Once the budget is
+        // spent, each connection still gets one normal turn, so that short reads can complete.
         let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
             OVERDUE_STEPS_MAX
         } else {

@@ -20,7 +20,8 @@ impl Front {
         self.observe(now_us);
         self.sessions.tick(now_us);
         self.resume_postponed(now_us);
-        // These clients may well be active: their requests are waiting in sockets that this node does not read.
+        // Keep alive the sessions whose sockets this node has stopped reading, because their pings may be waiting
+        // there.
         for id in self.connections.stopped_by_server() {
             self.touch(id);
         }
@@ -35,8 +36,8 @@ impl Front {
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
-        // No session expires while writes are rejected: its client could not have kept it alive through another member
-        // either. If the next entry is full, a later tick finds the same sessions again.
+        // Expire no session while writes are rejected, because its client could not have kept it alive through another
+        // member either. If the next entry is full, a later tick finds the same sessions again.
         if self.proposals.can_decide()
             && self.machine.bootstrapped()
             && let Some(body) =
@@ -364,7 +365,8 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.session != 0 {
             connection.lease.acknowledged_us = Some(requested_us);
-            // The client counts from the response, which a slow log may have delayed.
+            // The client's session timeout starts when it receives the response, which a slow log may have delayed, so
+            // restart ours too.
             self.touch(id);
             self.check_lease(id);
         }

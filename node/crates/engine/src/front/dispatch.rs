@@ -26,8 +26,8 @@ impl Front {
     /// Handles the handshake: proposes to create or attach a session, or rejects the client.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         if is_unsupported_protocol(frame) {
-            // The response carries protocol version 0. A client that asked for compression then reconnects without it,
-            // and any other reports the mismatch.
+            // The rejection carries protocol version 0. A client that asked for compression then reconnects without it;
+            // other clients report the version mismatch.
             return self
                 .reject_session(id, "unsupported ClickHouse protocol version (10, 11 or 12)");
         }
@@ -138,7 +138,7 @@ impl Front {
         if let Some(reason) = self.proposals.rejection() {
             return Some(format!("cannot open a session while writes are rejected: {reason}"));
         }
-        // Without a leader, this node cannot catch up with the client.
+        // Without a leader, this node cannot catch up to the zxid that the client has seen.
         (self.read_only() && request.last_zxid_seen > self.machine.last_zxid())
             .then(|| "client has seen a later zxid than this member, which has no lease".into())
     }

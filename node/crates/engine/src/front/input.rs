@@ -65,7 +65,8 @@ impl Front {
             }
             return self.postpone_input(id, data);
         }
-        // The caller fetches this output right after the call, so keep the connection off the dirty list.
+        // The caller fetches this connection's output right after this call. Marking it dirty now keeps it off the
+        // dirty list.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::None {
             self.resume(id, now_us);
@@ -150,7 +151,8 @@ impl Front {
                 }
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
-                // Keep counting a waiting frame as in transfer, or ever more frames would be admitted behind it.
+                // A complete frame that has to wait still counts as being received. Otherwise there would be no limit
+                // on the frames admitted after it.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }
@@ -168,7 +170,7 @@ impl Front {
         let was_waiting = connection.input.capacity() > 0
             || connection.is_blocked
             || connection.receiving_bytes > 0;
-        // Usually there is nothing to record, and `get_mut` would cost another measurement.
+        // Skip `get_mut` in the usual case that there is no input to store, because it triggers a memory recount.
         if (was_waiting || !rest.is_empty())
             && let Some(connection) = self.connections.get_mut(id)
         {

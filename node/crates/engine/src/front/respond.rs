@@ -180,7 +180,8 @@ impl Front {
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
         if is_output_full(connection) || !connection.suspended.is_empty() {
-            // The request has to start before a later write of its connection, but its response can wait.
+            // The read must start now, before any later write on its connection. Give it no steps, because its response
+            // can wait.
             turn = self.machine.turn(0);
         }
         let at = begin_reply(&mut connection.out, header.xid, self.machine.visible_zxid());
@@ -216,7 +217,7 @@ impl Front {
                 connection.suspended = Suspended::default();
                 return true;
             };
-            // The client is waiting for this node, not the reverse.
+            // The client is waiting for this node's output, so it must not be counted as stalled.
             connection.charge.clear_stall();
             if sendable_bytes + unsent_bytes >= OUTPUT_BYTES_MAX || !self.advance(id, 0, turn) {
                 return false;

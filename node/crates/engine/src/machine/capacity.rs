@@ -161,7 +161,7 @@ impl Tree {
 
     /// Fails if the current request may not grow the state by `bytes`.
     pub(super) fn admit(&mut self, bytes: u64) -> Result<(), ErrorCode> {
-        // An ACL stays in memory until the request ends, so releasing one makes no space for the same request.
+        // A released ACL stays in memory until the request ends, so it still counts against that request.
         let after = || self.state_bytes() + self.acls.released_bytes + bytes;
         self.reject_if(bytes > 0 && after() > self.ceiling_bytes)
     }

@@ -91,8 +91,9 @@ impl Machine {
             return Ok(self.tree.find(path).map_or(0, acl_bytes));
         }
         if op == ops::GET_ALL_CHILDREN_NUMBER {
-            // The response is tiny, but a later write should wait for long scans instead of making each pin a version.
-            // So every znode that may be scanned counts as a byte. The root's count needs no scan.
+            // The response is tiny, but the scan can be long, and a later write should wait for it instead of forcing
+            // it to pin a version. Therefore count each znode that may be scanned as one byte. The root's count needs
+            // no scan.
             let scans =
                 self.tree.find(path).is_ok_and(|id| id != ROOT && store.num_children(id) > 0);
             return Ok(if scans { store.node_count() as usize } else { 0 });

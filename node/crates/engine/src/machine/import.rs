@@ -158,7 +158,7 @@ impl Import {
     ) -> bool {
         let mut reader = Reader::new(body.get(self.done_bytes..).unwrap_or_default());
         while !tree.is_over(turn) {
-            // Every record was decoded before, so this fails only at the end.
+            // Every record has already been validated, so decoding fails only at the end of the body.
             let Ok(record) = Record::read(&mut reader) else { return true };
             let end = body.len() - reader.rest().len();
             tree.store.meter().charge(work::OPERATION);
@@ -345,7 +345,7 @@ fn put_result(
         return out.extend_from_slice(&[0; 12]);
     };
     let mut meta = znode.meta;
-    // A higher counter that was kept on request is not a mismatch.
+    // With `KEEP_COUNTER`, the target may keep a higher child counter than was sent. That is not a mismatch.
     if let Some(sent) = record.znode.filter(|_| record.flags & KEEP_COUNTER != 0) {
         meta.creates = meta.creates.min(sent.meta.creates);
         meta.pzxid = meta.pzxid.min(sent.meta.pzxid);

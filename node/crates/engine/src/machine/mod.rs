@@ -353,7 +353,7 @@ impl Machine {
             ops::IMPORT => {
                 return self.resume_import(request, context, effects, turn);
             }
-            // The front logs this in place of a request that its configuration rejects.
+            // A member logs this opcode in place of a request that its configuration rejects.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
             ops::CREATE_SESSION => {
                 self.admit_session()?;

@@ -103,7 +103,7 @@ impl Machine {
         let (parent, parent_end) = (store.parent(id), end - 1 - store.name_bytes(id).len());
         let meta = self.tree.free_detached(id, paths.get(start..).unwrap_or_default());
         let Some(parent) = parent else {
-            // The events for the subtree's root are next in `Effects::events`.
+            // This is the subtree's root, whose events come next in `Effects::events`.
             paths.truncate(start);
             return None;
         };

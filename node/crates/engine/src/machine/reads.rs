@@ -324,8 +324,8 @@ impl Machine {
     /// Returns the zxids of a znode, or `None` if it does not exist.
     pub fn zxids(&self, path: &str) -> Option<Zxids> {
         let meta = self.tree.store.meta(self.tree.find(path).ok()?);
-        // Membership changes have no zxid, and members learn of them at different times, so always report the
-        // configuration as modified.
+        // Membership changes have no zxid, and members learn of them at different times, so always report
+        // /zookeeper/config as modified.
         let mzxid = if self.own_config(path).is_some() { i64::MAX } else { meta.mzxid };
         Some(Zxids { czxid: meta.czxid, mzxid, pzxid: meta.pzxid, acl: meta.acl })
     }

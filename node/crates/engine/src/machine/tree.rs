@@ -96,7 +96,7 @@ impl Tree {
     /// Creates any missing system znodes under `/zookeeper`, without updating the digest.
     pub(super) fn add_special(&mut self) -> Result<(), ErrorCode> {
         let readable = self.acls.intern(acl::READ_ONLY_BYTES)?;
-        // ZooKeeper sets this ACL with version −1, and clients see that as the aversion.
+        // ZooKeeper sets this ACL with version -1, which clients see as the znode's aversion.
         let config = Meta { aversion: -1, acl: readable, ..Meta::default() };
         for (path, meta) in
             [(path::PROC, Meta::default()), (path::QUOTA, Meta::default()), (path::CONFIG, config)]
@@ -210,7 +210,7 @@ impl Tree {
             znode.data,
             &meta,
         ));
-        // `detach` has already done this for the subtree's root.
+        // `detach` has already unregistered the subtree's root.
         if self.store.parent(id).is_some() {
             self.quotas.remove(path);
             self.unregister(id, &meta);
@@ -245,7 +245,7 @@ impl Tree {
         self.admit_replacement(id, data, meta)?;
         let (before, growth) = (self.store.meta(id), self.data_growth(id, data));
         self.write(id, path, data, meta)?;
-        // The extra use keeps an unchanged ACL from counting as released.
+        // Hold an extra reference, so that an unchanged ACL is not counted as released.
         self.acls.add_use(meta.acl);
         self.unregister(id, &before);
         self.register(id, meta, "");

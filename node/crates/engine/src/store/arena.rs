@@ -249,7 +249,8 @@ impl Arena {
         let Some(page) = self.pages.get_mut(id) else { return };
         let class = page.class as usize;
         let is_listed = page.live > 0 && !page.is_draining && page.has_free_cell();
-        // The page's free cells and the cells reserved for its blocks add up to one page.
+        // Drain the page only if the other pages have room for all of its live blocks, which takes one page of
+        // unreserved free space.
         if is_listed && self.free_bytes[class] >= self.reserved_bytes[class] + usable_bytes(class) {
             let live_bytes = page.live as usize * class_bytes(class);
             page.is_draining = true;

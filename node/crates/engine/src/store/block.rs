@@ -177,7 +177,7 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.put_u32((4 + 4 + 4 + head.len() + rest.len()) as u32);
     out.put_u32(slot);
     out.put_u32(parent);
-    // Differences repeat, so they compress well.
+    // Store the distance to the previous sibling's slot. Distances repeat, so they compress well.
     out.put_u32(if previous == NIL { 0 } else { slot.wrapping_sub(previous) });
     out.extend_from_slice(head);
     out.extend_from_slice(rest);

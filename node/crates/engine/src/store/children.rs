@@ -106,7 +106,7 @@ impl Store {
 
     pub(super) fn unlink(&mut self, id: u32) {
         let slot = self.slots.get(id);
-        // The record of the next sibling refers to this znode.
+        // Preserve the next sibling for a snapshot in progress, because its record refers to this znode.
         self.save_for_walk(slot.next);
         self.save_for_readers(slot.parent);
         let mut links = self.links(slot.parent);

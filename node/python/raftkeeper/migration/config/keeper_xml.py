@@ -128,9 +128,9 @@ def _flatten(element: Element, path: str, values: dict[str, str]) -> None:
         name = f"{path}{child.tag}" + (f"[{number}]" if number else "")
         if len(child):
             _flatten(child, f"{name}.", values)
-        elif child.text and child.text.strip():  # an empty element counts as unset
+        elif child.text and child.text.strip():  # An empty element counts as unset.
             values[name] = child.text.strip()
-        # but an empty whitelist disables all commands
+        # The command whitelist is an exception: an empty one disables all commands.
         elif child.tag.startswith("four_letter_word"):
             values[name] = ""
 

@@ -51,7 +51,8 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     servers = read_members(reader, translation, file.parent)
     own_number = read_own_number(data_dir)
     own = next((line for line in servers if line.member.number == own_number), None)
-    own = own or next(iter(servers), None)  # as put_members does without a myid
+    # Without a myid file, use the first server, as `put_members` does.
+    own = own or next(iter(servers), None)
     listen = wildcard_address([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
     _put_client_limits(translation, reader)
@@ -229,7 +230,9 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
     algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
     if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
         translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
-        reader.text(f"{DIGEST}.superDigest")  # no client could use it
+        # Mark the super digest as handled. No client could use it while digest authentication is
+        # disabled.
+        reader.text(f"{DIGEST}.superDigest")
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")
     for name, setting in (

@@ -53,7 +53,8 @@ class Environment:
             elif words[0] == "unset":
                 for name in words[1:]:
                     self._assign(name, "", is_conditional=is_conditional)
-            elif words[0].startswith("-D"):  # flags pasted from a service file
+            # Accept bare JVM flags, such as those pasted from a service file.
+            elif words[0].startswith("-D"):
                 self._evaluate(f"JVMFLAGS+= {' '.join(words)}", is_conditional=is_conditional)
             else:
                 for word in words:
@@ -87,7 +88,9 @@ class Environment:
         if is_conditional:
             changed = _find_flags(before).items() ^ _find_flags(value).items()
             self._conditional |= {(name, flag) for flag, _ in changed}
-            if value != before and not _find_flags(value):  # may be part of a property's value
+            # The variable may later be expanded inside a -D value, so treat a conditional change as
+            # unknown.
+            if value != before and not _find_flags(value):
                 value = _UNKNOWN
         else:
             self._conditional = {pair for pair in self._conditional if pair[0] != name}

@@ -66,7 +66,8 @@ async def _authorize(server: Server, session: Session) -> None:
     if server.fetch_token is not None:
         try:
             fetched = await asyncio.to_thread(server.fetch_token, session.endpoint[0])
-        except AdminError as error:  # the member may be restarting
+        # Raise OSError so that the caller retries, because the member may be restarting.
+        except AdminError as error:
             raise OSError(str(error)) from error
         await session.send_batch([wire.auth_request("token", fetched)])
     status = await _read_status(session)
@@ -111,10 +112,11 @@ class Importer:
         cls, session: SingleSession, source_zxid: int, guard: Guard | None = None
     ) -> Self:
         """Start a new epoch in the target, after which it rejects delayed imports of earlier connections."""
-        if guard is not None:  # also makes the session's zxid current
+        if guard is not None:  # The guard's request also brings the session's zxid up to date.
             await guard(session)
         status = await _read_status(session)
-        # An earlier connection may have a request in flight for the epoch after the source's.
+        # Skip one epoch, because an earlier connection may still have a request in flight for the
+        # epoch after the source's.
         epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
         importer = cls(session, status.request_bytes_max, epoch, guard)
         await importer.advance(source_zxid)
@@ -139,7 +141,8 @@ class Importer:
         paths = {record.path for _, record in writes}
         self._writing.append(paths)
         results = await self._write(writes)
-        # Not in a `finally`: after a cancellation, the target still applies what was sent.
+        # This is not in a `finally` block, because the target still applies what was sent after a
+        # cancellation.
         self._writing.remove(paths)
         return results
 
@@ -192,14 +195,16 @@ class Importer:
             epoch = self._epoch
             header = wire.request(wire.IMPORT, epoch.to_bytes(4))
             if self._guard is not None and epoch != self._guarded_epoch:
-                # Start the epoch first, so that a process that takes over after the check must start a later one.
+                # Start the epoch before running the guard, so that a process that takes over after
+                # the check has to start a later epoch.
                 await self.session.send_batch([header])
                 await self._guard(self.session)
                 self._guarded_epoch = epoch
             replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:
-                    # Another migration has started an epoch. This one is still connected, so it joins that epoch.
+                    # Another migration has started a newer epoch. This migration is still
+                    # connected, so it joins that epoch.
                     self._epoch = max(self._epoch, self.session.zxid >> EPOCH_SHIFT)
                     batches = batches[done:]
                     break

@@ -199,9 +199,8 @@ class Migration:
             await self._run()
         except MigrationError as error:
             if self.outcome.cutover is not None:
-                self._notify(
-                    str(error)
-                )  # clients may be using the target, so never suggest --resume
+                # Clients may be using the target by now, so do not suggest --resume.
+                self._notify(str(error))
             elif self._guard is not None:  # a guarded migration resumes without a flag
                 raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
@@ -260,7 +259,8 @@ class Migration:
     async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""
         await check_source_and_target(readers, target, self._plan.root, self._option)
-        # Only the watch of a real run shows whether the source is recent enough for multiRead.
+        # A dry run cannot tell whether the source supports multiRead, because only a real run's
+        # addWatch reveals the version.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
         await count_all(readers, self._plan.root, self.outcome.findings)
@@ -314,7 +314,8 @@ class Migration:
                 raise ConnectionLost
             await self._catch_up(copy, source)
             if now() > advanced + SCAN_INTERVAL_S:
-                # Tells a leader that was restored from a snapshot about this import.
+                # Announce the import again, in case the target's leader has been restored from a
+                # snapshot.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):

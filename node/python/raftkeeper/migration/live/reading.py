@@ -43,7 +43,8 @@ async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
     """Return the dialect of a server, assuming that it has recursive watches. Both came with ZooKeeper 3.6."""
     paths = [f"{KEEPER}/api_version", f"{KEEPER}/max_request_size", CONFIG]
     checks = [wire.read_request(wire.EXISTS, path) for path in paths]
-    # Other servers close the connection on an unknown request. A second attempt rules out other causes.
+    # Servers other than RaftKeeper close the connection on an unknown request. Try twice, so that
+    # an unrelated disconnect is not mistaken for that.
     for _ in range(2):
         async with connected(server, timeout_s) as session:
             exists = [reply.error == wire.OK for reply in await session.send_batch(checks)]

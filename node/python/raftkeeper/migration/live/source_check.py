@@ -72,12 +72,13 @@ async def _has_several_addresses(host: str, port: int) -> bool:
     except OSError as error:  # includes TimeoutError
         raise MigrationError(f"cannot resolve {host}: {error}. Use its IP address") from error
     addresses = {(family, address[0]) for family, _, _, _, address in found}
-    # One host may have an IPv4 and an IPv6 address.
+    # One host may have both an IPv4 and an IPv6 address, so count only additional addresses of a
+    # family.
     return len(addresses) > len({family for family, _ in addresses})
 
 
 async def _is_standalone(server: Server, session: Session, status: str) -> bool:
-    # A learner has no followers, so it also reports the mode "standalone".
+    # A RaftKeeper 2.x learner also reports the mode "standalone", because it has no followers.
     return "Mode: standalone" in status and "zk_is_leader\t0" not in await _run_command(
         server, session, b"mntr"
     )

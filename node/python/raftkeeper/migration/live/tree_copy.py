@@ -198,7 +198,8 @@ class TreeCopy:
                 elif path not in found:
                     found.add(path)
                     pending += _children_to_delete(path, body) if error == wire.OK else []
-        if ZOOKEEPER in found:  # the target always has it, but some sources do not
+        # Never delete /zookeeper: the target always has it, but some sources do not.
+        if ZOOKEEPER in found:
             found.remove(ZOOKEEPER)
             self._record_deletion(ZOOKEEPER, wire.OK)
         for chunk in _chunks(sorted(found, reverse=True)):
@@ -215,7 +216,7 @@ class TreeCopy:
             self._findings.unwritten.drop(path)
         else:
             self._findings.unwritten.add(path, f"deletion failed: {wire.describe_error(error)}")
-        # Any digest but 0 makes the trees differ.
+        # Record a nonzero digest for a failed deletion, so that the trees compare as different.
         self._ledger.note(path, 0, int(error != wire.OK))
 
 

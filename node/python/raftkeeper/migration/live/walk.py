@@ -75,7 +75,8 @@ async def visit_all(
                 return
             done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
-                # The others stay in `running`, so that their exceptions are retrieved if this one raises.
+                # Remove one task at a time, so that the exceptions of the remaining tasks are still
+                # retrieved if this one raises.
                 running.remove(task)
                 task.result()
     finally:

@@ -124,7 +124,8 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
             found[czxid + 5],
             found[czxid + 6],
             owner,
-            found[pzxid + 1] if owner <= 0 else 0,  # unused for ephemeral znodes
+            # The child counter is unused for ephemeral znodes.
+            found[pzxid + 1] if owner <= 0 else 0,
         )
         return (znode, entries), pos
 

@@ -190,7 +190,8 @@ class KeeperSource:
         requests = self._reader.log(self._files, after, warnings, progress)
         with _translate_engine_errors():
             replay.apply_log(requests)
-        state.zxid = max(state.zxid, 0)  # -1 in a RaftKeeper 2.x that never had a client
+        # The zxid is -1 in a RaftKeeper 2.x server that never had a client.
+        state.zxid = max(state.zxid, 0)
         files = [*(snapshot.files if snapshot else ()), *self._files.logs]
         reject_reserved(state, (CONFIG, *VIRTUAL))
         try:
@@ -220,7 +221,8 @@ class KeeperSource:
             if committed < written[1]:
                 replayed = _find_last_position(self._reader, files.logs, committed)
         term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
-        # On a tie the longer log wins, so that its report lists the skipped entries.
+        # If the positions are equal, prefer the longer log, so that the report lists its skipped
+        # entries.
         return Position((term, index, *written), f"term {term}, log index {index}")
 
     def _new_replay(self, state: StateImport) -> Replay:

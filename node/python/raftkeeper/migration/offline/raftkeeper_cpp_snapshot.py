@@ -216,7 +216,7 @@ def _parse_varint(data: bytes, pos: int) -> tuple[int, int]:
     raise ValueError("varint is too long")
 
 
-# Elements use the wire format.
+# The snapshot's elements are encoded in ZooKeeper's wire format.
 
 
 def _slice(data: bytes, pos: int, length: int) -> bytes:

@@ -44,7 +44,8 @@ def check_empty(directory: Path, *allowed: str) -> None:
     """Raise ConversionError unless the directory is missing or contains only `allowed` names."""
     try:
         names = {path.name for path in directory.iterdir()} - {LOST_FOUND, *allowed}
-        if is_swapping(directory):  # interrupted while moving the new data in
+        # An earlier conversion was interrupted while moving the new data in.
+        if is_swapping(directory):
             names.discard(HARD_STATE)
         for inner in {LOG, SNAPSHOTS}.intersection(allowed):
             # ClickHouse Keeper uses the same directory names, and its files must not be mixed with

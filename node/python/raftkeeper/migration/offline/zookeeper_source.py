@@ -102,7 +102,8 @@ class ZookeeperSource:
         if not self._snapshots or self._has_log_nearby():
             return False
         zxid, path = self._snapshots[-1]
-        if zxid <= ZXIDS_PER_EPOCH:  # standalone, or the empty tree of the first election
+        # The snapshot is from a standalone server, or is the empty tree of the first election.
+        if zxid <= ZXIDS_PER_EPOCH:
             return False
         if not self._logs and not self._is_new_member():
             return False

@@ -57,7 +57,8 @@ class Leases:
     def tick(self, now_us: int) -> None:
         """Close connections whose lease has lapsed, and send a report if one is due. Called on every Raft tick."""
         core, engine = self._core, self._engine
-        # Long enough to replace a frozen leader, so that a failover keeps clients connected.
+        # The grace period is long enough to replace a frozen leader, so that clients stay connected
+        # during a failover.
         grace_us = limits.LEASE_REPORT_EVERY_US + 2 * core.election_ticks * self._tick_us
         engine.check_leases(now_us, grace_us)
         while self._deferred and self._may_grant:
@@ -72,7 +73,7 @@ class Leases:
         """Act on the latest sample of `StorageHealth`. Called on every slow tick, before sessions expire."""
         self._engine.suspend_leases(bool(self._health.behind))
         if self._health.halted:
-            # Reconnecting needs the log, so clients cannot keep their sessions alive now.
+            # Extend the sessions, because clients cannot reconnect while the log makes no progress.
             self._engine.extend_sessions(now_us)
         lapsed = self._peering.may_serve and self._engine.read_only
         if lapsed and not self._lapsed:

@@ -192,7 +192,7 @@ class Peering:
         """Queue a follower's batch, and return whether it was accepted."""
         core = self._core
         if core.role is not Role.LEADER or batch.term != core.term:
-            return False  # the follower resends it when it learns of the new leader
+            return False  # The follower resends the batch when it learns of the new leader.
         try:
             self._engine.queue_batch(sender, batch.number, batch.data, batch.is_prompt)
         except ValueError as error:

@@ -101,7 +101,8 @@ class MemoryMonitor:
 
     def _sample(self) -> None:
         if self.used_bytes * 100 >= self.limit.limit_bytes * RELIEF_PERCENT:
-            system.release_free_memory()  # free pages must not cause or prolong the alarm
+            # Release free pages first, so that they do not cause or prolong the alarm.
+            system.release_free_memory()
         try:
             limit = system.read_limit(self._configured_bytes, self._limit_files)
             cgroup_bytes = system.read_cgroup_bytes(limit.cgroup) if limit.cgroup else 0

@@ -282,8 +282,8 @@ class LinkTable:
             rejection = check_acceptor(response, hello)
             by_us = True
             if rejection is None:
-                # If the peer's own dial had completed first, this attempt would already have been
-                # canceled.
+                # The link can be established: if the peer's connection to this node had completed
+                # first, this attempt would already have been canceled.
                 self.establish(connection, response, dialed_by_us=True)
                 return True
         else:
@@ -297,7 +297,7 @@ class LinkTable:
     def _on_lost(self, link: Link, loss: Loss) -> None:
         entry = self._by_id.get(link.member_id)
         if entry is None or entry.link is not link:
-            return  # already replaced
+            return  # This link has already been replaced by a newer one.
         entry.link = None
         entry.last_error = loss.reason
         del self.links[link.member_id]

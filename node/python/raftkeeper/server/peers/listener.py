@@ -97,7 +97,8 @@ class Listener:
             task.add_done_callback(lambda done: self._handshakes.pop(done, None))
             # A task that is canceled before its first step cannot close the socket itself.
             task.add_done_callback(partial(_close_if_cancelled, sock))
-            # Accepting faster than handshakes advance would evict them before they can finish.
+            # Wait for this address's queued handshake steps. Otherwise a flood of new connections
+            # would evict handshakes before they can finish.
             await self._scheduler.wait_turn(Lane.PEER_HANDSHAKES, address[0])
 
     def _evict_handshake(self) -> None:
@@ -138,7 +139,8 @@ class Listener:
         if tls is None:
             await loop.connect_accepted_socket(lambda: connection, sock)
         else:
-            # The loop processes a ClientHello as soon as it owns the socket, so that has to wait for a turn.
+            # The event loop processes the ClientHello as soon as it owns the socket. Wait for the
+            # ClientHello here first, so that the scheduler controls when that work runs.
             await wait_readable(sock)
             await loop.connect_accepted_socket(
                 lambda: connection,
@@ -150,8 +152,8 @@ class Listener:
     def _dispatch(self, peer: AcceptedPeer) -> None:
         transport = peer.connection.transport
         if peer.rejection is None and transport is not None and transport.is_closing():
-            # The peer closed the connection while this step was queued. A link would never be
-            # notified of that.
+            # The peer closed the connection while this step was queued. Fail now, because a link
+            # created on it would never learn that it is closed.
             raise ConnectionClosed("the connection was closed during the handshake")
         rejection = peer.rejection or self._on_accepted(peer)
         if rejection is None:

@@ -38,7 +38,7 @@ class MemberTickets:
             OSError: The keytab cannot be read.
             AuthenticationFailed: The keytab has no key for `principal`.
         """
-        keytab.open("rb").close()  # gives a clearer error than the library
+        keytab.open("rb").close()  # Opening the file first gives a clearer error than GSSAPI does.
         self.principal = principal
         self._members = members
         # The library obtains tickets with this keytab, caches them in memory and renews them.
@@ -58,7 +58,8 @@ class MemberTickets:
         self._check_member(principal)
         if self._overdue is None or self._overdue.done():
             result: Future[tuple[bytes, Sign]] = Future()
-            result.set_running_or_notify_cancel()  # prevents cancellation
+            # Marking the future as running prevents it from being canceled.
+            result.set_running_or_notify_cancel()
             # A daemon thread, so that an unresponsive KDC blocks neither the event loop nor process
             # exit.
             threading.Thread(target=self._ask_kdc, args=(principal, result), daemon=True).start()

@@ -366,13 +366,14 @@ class SnapshotFetcher:
         try:
             incoming = await asyncio.wrap_future(receiving)
         except asyncio.CancelledError:
-            # Runs on the worker thread, and therefore after the file has been opened.
+            # Close the file on the worker thread, so that this happens after it has been opened.
             self._thread.submit(_close, receiving)
             raise
         finished = False
         try:
             await self._copy(connection, incoming, size)
-            finished = True  # any later failure is caused by the content
+            # The transfer is complete, so any later failure means that the content is invalid.
+            finished = True
             return await self._in_thread(incoming.finish)
         except StorageError:
             # The partial file may be corrupt, so do not resume from it.
@@ -380,7 +381,8 @@ class SnapshotFetcher:
             raise
         finally:
             if not finished:
-                # Runs on the worker thread, and therefore after any write in progress.
+                # Close the file on the worker thread, so that this happens after any write in
+                # progress.
                 self._thread.submit(incoming.close)
 
     async def _copy(

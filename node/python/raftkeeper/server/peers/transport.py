@@ -417,7 +417,8 @@ class PeerTransport:
             raise
 
     def _note_discovery(self, address: str, error: str) -> None:
-        # Only before bootstrap, when the addresses are bounded by the configuration.
+        # Record errors only before bootstrap, when the configured member list bounds the number of
+        # addresses.
         if self._link_table is None:
             self._discovery_errors[address] = error
 

@@ -70,7 +70,8 @@ class PasswordExchange:
         except UnicodeDecodeError:
             raise AuthenticationFailed("user name is not valid in the declared charset") from None
         password = self._password_of(user)
-        # An unknown user takes as long as a wrong password.
+        # Compute a proof even for an unknown user, so that timing does not reveal which users
+        # exist.
         expected = prove(user, password or "", fields, f"AUTHENTICATE:{uri}")
         is_proven = hmac.compare_digest(expected.encode(), fields.get("response", "").encode())
         if password is None or not is_proven:

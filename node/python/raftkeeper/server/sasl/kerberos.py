@@ -22,7 +22,7 @@ class KerberosMechanism:
 
     def __init__(self, keytab: Path, rules: NameRules) -> None:
         """Load the keytab, or raise OSError or ValueError if it has no usable key."""
-        keytab.open("rb").close()  # gives a clearer error than the library
+        keytab.open("rb").close()  # Opening the file first gives a clearer error than GSSAPI does.
         self._rules = rules
         try:
             self._credentials = gssapi.Credentials(

@@ -264,8 +264,8 @@ class Config(Section):
         if host in {ANY_ADDRESS, ANY_ADDRESS_V4} and self.has_peer_port:
             host = self.peer_address.rpartition(":")[0]
             if is_loopback(host.strip("[]")):
-                # Do not advertise a loopback address: Curator on another host would connect to that
-                # host.
+                # Do not advertise a loopback address, because a Curator client on another host
+                # would then connect to itself.
                 return client.address
         return client.address or f"{host}:{client.port if client.plaintext else client.tls_port}"
 

@@ -129,7 +129,8 @@ def _format_value(value: object) -> str:
 
 def _as_json(value: object) -> str:
     text = json.dumps(value, ensure_ascii=False, default=str)
-    return text.lower() if isinstance(value, float) else text  # nan and inf
+    # Lowercase floats, so that they appear as TOML's `nan` and `inf`.
+    return text.lower() if isinstance(value, float) else text
 
 
 def _is_secret(model: type[Section], key: str) -> bool:

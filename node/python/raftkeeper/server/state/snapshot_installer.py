@@ -137,7 +137,7 @@ class SnapshotInstaller:
         is_behind_commit = meta.index <= self._core.commit_index
         if self.diverged and not self.is_replacing and purpose is not None:
             if purpose is Purpose.CATCH_UP and is_behind_commit:
-                self._offer(meta)  # completes the core's fetch
+                self._offer(meta)  # Offering the snapshot to the core completes its fetch.
             self._snapshot = meta
             if self._step is not Step.CLEARING:
                 self._step = Step.WAITING
@@ -163,7 +163,7 @@ class SnapshotInstaller:
         core_meta = CoreMeta(meta.index, meta.term, membership, meta.config_index)
         if self._core.install_snapshot(core_meta):
             self._step, self._snapshot = Step.INSTALLING, meta
-            self._restoring = None  # an older one may be half loaded
+            self._restoring = None  # Abandon any older snapshot that is partly loaded.
 
     # ---- repairing a diverged state: fetch, remove other snapshots, restore ----
 

@@ -90,7 +90,8 @@ class Snapshotter:
         if self._task is not None and not self._task.done():
             self._task.cancel()
         if self._job is not None:
-            self._job.cancel()  # the worker thread may be about to finish it
+            # Cancel the job too, because the worker thread may be about to complete it.
+            self._job.cancel()
 
     def on_install(self, meta: SnapshotMeta) -> None:
         """Record that a snapshot from another member is now the latest local one."""
@@ -224,7 +225,8 @@ class Snapshotter:
             if not finished:
                 engine.snapshot_abort()
                 if begun is not None:
-                    # Runs on the worker thread, and therefore after its current task.
+                    # Abandon the file on the worker thread, so that this happens after its current
+                    # write.
                     self._thread.submit(_abandon, begun)
         self._bytes_at_last = bytes_at_start
         return meta

@@ -71,7 +71,8 @@ class _Pacer:
             return False
         wait_us = self.last_sent_us + spacing_us - self._clock.now_us()
         if wait_us > 0 and not self._has_timer:
-            self._has_timer = True  # nothing else may wake the loop
+            # Set a timer, because there may be no other event to wake the loop.
+            self._has_timer = True
             self._loop.call_later(max(wait_us, limits.TIMER_US_MIN) / 1e6, self._on_timer)
         return wait_us > 0
 

@@ -200,7 +200,7 @@ class Driver:
         if not self.peering.may_serve and self.applier.is_empty:
             self.serving_gate.begin()
             if self.peering.may_serve:
-                # Set a limit before the first client writes.
+                # Propose the memory limit before the first client can write.
                 self.memory_alarm.tick(is_current=True)
                 self.runner.schedule()
         if self.waiters.waiting:

@@ -45,7 +45,8 @@ class StepRunner:
             self._on_fatal(error)
 
     def _run_scheduled(self) -> None:
-        self._is_scheduled = False  # first, because the step may schedule itself again
+        # Clear the flag first, because the step may schedule itself again.
+        self._is_scheduled = False
         if self.stopped:
             return
         try:

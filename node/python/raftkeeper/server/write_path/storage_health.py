@@ -66,7 +66,8 @@ class StorageHealth:
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a write to its disk is hanging"
-        # Where one write takes seconds, members take turns being behind. `DiskLatency` compares such disks.
+        # If every write takes seconds, each member is behind at times. Leave such disks to
+        # `DiskLatency`.
         return self.behind if patience < self._stall_samples else ""
 
     @property
@@ -103,7 +104,8 @@ class StorageHealth:
         applied, was_stalled = core.applied_index, self.stalled
         self._samples_since_apply = self._samples_since_apply + 1 if applied == self._applied else 0
         self._applied = applied
-        # Recovering takes half the lag, so that a member near the limit does not flap.
+        # A member that is behind must halve its lag before it counts as recovered, so that it does
+        # not flap near the limit.
         _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
         appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
         self.stalled = self.behind = ""

@@ -74,8 +74,8 @@ class Ticker:
             driver.leader_placement.tick(
                 ineligible=ineligible, slow_disk=driver.disk_latency.is_slow
             )
-            # Also report a follower that is still catching up as ineligible. A leader in that state
-            # keeps leading.
+            # Also report a follower as ineligible while it is catching up. A leader that is
+            # catching up keeps its leadership.
             driver.peering.send_eligibility(
                 driver.leader_placement.ineligible or driver.serving_gate.waits_for()
             )
@@ -83,7 +83,9 @@ class Ticker:
             driver.consistency.tick()
         driver.memory_alarm.tick(is_current=driver.serving.is_set())
         driver.peering.drop_removed_links()
-        if not driver.peering.levels.tick():  # one membership change at a time
+        # Update client addresses only if no feature level change was proposed, because only one
+        # membership change can be in progress.
+        if not driver.peering.levels.tick():
             driver.peering.client_addresses.tick()
         if driver.draining:
             # Count connections that are still closing.

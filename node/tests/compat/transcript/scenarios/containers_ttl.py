@@ -49,7 +49,7 @@ def scenario(run: Run) -> None:
     # deleteContainer is reserved for the server's own collector.
     intruder = run.client("intruder")
     intruder.delete_container("/kinds/mt")
-    # ZooKeeper disconnects it. The session survives on both servers.
+    # ZooKeeper closes this connection. The session survives on both servers.
     intruder.drop()
     run.reconnect("intruder again", intruder).close_session()
     a.exists("/kinds/mt")

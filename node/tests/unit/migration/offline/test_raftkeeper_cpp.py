@@ -32,7 +32,7 @@ def znode(path: str, data: bytes = b"", acl: int = 0, owner: int = 0, creates: i
 
 
 ZNODES = [
-    znode("/a/child-0000000003", b"x" * 300, acl=1),  # before its parent
+    znode("/a/child-0000000003", b"x" * 300, acl=1),  # listed before its parent
     znode("/", creates=2),
     znode("/a", "grüße".encode(), creates=4),
     znode("/a/ephemeral", owner=5),

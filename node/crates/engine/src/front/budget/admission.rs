@@ -74,7 +74,7 @@ impl Admission<'_> {
         if connection.queue.is_empty() && !is_write {
             return false;
         }
-        // An extra 50% is reserved for connections with little outstanding work.
+        // Connections with little outstanding work may exceed the requests' share of memory by 50%.
         let share = self.config.memory_bytes_max / REQUEST_SHARE;
         let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
         self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
@@ -85,7 +85,8 @@ impl Admission<'_> {
     }
 
     fn must_delay_write(&self, connection: &Connection) -> bool {
-        // Earlier reads must not see this write. Once it is in the log, making them wait for the client costs memory.
+        // This connection's earlier reads must not see the write. Once the write is in the log, their responses have to
+        // be buffered, so delay it while they are large.
         let reads = connection.queued_response_bytes;
         let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
         // The log is FIFO, so every write in flight delays the next write of all other clients.
@@ -170,7 +171,8 @@ impl Admission<'_> {
     /// Returns the bytes that are not part of any connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
-        // These have their own limits and evictions do not free them, so an overshoot must not close every connection.
+        // Watches, history and proposals have their own limits, and evicting clients does not free them. Cap their
+        // charge, so that an overshoot does not close every connection.
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 

@@ -168,7 +168,8 @@ impl Connection {
         let driver_copy =
             if self.state == State::AwaitingDriver { self.last_request_bytes } else { 0 };
         let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + driver_copy;
-        // Reads that wait for a client must not use up the share that every write needs.
+        // Reads that are blocked by a slow client are counted separately, so that they cannot use up the memory that
+        // writes need.
         let parked =
             if self.pause == Pause::Responses || self.waits_for_memory { queued } else { 0 };
         Usage {
@@ -236,7 +237,8 @@ impl Budget {
             if freed > 0 || has_progressed {
                 charge.stalled_periods = 0;
             }
-            // Every transfer advances until the kernel's buffers are full, so only later progress counts.
+            // Even a stalled client appears to make progress until the kernel's buffers are full, so count only later
+            // progress.
             let is_moving = has_progressed && charge.transfer_periods >= STALLED_PERIODS_MIN;
             if (freed > SMALL_BYTES || is_moving) && !charge.is_released {
                 self.progress_us = now_us;

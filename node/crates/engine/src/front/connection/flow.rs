@@ -49,7 +49,8 @@ impl Connections {
         if connection.state == State::Closed || connection.stopped {
             return;
         }
-        // Connections without outstanding requests are read, as in ZooKeeper: a ping must not wait for a slow disk.
+        // Even at the node-wide limit, keep reading from connections with no outstanding requests, as ZooKeeper does,
+        // so that pings do not wait for a slow disk.
         let adds_to_overload = full && connection.outstanding() > 0;
         if adds_to_overload || is_busy(connection, config) || has_backlog(connection) {
             self.stop(id);

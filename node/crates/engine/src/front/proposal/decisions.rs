@@ -32,7 +32,7 @@ impl Proposals {
     /// Adds a request to the leader's next entry. It is not part of a numbered batch, so a former leader never resends
     /// it.
     pub fn decide(&mut self, op: i32, body: &[u8]) {
-        // Decisions have no client, so they share one empty auth list.
+        // The leader's own requests have no client, so they share one empty auth list.
         if self.decisions.is_empty() {
             self.decisions.add_auth(&[], None);
         }

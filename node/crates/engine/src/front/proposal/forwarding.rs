@@ -101,8 +101,8 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Exceed every known run of this member. If an even higher one exists, this run's batches are skipped as
-            // superseded, and the node starts another run.
+            // Choose a run number above all that are known for this member. If the log contains an even higher one,
+            // this run's batches are skipped as superseded, and the node starts another run.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;
@@ -122,7 +122,8 @@ impl Proposals {
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);
-        // Later writes come from the same connections, and must not be applied without the lost ones.
+        // Discard the batches that are still being built too: they come from the same connections, and must not be
+        // applied without the lost writes.
         self.batches.discard(sets, |_| {});
     }
 }

@@ -109,7 +109,7 @@ impl Proposals {
     /// Starts or ends leadership. Every member, including the new leader, resubmits its pending batches.
     pub fn set_leader(&mut self, leading: bool, config: &Config, machine: &Machine) {
         if !leading {
-            // The next leader makes its own decisions.
+            // Discard pending leader requests, such as expiries. The next leader issues its own.
             self.discard_decisions();
         }
         self.leading = leading;

@@ -69,7 +69,7 @@ impl ProposalQueue {
         self.awaited.extend(taken.iter().filter(|batch| batch.is_prompt).map(|batch| batch.member));
         self.was_prompt = !self.awaited.is_empty();
         if !self.batches.is_empty() {
-            self.awaited.clear(); // entries are already full, so waiting gains nothing
+            self.awaited.clear(); // batches are left over, so waiting for more gains nothing
         }
         taken
     }
@@ -89,7 +89,7 @@ impl Proposals {
         if number != *expected {
             return if number < *expected { Ok(()) } else { Err(BatchError::Gap) };
         }
-        // Sequence 0 is reserved for the leader's decisions.
+        // Sequence number 0 is reserved for the leader's own requests.
         if !Batch::check(bytes).is_ok_and(|id| id.sequence != 0) {
             return Err(BatchError::Malformed);
         }

@@ -61,7 +61,7 @@ impl SuspendedRead {
             if matches!(self.delivery, Delivery::Measuring { .. }) {
                 self.delivery = Delivery::Buffered;
             }
-            // The partial result must not be charged: it could get this or another connection evicted.
+            // Free the partial response. Its memory could otherwise get this or another connection evicted.
             self.response.truncate(REPLY_HEADER_BYTES);
             self.response.shrink_to_fit();
         }

@@ -262,7 +262,8 @@ impl ReadContext<'_> {
         if let Some((offset, query)) = sub.watch.filter(|_| !task.is_repeated)
             && let Some(watch) = Watch::after(query, outcome.err())
         {
-            // A znode below /keeper is not in the tree, and would appear to have been deleted.
+            // Register a watch on a virtual znode below /keeper directly. Comparing it with the tree would report it as
+            // deleted.
             if self.viewer.version.is_none() || matches!(sub.read, Ok(None)) {
                 self.watches.add(self.conn, path_at(body, offset), watch.bit());
             } else {

@@ -97,7 +97,7 @@ impl Sessions {
         }
         self.lease.renewed_us = now_us;
         if required {
-            // Until now this member was the leader, and saw all activity itself.
+            // This member was the leader until now, so all activity that it has seen counts as acknowledged.
             for Connection { lease, session, .. } in connections.iter_mut() {
                 if !self.touches.expiring.contains_key(session) {
                     lease.acknowledged_us = lease.acknowledged_us.and(Some(lease.active_us));
@@ -167,7 +167,8 @@ impl Sessions {
             .unwrap_or_else(|| self.admission_deadline_us(config));
         let is_silent = connection.lease.acknowledged_us >= Some(connection.lease.active_us);
         if deadline_us <= now_us && is_silent {
-            // As in ZooKeeper, the expiry itself disconnects a silent client. Nothing is sent to it meanwhile.
+            // As in ZooKeeper, an idle client stays connected until its session expires. Nothing is sent to it in the
+            // meantime.
             deadline_us = self.lease.availability_deadline_us(connection.timeout_ms);
         }
         if deadline_us <= now_us {

@@ -99,7 +99,8 @@ impl Sessions {
         }
         let touches = &mut self.touches;
         touches.reports_taken += 1;
-        // The origin is random, so a grant for an earlier process of this member matches no report.
+        // The origin is random for each process, so a grant addressed to an earlier process of this member cannot match
+        // a report number.
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
@@ -161,14 +162,14 @@ impl Sessions {
         for (id, active_us) in report.into_iter().flat_map(|report| report.activity) {
             let Some(connection) = connections.get_mut(id) else { continue };
             if rejected.contains(&connection.session) {
-                // The leader may not have applied the session's reconnection yet.
+                // Report the session again, because the leader may not have applied its reconnection yet.
                 self.touches.queue(connection);
             } else {
                 let lease = &mut connection.lease;
                 lease.acknowledged_us = lease.acknowledged_us.max(Some(active_us));
             }
         }
-        // Grants arrive in order, so earlier reports or their grants were lost.
+        // Grants arrive in order, so any older report, or its grant, was lost. Send those sessions again.
         for _ in 0..position {
             self.requeue_oldest_report(connections);
         }
@@ -178,7 +179,8 @@ impl Sessions {
 
     /// Returns whether this leader will keep the session for `timeout_ms` after its reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
-        // A follower may apply a new session before the leader does. Its timeout then starts even later, which is safe.
+        // A follower may apply a session's creation before the leader does. Renewing such a session is safe, because
+        // its timeout on the leader starts even later.
         machine.session(session).map_or(session >= machine.next_session_id(), |view| {
             timeout_ms <= view.timeout_ms
                 && self.touches.expiring.get(&session) != Some(&view.owner)

@@ -154,7 +154,8 @@ impl SessionTracker {
 
     /// Advances the session clock at a tick, by at most one tick interval. `now_us` is the monotonic clock.
     pub fn advance(&mut self, now_us: i64) {
-        // Not based on `self.now_us`: an I/O thread may have observed a later time, which would then count twice.
+        // Advance from the previous tick, not from `self.now_us`. An I/O thread may already have moved that forward,
+        // and the interval would be counted twice.
         let session_us = self.session_time_us(now_us);
         self.last_tick_us = Some((now_us, session_us));
         self.now_us = self.now_us.max(session_us);
@@ -190,7 +191,8 @@ impl SessionTracker {
             let (key, mut sessions) = bucket.remove_entry();
             for at in 0..sessions.len() {
                 if out.len() == EXPIRIES_PER_TICK_MAX || deleted >= EXPIRED_ZNODES_PER_TICK {
-                    // After a leader change, all sessions can be due in the same tick.
+                    // Leave the rest for the next tick. After a leader change, all sessions can be due at the same
+                    // time.
                     self.wheel.insert(key, sessions.split_off(at));
                     return;
                 }

@@ -30,7 +30,7 @@ impl Shape {
         let (znodes, mut longest_turn) = (bench.node.front.machine.node_count(), 0);
         let paths = ["/t", &leaf, &format!("{leaf}-new"), "/zookeeper/quota/t/zookeeper_stats"];
         for op in opcodes() {
-            // Other opcodes ignore the path, or treat it in one way only.
+            // An opcode that takes no path behaves the same for every path, so test it only once.
             let has_path = bench.part(op, "/a") != bench.part(op, "/b");
             for (path, form) in paths
                 .iter()
@@ -70,11 +70,11 @@ impl Shape {
         let mut output_bytes = 0;
         bench.longest_turn = 0;
         let memory = allocation_counter::measure(|| output_bytes = bench.run(op, body).len());
-        // A turn may also finish one znode, and estimate the size of a suspended response from the request.
+        // A turn may overshoot its budget to finish the current znode and to estimate the size of a suspended response.
         let extra = 2000 + 10 * self.znode_bytes.min(5000) + 2 * body.len().min(16_000);
         let steps_max = STEPS_MAX + extra as u64;
         assert!(bench.longest_turn <= steps_max, "{label}: a turn of {} steps", bench.longest_turn);
-        // A growing buffer is counted with its old and its new allocation.
+        // While a buffer grows, both its old and its new allocation are counted.
         let own = FIXED_BYTES + 8 * (body.len() + self.znode_bytes);
         assert!(memory.bytes_max as usize <= own + 4 * output_bytes, "{label}: {memory:?}");
         let cached = output_bytes.min(1 << 20);

@@ -106,7 +106,7 @@ fn every_opcode_gets_exactly_one_response() {
         let mut node = Node::new();
         let client = node.client();
         for op in (-20..200).chain([-1001, -1002, -1003, -1004, i32::MIN, i32::MAX]) {
-            // The first three may close the connection, and a ping has a reserved xid.
+            // Skip closeSession, auth and sasl, which may close the connection, and ping, which has a reserved xid.
             if matches!(op, ops::CLOSE_SESSION | ops::AUTH | ops::SASL | ops::PING) {
                 continue;
             }

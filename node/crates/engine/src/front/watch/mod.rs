@@ -84,7 +84,7 @@ pub struct Watches {
     child_table_count: usize,
     /// The number of connections that have a watch in the data table.
     data_conns: usize,
-    // The number of paths that have a watch in the data table.
+    /// The number of paths that have a watch in the data table.
     data_paths: usize,
     /// Memory of paths and watchers.
     bytes: usize,
@@ -179,7 +179,7 @@ impl Watches {
     fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
         let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
         self.ledger.set(conn, own + more);
-        // Watches of closed connections go first. Freeing as much as is added is enough.
+        // Free the watches of closed connections first, but only as many bytes as the new watch needs.
         let target = unreserved.max(self.bytes);
         let has_space = loop {
             while self.bytes + more > target && !self.disconnected.is_empty() {
