@@ -2,7 +2,7 @@
 #
 #   kadmin addprinc -randkey zookeeper/kerberized.NAMESPACE.svc.cluster.local
 #   kadmin ktadd -k zookeeper.keytab zookeeper/kerberized.NAMESPACE.svc.cluster.local
-#   kubectl create secret generic hbase-keeper-keytab --from-file=keytab=zookeeper.keytab
+#   kubectl create secret generic kerberized-keytab --from-file=keytab=zookeeper.keytab
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:
@@ -14,7 +14,7 @@ spec:
   auth:
     sasl:
       kerberos:
-        keytab: {name: hbase-keeper-keytab, key: keytab}
+        keytab: {name: kerberized-keytab, key: keytab}
         # All HBase servers then share the identity `hbase`, which their ACLs require.
         removeHost: true
         removeRealm: true

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from e2e.apps.kerberos import Kdc
 from e2e.framework.api import Api, Object
 from e2e.framework.authority import Authority, make_tls_secret
 from e2e.framework.backups import make_claim, wait_for_backup
@@ -52,6 +53,12 @@ def prepare_backup(site: Site) -> None:
     make_claim(site.api, site.namespace)
 
 
+def prepare_kerberos(site: Site) -> None:
+    kdc = Kdc(site.provider, site.api, site.namespace)
+    kdc.start()
+    kdc.keytab_secret("kerberized-keytab", f"zookeeper/kerberized.{site.namespace}.svc.cluster.local")
+
+
 def prepare_tls(site: Site) -> None:
     authority = Authority(site.directory)
     authority.create("/CN=clients of zoo")
@@ -62,6 +69,7 @@ def prepare_tls(site: Site) -> None:
 
 PREREQUISITES: dict[str, Callable[[Site], None]] = {
     "backup.yaml": prepare_backup,
+    "kerberos.yaml": prepare_kerberos,
     "tls.yaml": prepare_tls,
 }
 """Functions that create what an example's comments ask for."""
@@ -87,7 +95,8 @@ def test_example_works(
 
 
 def check_cluster(ensemble: Ensemble, spec: Object) -> None:
-    ensemble.wait_settled(spec["replicas"], SETTLE_TIMEOUT_S)
+    observers = spec.get("observers", {}).get("replicas", 0)
+    ensemble.wait_settled(spec["replicas"], SETTLE_TIMEOUT_S, observers=observers)
     accepted = ensemble.condition("SpecAccepted")
     assert accepted["status"] == "True", accepted
 

@@ -1,8 +1,9 @@
 """Tests of HBase on a RaftKeeperCluster."""
 
 from e2e.apps.hbase import HBase, image
+from e2e.apps.kerberos import Kdc
 from e2e.framework.api import Api
-from e2e.framework.ensemble import SHARED_NODES, Ensemble
+from e2e.framework.ensemble import SHARED_NODES, Ensemble, pod_uids
 from e2e.framework.provider import Provider
 
 
@@ -13,7 +14,7 @@ def test_hbase_survives_scaling_and_a_master_crash(
     ensemble.apply(placement=SHARED_NODES, keeper={"maxSessionTimeout": "2m"})
     ensemble.wait_settled(3)
     server = HBase(provider, api, ensemble.namespace)
-    server.start(ensemble.host)
+    server.start(ensemble.name)
     server.create("first")
     server.put("first", 0, 100)
     server.get("first", 0, 100)
@@ -29,3 +30,36 @@ def test_hbase_survives_scaling_and_a_master_crash(
     ensemble.wait_settled(3)
     server.put("first", 200, 300)
     server.get("first", 0, 300)
+
+
+def test_hbase_with_kerberos_survives_a_key_rotation_and_a_rollout(
+    ensemble: Ensemble, provider: Provider, api: Api
+) -> None:
+    provider.load_image(image())
+    kdc = Kdc(provider, api, ensemble.namespace)
+    kdc.start()
+    host = f"{ensemble.host}.cluster.local"
+    kdc.keytab_secret("zoo-keytab", f"zookeeper/{host}")
+    keytab = {"name": "zoo-keytab", "key": "keytab"}
+    kerberos = {"keytab": keytab, "removeHost": True, "removeRealm": True}
+    ensemble.apply(
+        keeper={"maxSessionTimeout": "2m"},
+        auth={"sasl": {"kerberos": kerberos}, "requireSasl": True},
+    )
+    ensemble.wait_settled(3)
+    server = HBase(provider, api, ensemble.namespace)
+    server.start(ensemble.name, kdc)
+    server.create("first")
+    server.put("first", 0, 100)
+    assert "'sasl,'hbase" in server.acl(host, "/hbase/running")
+
+    # Each client process requests a new ticket, which only the new key can decrypt.
+    pods = pod_uids(ensemble)
+    kdc.rotate_key("zoo-keytab", f"zookeeper/{host}")
+    server.put("first", 100, 200)
+    assert pod_uids(ensemble) == pods
+
+    # The servers reconnect with tickets for the old key.
+    ensemble.restart()
+    server.create("second")
+    server.get("first", 0, 200)

@@ -1,6 +1,7 @@
 """Manages a RaftKeeperCluster as a user would, observing only its status and its pods."""
 
 import threading
+import time
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
@@ -71,6 +72,17 @@ class Ensemble:
         named = {f"raftkeeper.io/{key.replace('_', '-')}": v for key, v in annotations.items()}
         body = {"metadata": {"annotations": named}}
         self.api.patch(KIND, self.namespace, self.name, body)
+
+    def restart(self) -> None:
+        """Request a rolling restart, and wait until every pod has been replaced and is healthy."""
+        before, voters = pod_uids(self), len(self.voters())
+        self.annotate(restart=str(time.time_ns()))
+        self.wait(
+            "every pod to be replaced",
+            lambda: not set(pod_uids(self).values()) & set(before.values()),
+            len(before) * STEP_TIMEOUT_S,
+        )
+        self.wait_settled(voters, observers=len(before) - voters)
 
     def scale(self, replicas: int) -> None:
         """Scale through the scale subresource, as kubectl and autoscalers do."""
@@ -163,22 +175,23 @@ class Ensemble:
 
         self.wait(f"{kind} to report {text!r}", is_quoted)
 
-    def wait_settled(self, replicas: int, timeout_s: float = READY_TIMEOUT_S) -> None:
-        """Wait until `replicas` voters are healthy and up to date, and the operator is idle."""
-        self.wait(f"{replicas} healthy voters", lambda: self.check_settled(replicas), timeout_s)
+    def wait_settled(self, replicas: int, timeout_s: float = READY_TIMEOUT_S, *, observers: int = 0) -> None:
+        """Wait until the voters and observers are healthy and up to date, and the operator is idle."""
+        self.wait(f"{replicas} healthy voters", lambda: self.check_settled(replicas, observers), timeout_s)
 
-    def check_settled(self, replicas: int) -> bool:
+    def check_settled(self, replicas: int, observers: int = 0) -> bool:
         """Return True if the cluster has converged, or raise an AssertionError that explains why not."""
         cluster = self.api.get(KIND, self.namespace, self.name)
         status = cluster.get("status", {})
         seen, current = status.get("observedGeneration", 0), cluster["metadata"]["generation"]
         assert seen == current, f"observed generation is {seen}, expected {current}"
         members = self.members()
-        healthy = [m for m in self.voters() if m.state == "Healthy"]
-        assert len(healthy) == len(members) == replicas, f"members: {members}"
+        healthy = [m for m in members if m.state == "Healthy"]
+        assert len(healthy) == len(members) == replicas + observers, f"members: {members}"
+        assert len(self.voters()) == replicas, f"members: {members}"
         pods = self.pods()
         ready = [name_of(pod) for pod in pods if is_ready(pod)]
-        assert len(ready) == len(pods) == replicas, f"Ready: {ready} of {len(pods)} pods"
+        assert len(ready) == len(pods) == len(members), f"Ready: {ready} of {len(pods)} pods"
         self.leader()
         plan = status.get("plan") or {}
         assert not plan.get("action"), f"pending action: {plan}"
@@ -227,6 +240,11 @@ class AvailabilityWatch:
         unavailable = sorted(self._been_ready - ready)
         if len(unavailable) > len(self.most_unavailable):
             self.most_unavailable = unavailable
+
+
+def pod_uids(ensemble: Ensemble) -> dict[str, str]:
+    """Return the UIDs of the member pods by name."""
+    return {name_of(pod): pod["metadata"]["uid"] for pod in ensemble.pods()}
 
 
 def name_of(item: Object) -> str:

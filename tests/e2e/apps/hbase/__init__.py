@@ -8,19 +8,17 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from e2e.framework import archive, debian
+from e2e.apps import kerberos
+from e2e.apps.java import QUICK, java_image
+from e2e.apps.pods import execute, restricted_container, restricted_pod
 from e2e.framework.api import Api, Object
-from e2e.framework.cache import built_once, progress
 from e2e.framework.provider import Provider
-from e2e.framework.shell import CommandFailed, require, run
+from e2e.framework.shell import CommandFailed
 from harness.polling import wait_until
 
 HERE = Path(__file__).resolve().parent
 IMAGE = "localhost/hbase:2.6"
 POD = "hbase"
-PACKAGES = ("openjdk-17-jre-headless", "tini")
-FETCH_TIMEOUT_S = 600
-COMPILE_TIMEOUT_S = 120
 # A new master waits for its region server and assigns regions, which can take minutes on two busy
 # CPUs.
 READY_TIMEOUT_S = 420
@@ -28,8 +26,6 @@ CLIENT_TIMEOUT_S = 120
 # Allowance for the overhead of `kubectl exec`.
 EXEC_TIMEOUT_S = 30
 
-# Hadoop requires a user name, so use Debian's `nobody` account.
-USER = 65534
 # The tables are tiny. Each JVM needs about as much off-heap memory as heap.
 SERVER_HEAP = "512m"
 CLIENT_HEAP = "128m"
@@ -43,8 +39,6 @@ log4j.appender.console.layout=org.apache.log4j.PatternLayout
 log4j.appender.console.layout.ConversionPattern=%d{ISO8601} %p %c{2}: %m%n
 """
 
-# The processes run only for a short time, so a quick start is better than an optimizing compiler.
-QUICK = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 OPENED = [
     *("--add-opens", "java.base/java.lang=ALL-UNNAMED"),
     *("--add-opens", "java.base/java.nio=ALL-UNNAMED"),
@@ -67,63 +61,60 @@ PROPERTIES = {
 }
 
 
+DISCOVERY_DIR = "/etc/hbase/keeper"
+KEYTAB_SECRET = "hbase-keytab"  # noqa: S105  # a name, not a password
+KEYTAB = "/keytab/keytab"
+PRINCIPAL = f"hbase/localhost@{kerberos.REALM}"
+KERBEROS_PROPERTIES = {
+    "hbase.security.authentication": "kerberos",
+    "hbase.client.keytab.principal": PRINCIPAL,
+    **{f"hbase.{role}.kerberos.principal": PRINCIPAL for role in ("master", "regionserver")},
+    **{f"hbase.{role}.keytab.file": KEYTAB for role in ("master", "regionserver", "client")},
+}
+JAAS = (
+    "Client { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true "
+    f'keyTab="{KEYTAB}" principal="{PRINCIPAL}"; }};'
+)
+KERBEROS_OPTIONS = (
+    "-Djava.security.auth.login.config=/config/jaas.conf "
+    "-Djava.security.krb5.conf=/config/krb5.conf"
+)
+
+
 def image() -> Path:
     """Return the image archive: Debian with Java, plus HBase and the test client."""
-    root = debian.root("java", PACKAGES)
-    sources = [HERE / "pom.xml", HERE / "Table.java"]
-    inputs = b"".join(path.read_bytes() for path in sources)
-    inputs += f"{root.name} {USER}".encode()
-
-    def write(target: Path) -> None:
-        directory = jars()
-        classes = target.with_suffix(".classes")
-        require(["javac"], ["openjdk-17-jdk-headless"])
-        run(
-            *["javac", "-cp", f"{directory}/*", "-d", classes, HERE / "Table.java"],
-            timeout_s=COMPILE_TIMEOUT_S,
-        )
-        files = {f"/hbase/jars/{path.name}": path for path in directory.glob("*.jar")}
-        files |= {f"/hbase/classes/{path.name}": path for path in classes.glob("*.class")}
-        layer = archive.layer_of(target, files)
-        archive.write_layers(target, IMAGE, [root, layer], ["tini", "--"], user=str(USER))
-        run("rm", "-rf", classes)
-
-    return built_once("images", "hbase.tar", inputs, write)
-
-
-def jars() -> Path:
-    """Return the directory with HBase's jars, downloading them on first use."""
-
-    def fetch(target: Path) -> None:
-        progress("downloading HBase")
-        require(["mvn"], ["maven"])
-        args = ["mvn", "-q", "-B", "-f", HERE / "pom.xml", "dependency:copy-dependencies"]
-        args += [f"-DoutputDirectory={target}", "-DincludeScope=runtime"]
-        run(*args, timeout_s=FETCH_TIMEOUT_S)
-
-    return built_once("peers", "hbase-jars", (HERE / "pom.xml").read_bytes(), fetch)
+    return java_image("hbase", IMAGE, HERE / "Table.java")
 
 
 class HBase:
     """The pod with HBase."""
 
     def __init__(self, provider: Provider, api: Api, namespace: str) -> None:
-        self._kubectl = [*provider.kubectl, f"--kubeconfig={provider.kubeconfig}", "-n", namespace]
+        self._provider = provider
         self._api = api
         self._namespace = namespace
 
-    def start(self, host: str) -> None:
-        """Start HBase with `host` as its ZooKeeper quorum."""
-        properties = {**PROPERTIES, "hbase.zookeeper.quorum": host}
-        lines = [
-            f"<property><name>{name}</name><value>{value}</value></property>"
-            for name, value in properties.items()
-        ]
-        site = f"<configuration>{''.join(lines)}</configuration>"
-        files = {"hbase-site.xml": site, "log4j.properties": LOGGING}
+    def start(self, cluster: str, kdc: kerberos.Kdc | None = None) -> None:
+        """Start HBase with the discovery ConfigMap of a RaftKeeperCluster. With `kdc`, use Kerberos."""
+        properties = PROPERTIES | (KERBEROS_PROPERTIES if kdc else {})
+        include = f'<xi:include href="{DISCOVERY_DIR}/hbase-site.xml"/>'
+        files = {"hbase-site.xml": _site(properties, include), "log4j.properties": LOGGING}
+        if kdc is not None:
+            kdc.keytab_secret(KEYTAB_SECRET, PRINCIPAL)
+            files |= {
+                "core-site.xml": _site({"hadoop.security.authentication": "kerberos"}),
+                "jaas.conf": JAAS,
+                "krb5.conf": kerberos.CLIENT_CONFIG,
+            }
         config = {"metadata": {"name": POD}, "data": files}
         self._api.create("configmaps", self._namespace, config)
-        self._api.create("pods", self._namespace, _pod())
+        self._api.create("pods", self._namespace, _pod(cluster, secure=kdc is not None))
+
+    def acl(self, server: str, path: str) -> str:
+        """Return a znode's ACL as printed by ZooKeeper's shell, which logs in as HBase does."""
+        java = ["java", f"-Xmx{CLIENT_HEAP}", *QUICK, "-cp", _class_path()]
+        shell = ["org.apache.zookeeper.ZooKeeperMain", "-server", server]
+        return self._exec("client", *java, *shell, "getAcl", path)
 
     def create(self, table: str) -> None:
         """Create a table, retrying until the master is available."""
@@ -181,8 +172,10 @@ class HBase:
         return output.strip().endswith("done")
 
     def _exec(self, container: str, *args: str) -> str:
-        command = [*self._kubectl, "exec", POD, "-c", container, "--", *args]
-        return run(*command, timeout_s=CLIENT_TIMEOUT_S + EXEC_TIMEOUT_S)
+        timeout_s = CLIENT_TIMEOUT_S + EXEC_TIMEOUT_S
+        return execute(
+            self._provider, self._namespace, POD, *args, container=container, timeout_s=timeout_s
+        )
 
     def _restarts(self, container: str) -> int:
         statuses = self._api.get("pods", self._namespace, POD)["status"]["containerStatuses"]
@@ -193,53 +186,37 @@ def _class_path() -> str:
     return "/config:/hbase/classes:/hbase/jars/*"
 
 
-def _pod() -> Object:
-    master = _server("master", "org.apache.hadoop.hbase.master.HMaster")
-    region = _server("region", "org.apache.hadoop.hbase.regionserver.HRegionServer")
-    client = _container("client", ["sleep", "infinity"])
-    return {
-        "metadata": {"name": POD, "labels": {"app": POD}},
-        "spec": {
-            "terminationGracePeriodSeconds": 1,
-            "automountServiceAccountToken": False,
-            "securityContext": {
-                "runAsNonRoot": True,
-                "runAsUser": USER,
-                "fsGroup": USER,
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
-            "containers": [master, region, client],
-            "volumes": [
-                {"name": "config", "configMap": {"name": POD}},
-                {"name": "data", "emptyDir": {}},
-            ],
-        },
-    }
-
-
-def _server(name: str, main: str) -> Object:
-    return _container(
-        name, ["java", f"-Xmx{SERVER_HEAP}", *QUICK, *OPENED, "-cp", _class_path(), main, "start"]
+def _site(properties: dict[str, str], include: str = "") -> str:
+    lines = "".join(
+        f"<property><name>{name}</name><value>{value}</value></property>"
+        for name, value in properties.items()
     )
+    namespace = 'xmlns:xi="http://www.w3.org/2001/XInclude"'
+    return f"<configuration {namespace}>{include}{lines}</configuration>"
 
 
-def _container(name: str, args: list[str]) -> Object:
-    return {
-        "name": name,
-        "image": IMAGE,
-        "imagePullPolicy": "Never",
-        "args": args,
-        "env": [{"name": "JAVA_TOOL_OPTIONS", "value": "-Djava.io.tmpdir=/data"}],
-        "resources": {
-            "requests": {"cpu": "20m", "memory": "64Mi"},
-            "limits": {"memory": MEMORY_LIMITS[name]},
-        },
-        "securityContext": {
-            "allowPrivilegeEscalation": False,
-            "capabilities": {"drop": ["ALL"]},
-        },
-        "volumeMounts": [
-            {"name": "config", "mountPath": "/config"},
-            {"name": "data", "mountPath": "/data"},
-        ],
+def _pod(cluster: str, *, secure: bool) -> Object:
+    java = ["java", f"-Xmx{SERVER_HEAP}", *QUICK, *OPENED, "-cp", _class_path()]
+    commands = {
+        "master": [*java, "org.apache.hadoop.hbase.master.HMaster", "start"],
+        "region": [*java, "org.apache.hadoop.hbase.regionserver.HRegionServer", "start"],
+        "client": ["sleep", "infinity"],
     }
+    volumes: dict[str, Object] = {
+        "/config": {"name": "config", "configMap": {"name": POD}},
+        DISCOVERY_DIR: {"name": "keeper", "configMap": {"name": f"{cluster}-discovery"}},
+    }
+    options = "-Djava.io.tmpdir=/data"
+    if secure:
+        volumes["/keytab"] = {"name": "keytab", "secret": {"secretName": KEYTAB_SECRET}}
+        options += f" {KERBEROS_OPTIONS}"
+    containers = [
+        restricted_container(name, IMAGE, args, MEMORY_LIMITS[name])
+        for name, args in commands.items()
+    ]
+    for container in containers:
+        container["env"] = [{"name": "JAVA_TOOL_OPTIONS", "value": options}]
+        container["volumeMounts"] += [
+            {"name": volume["name"], "mountPath": path} for path, volume in volumes.items()
+        ]
+    return restricted_pod(POD, containers, list(volumes.values()))

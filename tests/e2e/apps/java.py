@@ -1,0 +1,45 @@
+"""Builds images for Java test programs. This requires `mvn` and `javac`."""
+
+from pathlib import Path
+
+from e2e.apps.pods import USER
+from e2e.framework import archive, debian
+from e2e.framework.cache import built_once, progress
+from e2e.framework.shell import require, run
+
+PACKAGES = ("openjdk-17-jre-headless", "tini")
+FETCH_TIMEOUT_S = 600
+COMPILE_TIMEOUT_S = 120
+
+# The processes run only for a short time, so a quick start is better than an optimizing compiler.
+QUICK = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
+
+
+def java_image(name: str, tag: str, source: Path) -> Path:
+    """Return an image with `source` in /NAME/classes, and the dependencies of the pom.xml next to it in /NAME/jars."""
+    root, pom = debian.root("java", PACKAGES), source.with_name("pom.xml")
+    inputs = pom.read_bytes() + source.read_bytes() + f"{root.name} {USER}".encode()
+
+    def write(target: Path) -> None:
+        directory = _jars(name, pom)
+        classes = target.with_suffix(".classes")
+        require(["javac"], ["openjdk-17-jdk-headless"])
+        run("javac", "-cp", f"{directory}/*", "-d", classes, source, timeout_s=COMPILE_TIMEOUT_S)
+        files = {f"/{name}/jars/{path.name}": path for path in directory.glob("*.jar")}
+        files |= {f"/{name}/classes/{path.name}": path for path in classes.glob("*.class")}
+        layer = archive.layer_of(target, files)
+        archive.write_layers(target, tag, [root, layer], ["tini", "--"], user=str(USER))
+        run("rm", "-rf", classes)
+
+    return built_once("images", f"{name}.tar", inputs, write)
+
+
+def _jars(name: str, pom: Path) -> Path:
+    def fetch(target: Path) -> None:
+        progress(f"downloading the jars for {name}")
+        require(["mvn"], ["maven"])
+        args = ["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies"]
+        args += [f"-DoutputDirectory={target}", "-DincludeScope=runtime"]
+        run(*args, timeout_s=FETCH_TIMEOUT_S)
+
+    return built_once("peers", f"{name}-jars", pom.read_bytes(), fetch)
