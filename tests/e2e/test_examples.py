@@ -56,7 +56,9 @@ def prepare_backup(site: Site) -> None:
 def prepare_kerberos(site: Site) -> None:
     kdc = Kdc(site.provider, site.api, site.namespace)
     kdc.start()
-    kdc.keytab_secret("kerberized-keytab", f"zookeeper/kerberized.{site.namespace}.svc.cluster.local")
+    kdc.keytab_secret(
+        "kerberized-keytab", f"zookeeper/kerberized.{site.namespace}.svc.cluster.local"
+    )
 
 
 def prepare_tls(site: Site) -> None:

@@ -124,6 +124,17 @@ def test_failed_revision_never_reaches_an_observer() -> None:
     assert {name: run.world.kube.pods[name].uid for name in pods} == pods
 
 
+def test_unused_volume_outside_the_new_zones_is_replaced() -> None:
+    run = started()
+    want(run.world, observers=3)
+    run.step()
+    run.world.tick()
+    assert run.world.kube.claims["data-x-observer-2"].zone == OBSERVER_ZONE
+    run.world.kube.stop(run.world.kube.pods["x-observer-2"])
+    want(run.world, observer_zones=("b",))
+    run.converge()
+
+
 def test_new_observer_placement_restarts_no_voter() -> None:
     run = started()
     pods = {name: pod.uid for name, pod in run.world.kube.pods.items() if "observer" not in name}

@@ -175,9 +175,13 @@ class Ensemble:
 
         self.wait(f"{kind} to report {text!r}", is_quoted)
 
-    def wait_settled(self, replicas: int, timeout_s: float = READY_TIMEOUT_S, *, observers: int = 0) -> None:
+    def wait_settled(
+        self, replicas: int, timeout_s: float = READY_TIMEOUT_S, *, observers: int = 0
+    ) -> None:
         """Wait until the voters and observers are healthy and up to date, and the operator is idle."""
-        self.wait(f"{replicas} healthy voters", lambda: self.check_settled(replicas, observers), timeout_s)
+        self.wait(
+            f"{replicas} healthy voters", lambda: self.check_settled(replicas, observers), timeout_s
+        )
 
     def check_settled(self, replicas: int, observers: int = 0) -> bool:
         """Return True if the cluster has converged, or raise an AssertionError that explains why not."""

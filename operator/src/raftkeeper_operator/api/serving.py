@@ -127,7 +127,10 @@ class ServicesSpec(ApiModel):
     client: ServiceSpec = ServiceSpec()
     """The Service that routes client connections to any ready member."""
     members: ServiceSpec | None = None
-    """Create a Service for each member, named after its pod. In annotation values, `{pod}` is replaced with that name."""
+    """Create a Service for each member, named after its pod.
+
+    In annotation values, `{pod}` is replaced with that name.
+    """
     advertise: AdvertiseSpec = AdvertiseSpec()
 
     @property

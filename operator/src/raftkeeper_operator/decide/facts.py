@@ -323,6 +323,12 @@ class Facts:
         foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
         return bool(foreign) or ensemble.member(volume.member_id) is None
 
+    def is_misplaced(self, volume: Volume) -> bool:
+        """Return whether this is an observer's volume in a zone where observers may not run."""
+        allowed = self.desired.observer_zones
+        is_restricted = bool(allowed) and volume.stateful_set == self.observer_set
+        return is_restricted and volume.zone not in {"", *allowed}
+
     def is_abandoned(self, volume: Volume) -> bool:
         """Return whether the volume's node has been gone for `replaceAfter`.
 

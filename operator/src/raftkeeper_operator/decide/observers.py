@@ -53,10 +53,10 @@ def _why_broken(facts: Facts, observer: Member) -> str:
     # If the observer is in contact with the leader, our observation of its pod is stale.
     if observer.active:
         return ""
-    slot, allowed = Slot.of(observer.pod), facts.desired.observer_zones
+    slot = Slot.of(observer.pod)
     pod = facts.pod_at(slot)
     for volume in facts.volumes_at(slot):
-        if pod and pod.unschedulable and allowed and volume.zone not in {"", *allowed}:
+        if pod and pod.unschedulable and facts.is_misplaced(volume):
             return f"its volume is in zone {volume.zone}, outside observers.placement.zones"
     return why_disk_unusable(facts, slot, observer)
 

@@ -166,8 +166,8 @@ def _belongs_to_removed_member(
     """Return whether the slot's disk belongs to a removed member.
 
     The node's own report takes precedence. Until it responds, use the volumes' labels and slot. A
-    volume that was lost before any member used it also qualifies, as does a corrupt disk without an
-    identity whose slot has no member.
+    volume that was lost or misplaced before any member used it also qualifies, as does a corrupt
+    disk without an identity whose slot has no member.
     """
     node = pod.node
     if node is not None and node.state == "starting" and node.corruption:
@@ -176,6 +176,7 @@ def _belongs_to_removed_member(
         same = node.cluster_id == ensemble.cluster_id
         return same and node.state == "member" and ensemble.member(node.member_id) is None
     return any(
-        (v.member_id or facts.is_abandoned(v)) and facts.volume_is_free(v, ensemble)
+        (v.member_id or facts.is_abandoned(v) or facts.is_misplaced(v))
+        and facts.volume_is_free(v, ensemble)
         for v in volumes
     )

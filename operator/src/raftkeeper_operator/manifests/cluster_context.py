@@ -120,7 +120,7 @@ class ClusterContext:
 
     @property
     def published_port(self) -> int:
-        """The port in advertised addresses and in the discovery ConfigMap: plaintext, unless the spec is phasing it out."""
+        """The port that clients are told to use: the plaintext one, unless the spec is phasing it out."""
         return self.client_ports[0 if self.serves_plain else -1]
 
     @cached_property
