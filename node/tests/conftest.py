@@ -14,5 +14,5 @@ settings.load_profile("any_machine")
 
 @pytest.fixture(scope="module", autouse=True)
 def _no_garbage() -> None:
-    """Collect in-memory nodes between modules, so that their engines are not dropped on another thread."""
+    """Run the garbage collector between modules, so that leftover engines are not freed on another thread."""
     gc.collect()

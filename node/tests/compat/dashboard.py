@@ -108,7 +108,7 @@ ALERTS = """\
 znode_count num_alive_connections approximate_data_size watch_count election_time_count open_file_descriptor_count
 fsynctime_sum snapshottime_sum avg_latency
 """.split()
-"""Metrics used by the alerts, except `up` and the JVM's memory."""
+"""The metrics that ZooKeeper's documented alerts query, except `up` and JVM memory."""
 
 
 def panels() -> dict[str, set[str]]:

@@ -31,7 +31,7 @@ from raftkeeper.client.session import connected
 PER_PARENT = 1000
 DATA = bytes(100)
 SESSIONS = 16
-"""Concurrent sessions for filling the tree. One would be ten times slower."""
+"""The number of concurrent sessions that fill the tree. A single session would be ten times slower."""
 CLIENTS = 4
 WRITE_EVERY_S = 0.01
 DEADLINE_S = 3600.0

@@ -33,7 +33,6 @@ def test_digest_authentication_can_be_disabled() -> None:
 
 
 def test_client_of_another_ensemble_is_disconnected() -> None:
-    """The client receives no response, so it tries its next address."""
     node = _compare(ServerProfile(ensemble_names="blue,green"), _name_ensembles)
     assert _lines(node)
 

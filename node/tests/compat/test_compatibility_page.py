@@ -10,11 +10,11 @@ NOT_ABOUT_SOFTWARE = {
     "test_translation.py",
     "test_compatibility_page.py",
 }
-"""Test files that need no row. The first three compare the effect of settings."""
+"""Test files that need no row on the compatibility page."""
 
 
 def test_page_is_up_to_date_and_all_rows_passed() -> None:
-    """After changing a version or a row, run the row's tests with `--write-page`."""
+    """To fix a failure after changing a version or a row, run that row's tests with `--write-page`."""
     results = read_results()
     assert PAGE.read_text() == make_page(results)
     assert {results.get(row, "not yet").split(",")[0].split()[-1] for *_, row in list_rows()} == {

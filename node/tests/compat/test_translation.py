@@ -44,7 +44,7 @@ CASES = {
     "ip is enough": "enforce.auth.enabled=true enforce.auth.schemes=digest,ip requireClientAuthScheme=sasl",
     "digest off": f"DigestAuthenticationProvider.enabled=yes {SUPER}",
 }
-"""Lines of zoo.cfg, and Java properties."""
+"""The test cases, each as the lines of zoo.cfg and the Java properties."""
 
 CREDENTIALS = {
     "owner": "owner:secret",
@@ -64,7 +64,7 @@ REQUESTS: dict[str, Callable[[ApiClient], None]] = {
 
 
 def write_configuration(peer: Server, case: str) -> tuple[Path, list[str]]:
-    """Write zoo.cfg and java.env. Return the former and the Java properties."""
+    """Write zoo.cfg and java.env, and return the path of zoo.cfg and the Java properties."""
     words = CASES[case].split()
     properties = [word for word in words if word.startswith("-D")]
     lines = [
@@ -79,7 +79,7 @@ def write_configuration(peer: Server, case: str) -> tuple[Path, list[str]]:
 
 
 class ConfiguredZooKeeper(ZooKeeper):
-    """Runs with the settings of a case and no others."""
+    """A ZooKeeper server that runs with only the settings of one test case."""
 
     case = ""
 
@@ -98,7 +98,7 @@ class ConfiguredZooKeeper(ZooKeeper):
 
 
 class TranslatedRaftKeeper(RaftKeeper):
-    """Runs with the translation of a case."""
+    """A RaftKeeper server that runs with the translated ZooKeeper settings of one test case."""
 
     case = ""
 

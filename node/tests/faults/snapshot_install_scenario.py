@@ -35,7 +35,7 @@ from raftkeeper.raft import SnapshotMeta as CoreMeta
 from raftkeeper.storage import SnapshotMeta, SnapshotStore
 
 MEMBERS = Membership.of([1, 2, 3])
-"""The follower is member 1."""
+"""The ensemble's membership. The follower under test is member 1."""
 UNCOMMITTED = (11, 14)
 """The index range of the first leader's uncommitted entries, which its successor overwrites."""
 INSTALLED = (30, 60)

@@ -59,7 +59,7 @@ class Ledger:
 
 
 class MemberRun:
-    """One run of the member, from recovery until shutdown or a crash."""
+    """One run of the member under test, from recovery until shutdown or a crash."""
 
     def __init__(self, files: FaultyFiles, ledger: Ledger, *, seed: int = 0) -> None:
         self.files = files

@@ -1,4 +1,4 @@
-"""The ensemble schedule detects real nodes that lose acknowledged writes."""
+"""Tests that the ensemble fault test detects real nodes that lose acknowledged writes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_checkers_detect_data_loss_on_a_majority(tmp_path: Path) -> None:
-    """The ensemble looks healthy afterwards, so only the history reveals the loss."""
+    """The ensemble looks healthy after the fault, so only the operation history can reveal the loss."""
     done = subprocess.run(
         [
             *(sys.executable, "-m", "harness.faults", "ensemble", "--inject-data-loss"),

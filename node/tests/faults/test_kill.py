@@ -1,4 +1,4 @@
-"""A short run of the kill schedule. `make kill` runs it for longer."""
+"""A short run of the fault test that repeatedly kills a node. `make kill` runs it for longer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The kill schedule's tree model, tested without a server."""
+"""Tests for the tree model that the kill test checks against. They need no server."""
 
 from __future__ import annotations
 

@@ -17,7 +17,6 @@ from harness.faults.ensemble.lease_probe import LeaseChecker
 def test_response_to_an_expired_session_is_reported(
     seen: list[str], seen_zxid: int, sent_us: int, violations: list[str]
 ) -> None:
-    """The holder's own member is stale, and still shows its znode."""
     checker = LeaseChecker()
     checker.created("holder", zxid=5)
     checker.listed("observer", seen, zxid=seen_zxid, sent_us=10, received_us=20)

@@ -4,7 +4,6 @@ from harness.faults.soak import SAMPLES, Sample, find_leaks
 
 
 def test_steady_growth_is_a_leak() -> None:
-    """Memory and descriptors are reported separately."""
     (memory,) = find_leaks([Sample(60 + step / 30, 20) for step in range(SAMPLES)])
     (descriptors,) = find_leaks([Sample(60, 20 + step // 30) for step in range(SAMPLES)])
     assert memory.startswith("resident_mib grew from 65 to 71")
@@ -12,6 +11,5 @@ def test_steady_growth_is_a_leak() -> None:
 
 
 def test_warm_up_and_peaks_are_not_leaks() -> None:
-    """Caches fill at the start, and each snapshot needs memory for a short time."""
     samples = [Sample(min(step, 100) + 50 * (step % 10 == 9), 20) for step in range(SAMPLES)]
     assert find_leaks(samples) == []

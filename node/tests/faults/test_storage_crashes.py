@@ -46,7 +46,7 @@ def test_scenario_covers_log_purge_and_snapshot_deletion() -> None:
 
 @pytest.mark.parametrize("survival", Survival)
 def test_crash_at_any_step_loses_no_durable_data(survival: Survival) -> None:
-    """A second crash follows during or soon after recovery, and the third run completes."""
+    """After each crash, a second crash is injected during or soon after recovery, and a third run must complete."""
     for step in range(1, count_io_steps() + 1):
         rng = random.Random(step)
         ledger = Ledger()
@@ -142,7 +142,7 @@ def test_io_error_at_any_step_loses_no_durable_data() -> None:
 
 
 def test_writer_stays_failed_after_an_io_error() -> None:
-    """Retrying a failed fsync can report success although the data was lost."""
+    """The writer must not retry, because a repeated fsync can report success although the data was lost."""
     ledger = Ledger()
     files = FaultyFiles()
     member = MemberRun(files, ledger)

@@ -46,7 +46,7 @@ def memory_file(content: bytes) -> Iterator[Path]:
 
 
 def run_file(data: bytes) -> None:
-    """Read our file format. The input is the metadata followed by chunks."""
+    """Read the input as a RaftKeeper snapshot file: the metadata followed by chunks."""
 
     def read(content: bytes) -> None:
         with memory_file(content) as path, path.open("rb") as file:
@@ -69,7 +69,10 @@ def file_seeds() -> Iterator[bytes]:
 
 
 def run_state(data: bytes) -> None:
-    """Restore the engine's state, then walk it. The digest is checked last, so it hides no parsing code."""
+    """Restore an engine from the input and walk its tree.
+
+    The digest is checked last, so all parsing code is reached.
+    """
     engine = empty_engine()
     load_state(engine, iter([data[: len(data) // 2], data[len(data) // 2 :]]))
     list(ZookeeperSnapshot(engine))

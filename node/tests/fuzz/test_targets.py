@@ -36,6 +36,6 @@ def test_corrupt_seed_raises_only_expected_errors(name: str) -> None:
     ],
 )
 def test_past_findings_are_rejected_cleanly(name: str, data: bytes) -> None:
-    """Each of these once raised an exception that no caller handles."""
+    """Each of these inputs once raised an exception that no caller handles."""
     with pytest.raises(TARGETS[name].rejections):
         TARGETS[name].run(data)

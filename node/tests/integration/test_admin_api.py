@@ -145,7 +145,6 @@ def test_leader_removes_itself_and_the_remaining_members_continue(
 def test_removed_members_report_removal_and_stop_serving(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """One member is running when it is removed, and the other is down."""
     admin = ensemble.client()
     leader = ensemble.leader()
     away, present = (number for number in (1, 2, 3) if number != leader)

@@ -281,7 +281,7 @@ def test_s3_backups_are_created_listed_restored_and_pruned(
 def test_bootstrap_only_restores_once_and_only_on_the_first_member(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """In Kubernetes, every pod's init container runs this command at every start."""
+    """This matters because, in Kubernetes, every pod's init container runs the command at every start."""
     _, endpoint = single
     backups, data = tmp_path / "backups", tmp_path / "data"
     run("backup", "create", backups, "--endpoints", endpoint)

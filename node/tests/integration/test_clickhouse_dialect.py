@@ -78,7 +78,7 @@ def test_multi_read_uses_clickhouse_errors_after_the_client_reads_the_flags(
 
 
 def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> None:
-    """Clients of RaftKeeper 2.x send it as their first request."""
+    """This matters because clients of RaftKeeper 2.x send a filtered list as their first request."""
     with RawClient(ports[0]) as client:
         client.handshake()
         for path, flags in (("/t", 0), ("/t/persistent", 0), ("/t/ephemeral", 1)):
@@ -88,7 +88,10 @@ def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> 
 
 
 def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) -> None:
-    """A replica loads its whole queue with one request. This one has 3 MiB, and its response 22 MiB."""
+    """A ClickHouse replica loads its whole queue with one multiRead.
+
+    Here the request is 3 MiB and the response 22 MiB.
+    """
     path, count = "/" + "q" * 140, 20_000
     with Node(tmp_path, memory_limit_bytes=128 * MIB) as node, RawClient(node.port, 60) as client:
         client.handshake(40_000)
@@ -103,7 +106,7 @@ def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) ->
 
 @pytest.mark.slow
 def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> None:
-    """A follower forwards it twice, so that the log has to change segments."""
+    """The write is sent twice through a follower, so that the log has to switch segments."""
     value = bytes(24 * MIB - 8 - len(wire.set_body("/a", b"")))
     with Ensemble(tmp_path, memory_limit_bytes=1024 * MIB) as ensemble:
         leader = ensemble.leader()

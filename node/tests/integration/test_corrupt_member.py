@@ -57,7 +57,7 @@ def lose_log(data: Path) -> None:
 
 
 def lose_all_but_the_log(data: Path) -> None:
-    """Simulate the replacement of the data volume when the log has its own."""
+    """Simulate the replacement of the data volume when the log is on a separate volume."""
     for name in ("identity", "hard_state"):
         (data / name).unlink()
     shutil.rmtree(data / "snapshots")
@@ -145,7 +145,7 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
 def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruption(
     ensemble: AdminEnsemble,
 ) -> None:
-    """A power failure reverted the durability mark, so only the leader can detect the loss."""
+    """The test reverts the durable mark as a power failure can, so only the leader can detect the loss."""
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]
     node.kill()
@@ -173,7 +173,6 @@ def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruptio
 def test_ensemble_recovers_after_corrupt_markers_are_removed(
     ensemble: AdminEnsemble,
 ) -> None:
-    """This is the runbook's procedure for a false alarm."""
     marks = [node.directory / "data" / CORRUPT_MARKER for node in ensemble.nodes.values()]
     for node, mark in zip(ensemble.nodes.values(), marks, strict=True):
         node.kill()

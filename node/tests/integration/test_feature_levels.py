@@ -109,7 +109,6 @@ def test_level_is_raised_once_after_the_last_member_is_upgraded(tmp_path: Path) 
 
 
 def test_release_below_the_level_in_use_is_rejected(tmp_path: Path) -> None:
-    """It is rejected by its own data directory, by the admin API and in the peer handshake."""
     with MixedEnsemble(tmp_path) as ensemble:
         assert [ensemble.level_in_use(number) for number in (1, 2, 3)] == [NEXT_LEVEL] * 3
         in_use = f"feature level {NEXT_LEVEL} is in use in this ensemble"

@@ -23,7 +23,7 @@ from harness.polling import wait_until
 pytestmark = pytest.mark.slow
 
 WRITES = 300
-"""The number of writes before the loss, enough to fill several log blocks."""
+"""The number of writes before the members are lost, enough to fill several log blocks."""
 
 
 class Load:
@@ -196,7 +196,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
 def test_recovery_setting_promotes_one_survivor_and_resets_the_others(
     ensemble: AdminEnsemble,
 ) -> None:
-    """As under the operator, every node starts with the setting and its old disk."""
+    """Every node starts with the recovery setting and its old disk, as it does under the Kubernetes operator."""
     with Load(ensemble.hosts()) as load:
         load.wait_for(WRITES)
         old_cluster = identity(ensemble, 3)["cluster_id"]

@@ -129,7 +129,6 @@ def read_monitor(node: Node) -> list[tuple[str, str]]:
 
 
 def test_malformed_http_requests_do_not_fill_the_log(node: Node) -> None:
-    """Each request is either logged in truncated form or counted as suppressed."""
     count = 200
     for _ in range(count):
         with socket.create_connection(("127.0.0.1", node.http_port), 30) as sock:

@@ -1,4 +1,4 @@
-"""`raftkeeper import`, which must take effect at most once however often it is started."""
+"""Tests for `raftkeeper import`, which must take effect at most once no matter how often it is run."""
 
 import asyncio
 import json
@@ -26,7 +26,7 @@ from raftkeeper.migration.live.ownership import Ownership, Superseded
 
 
 class Target:
-    """A node to import into, and the processes that do so."""
+    """A node to import into, and the `raftkeeper import` processes that run against it."""
 
     def __init__(self, node: Node, client: KazooClient, directory: Path) -> None:
         self.node = node

@@ -20,7 +20,7 @@ def metric(node: Node, name: str) -> int:
 
 
 def fill(client: KazooClient) -> None:
-    """Create znodes that share arena pages, until a multi is rejected."""
+    """Create many small znodes until a multi is rejected."""
     data = os.urandom(3_900)
     for _ in range(LIMIT_BYTES // (200 * len(data))):
         multi = client.transaction()
@@ -32,7 +32,6 @@ def fill(client: KazooClient) -> None:
 
 @pytest.mark.slow
 def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path) -> None:
-    """The alarm survives a restart, and scattered deletes return memory to the operating system."""
     with Ensemble(
         tmp_path, memory_limit_bytes=LIMIT_BYTES, ensemble_election_ticks=100
     ) as ensemble:

@@ -120,7 +120,6 @@ def test_migration_survives_restarts_and_resumes_after_an_interrupt(
 
 @pytest.mark.slow
 def test_other_writers_of_the_target_are_reported(standalone: tuple[Node, Node]) -> None:
-    """Their changes stay until --resume discards them."""
     source, target = standalone
     with client_of(address(source)) as old, client_of(address(target)) as new:
         populate(old)
@@ -152,7 +151,6 @@ def test_other_writers_of_the_target_are_reported(standalone: tuple[Node, Node])
 
 
 def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
-    """A dry run reports it too. The file is private to the node's user, and removed at shutdown."""
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     digest = make_digest_acl_credential("super", "secret")
@@ -177,7 +175,7 @@ def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Path) -> None:
-    """Both are killed once the copy has started. The leader is killed again while changes are followed."""
+    """The tool and the leader are killed during the initial copy, and the leader again while changes are followed."""
     (tmp_path / "target").mkdir()
     with (
         running(tmp_path / "source", 1) as source,

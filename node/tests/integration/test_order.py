@@ -44,7 +44,7 @@ class Session:
         self._connected = wire.ConnectResponse(40_000, 0, bytes(16))
         self._xid = self._zxid = 0
         self._sent = self._acknowledged = 0
-        """The versions of its own znode."""
+        """The latest version of this session's znode that was sent, and the latest that was acknowledged."""
         self._pending: deque[tuple[int, Callable[[wire.Response], None]]] = deque()
         self._watched: dict[str, int] = {}
         """The mzxid of each shared znode whose watch has not fired yet."""
@@ -54,7 +54,7 @@ class Session:
         self.read(0)
 
     def send(self, number: int) -> None:
-        """Send one round. Writes are conditional, so they fail if an earlier one was lost or duplicated."""
+        """Send one round of requests. Writes are conditional, so they fail if an earlier one was lost or duplicated."""
         shared = SHARED[number % len(SHARED)]
         self._sent = version = self._sent + 1
 

@@ -108,7 +108,7 @@ async def test_changed_address_is_dialed() -> None:
 
 @on_uvloop
 async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A restarted pod keeps its name but gets a new IP address."""
+    """This matters because a restarted pod keeps its name but gets a new IP address."""
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     loop = asyncio.get_running_loop()
     addresses = [("127.0.0.1", 1), ("127.0.0.1", 1), ("127.0.0.1", two.port)]

@@ -252,7 +252,7 @@ async def test_diverged_member_sends_no_snapshot(
 
 @on_uvloop
 async def test_sender_waits_for_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Socket buffers would accept far more, and heartbeats would queue behind it."""
+    """Without a window, socket buffers would fill with snapshot data and delay heartbeats."""
     leader, follower, _ = await members(bytes(3_000_000))
     add, progress = Receipt.add, []
 

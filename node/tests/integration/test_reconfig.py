@@ -99,7 +99,6 @@ def test_member_joins_and_another_leaves_by_reconfig(
 def test_full_member_list_replaces_the_membership(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
-    """Two members join, one leaves and one is demoted. The leader is demoted unless the client is connected to it."""
     client.create("/kept", b"x")
     mine = client._connection._socket.getpeername()[1]
     leader = ensemble.leader()

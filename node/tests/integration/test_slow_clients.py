@@ -65,7 +65,7 @@ def read_slowly(sock: socket.socket, rate: float, seconds: float) -> int:
 def test_slow_reader_keeps_its_session(
     node: Node, witness: RawClient, rate: float, secure: bool
 ) -> None:
-    """Its pings are on time, but are queued behind requests whose responses it has not read."""
+    """The client pings on time, but its pings are queued behind requests whose responses it has not read."""
     with contextlib.ExitStack() as stack:
         slow = stack.enter_context(RawClient(node.tls_port if secure else node.port))
         if secure:

@@ -23,7 +23,7 @@ from harness.sim.run import run_seed
 
 MUTATIONS_FILE = Path(__file__).parent / "mutations.toml"
 SEEDS_TRIED = 5_000
-"""The default number of seeds to try. This takes about 15 minutes for a bug that none of them catches."""
+"""The default number of seeds to try per bug. Trying all of them takes about 15 minutes."""
 SEEDS_PER_TASK = 100
 """The number of consecutive seeds in one worker task."""
 MESSAGE_LENGTH_MAX = 100

@@ -88,7 +88,6 @@ def driver_of(machine: Machine) -> Driver:
 def test_holder_is_disconnected_before_its_lock_is_free(
     role: str, outbound: bool, limit: int, timeout_ms: int
 ) -> None:
-    """The member rejects sessions during the fault, and recovers afterwards."""
     contest = LockContest(role, timeout_ms)
     contest.faults.restrict(contest.faulty, limit, 30 * SECOND_US, outbound=outbound)
     while not contest.rival.acquired_zxid:
@@ -103,7 +102,7 @@ def test_holder_is_disconnected_before_its_lock_is_free(
 
 
 def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
-    """The leader receives no large messages, but keeps its quorum through the other follower."""
+    """The fault drops large messages to the leader, which keeps its quorum through the other follower."""
     contest = LockContest("follower")
     contest.faults.restrict(contest.leader, 1_000, 30 * SECOND_US, outbound=False)
     driver = driver_of(contest.faulty)
@@ -158,7 +157,7 @@ def test_leader_with_hung_disk_is_replaced_by_slow_follower() -> None:
 
 
 def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> None:
-    """A client that cannot reconnect during the stall gets its whole timeout afterwards."""
+    """A client that cannot reconnect during the stall gets a full session timeout after it ends."""
     contest = LockContest("follower")
     for machine in contest.world.machines:
         contest.faults.hang_disk(machine, 10 * SECOND_US)
@@ -191,7 +190,6 @@ def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) 
 
 @pytest.mark.parametrize("fault", ["crash", "freeze", "slow disks", "long distance"])
 def test_working_quorum_keeps_its_clients(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The clients use the default minimum session timeout."""
     monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
     contest = LockContest("follower")
     contest.run(0.1)

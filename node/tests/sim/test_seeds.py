@@ -28,7 +28,6 @@ SEEDS = [
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("level", LEVELS)
 def test_seed_violates_no_invariant(level: str, seed: int) -> None:
-    """The simulation neither crashes, nor violates an invariant, nor stops making progress."""
     outcome = run_seed(seed, level=level)
     assert outcome.failure is None, outcome.summary
 
@@ -44,7 +43,7 @@ def test_regression_seed_passes(regression: dict[str, object]) -> None:
 
 @pytest.mark.parametrize("level", LEVELS)
 def test_finished_simulation_is_freed(level: str) -> None:
-    """Each simulation holds megabytes, and `make sim` runs thousands in one process."""
+    """A leak would matter because each simulation holds megabytes, and `make sim` runs thousands in one process."""
 
     def count_worlds() -> int:
         gc.collect()

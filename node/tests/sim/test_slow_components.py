@@ -85,7 +85,6 @@ class Cluster(World):
 @pytest.mark.parametrize("fsync_ms", [500, 3_000])
 @pytest.mark.parametrize("slow", [slice(None), slice(1), slice(1, None)], ids=str)
 def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> None:
-    """This holds whether the candidate, the voter or both have a slow disk."""
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.followers()[slow], fsync_ms * 1000)
     term = cluster.term
@@ -113,7 +112,7 @@ def test_distant_members_elect_a_lasting_leader(
 
 
 def test_distant_follower_serves_after_a_restart() -> None:
-    """Its first read barrier takes longer than two election timeouts."""
+    """The follower is so far away that its first read barrier takes longer than two election timeouts."""
     cluster = Cluster()
     cluster.set_round_trip(300)
     follower = cluster.followers()[0]
@@ -123,7 +122,6 @@ def test_distant_follower_serves_after_a_restart() -> None:
 
 
 def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
-    """A failover that succeeds on the first attempt causes no backoff."""
     cluster = Cluster()
     for _ in range(6):
         cluster.current_leader.stall(1_000_000)
@@ -133,7 +131,6 @@ def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
 
 @pytest.mark.parametrize("all_members", [False, True])
 def test_cpu_quota_of_a_quarter_causes_no_election(all_members: bool) -> None:
-    """Writes keep committing through pauses of 75 ms."""
     cluster = Cluster()
     term = cluster.term
     cluster.slow.throttle(cluster.machines if all_members else [cluster.current_leader], 100_000)
@@ -175,7 +172,6 @@ def test_preferred_leader_with_slow_disk_transfers_leadership_until_recovered() 
     ("slow_followers", "fsync_ms"), [(1, 100), (2, 100), (2, 1_500), (2, 3_000)]
 )
 def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: int) -> None:
-    """A transfer would not make commits faster."""
     cluster = Cluster()
     term = cluster.term
     cluster.slow.slow_disks(
@@ -186,7 +182,6 @@ def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: 
 
 
 def test_leader_stays_through_short_periods_of_slowness() -> None:
-    """Slow intervals count only if they are consecutive."""
     cluster = Cluster()
     term = cluster.term
     for _ in range(3):
@@ -198,7 +193,7 @@ def test_leader_stays_through_short_periods_of_slowness() -> None:
 
 
 def test_transfer_waits_for_slow_disks() -> None:
-    """The transferee needs longer than an election timeout to persist the last entry."""
+    """The target of the transfer needs longer than an election timeout to persist the last entry."""
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.machines, 500_000)
     cluster.wait(4)

@@ -5,9 +5,9 @@ millisecond of work, heartbeats stop for a second and the leader is deposed. Suc
 steps. Consensus, the log and session expiry run directly on the loop.
 
 - One step runs per loop iteration. After REMOTE_SLICE_US of steps, the scheduler pauses for as long as they took.
-- Lanes share the time equally: the lane that has used the least goes next. A flood on one port cannot starve another
+- Lanes (kinds of work) share time equally: the one that has used the least goes next. A flood on one port cannot starve another
   port or the health probes, however many addresses it comes from.
-- Within a lane, remote addresses take turns. The steps of one address run in order.
+- Within a lane, remote addresses are served round-robin. The steps of one address run in order.
 
 A connection queues at most one step per lane and cancels it when it closes, so the connection limits of the ports bound
 the queues. Steps are not preempted: a handler with a long response must produce it in parts.
@@ -65,7 +65,10 @@ class Scheduler:
         self._clock = clock
         self._queues = {lane: _Queue() for lane in Lane}
         self._floor_us = 0
-        """`used_us` of the lane that ran last. Idle lanes restart from here, so they cannot save up time."""
+        """The `used_us` of the lane that ran last.
+
+        An idle lane resumes from this value, so it cannot accumulate credit.
+        """
         self._slice_us = 0
         self._is_scheduled = False
 
@@ -87,10 +90,10 @@ class Scheduler:
             cancel()
 
     async def run(self, lane: Lane, address: str, work: Callable[[], Awaitable[T]]) -> T:
-        """Await `work()`, scheduling the code between each two of its suspensions as one step.
+        """Await `work()`, running each stretch of code between its suspension points as one scheduler step.
 
-        The work runs in the calling task, so timeouts and cancellation behave as usual. Tasks that it creates are not
-        scheduled.
+        The work runs in the calling task, so timeouts and cancellation behave as usual. Tasks that
+        it creates bypass the scheduler.
         """
         await self.wait_turn(lane, address)
         return await self._drive(lane, address, work().__await__())
@@ -108,7 +111,7 @@ class Scheduler:
     def _drive(
         self, lane: Lane, address: str, steps: Generator[Any, None, T]
     ) -> Generator[Any, None, T]:
-        """Do what `yield from steps` does, but wait for a turn before each resumption."""
+        """Behave like `yield from steps`, but wait for the scheduler before each resumption."""
         advance: Callable[[], Any] = steps.__next__
         while True:
             try:

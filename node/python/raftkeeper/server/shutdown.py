@@ -114,7 +114,7 @@ async def _transfer_leadership(parts: NodeParts) -> None:
 
 
 def is_quorum_connected(driver: Driver) -> bool:
-    """Return whether a quorum is connected. If not, as when all members stop together, waiting is pointless."""
+    """Return whether a quorum is connected. Without one, a graceful shutdown has nothing to wait for."""
     core, links = driver.core, driver.links
     me = core.config.member_id
     present = [member for member in core.members if links.is_up(member)]

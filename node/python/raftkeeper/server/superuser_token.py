@@ -40,9 +40,10 @@ def remove_token(data_dir: Path) -> None:
 
 
 def read_token(path: Path, port: int) -> bytes | None:
-    """Return the token in a file that a server has named, or None if it is unreadable or for another port.
+    """Return the token in the file that a server named, or None if the file is unreadable or for another port.
 
-    Checking name and port keeps a server from obtaining any other file, or the token of another node.
+    The file name and port are checked so that a malicious server cannot obtain an arbitrary file or
+    the token of another node.
     """
     if path.name != SUPERUSER_TOKEN:
         return None

@@ -15,7 +15,7 @@ VIRTUAL: Final = tuple(
     f"{KEEPER}/{name}"
     for name in ("api_version", "availability_zone", "feature_flags", "max_request_size")
 )
-"""Reads of these paths return the server's own values, so data stored there would be unreachable."""
+"""Paths whose contents the server generates. User data stored there could never be read."""
 
 RESERVED: Final = (CONFIG, QUOTA, IMPORT_RECORD, *VIRTUAL)
 _RESERVED_PREFIXES: Final = tuple(f"{path}/" for path in RESERVED)
@@ -27,6 +27,9 @@ def is_reserved(path: str) -> bool:
 
 
 def is_server_metadata(path: str, czxid: int) -> bool:
-    """Return whether a source znode describes the old server. Those that a server creates have a czxid of 0."""
+    """Return whether a znode is metadata of the source server rather than user data.
+
+    Built-in znodes are recognized by their path and a czxid of 0.
+    """
     is_built_in = czxid == 0 and (path == CONFIG or path.startswith(f"{KEEPER}/"))
     return is_built_in or path == IMPORT_RECORD

@@ -56,7 +56,7 @@ class NodeParts:
 
 @dataclass(slots=True)
 class NodeView:
-    """The state of a node throughout its life. `parts` is None until the data is loaded."""
+    """The state of a node from startup to shutdown. `parts` is None until the data is loaded."""
 
     config: "Config"
     clock: Clock

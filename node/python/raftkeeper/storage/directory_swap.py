@@ -175,7 +175,7 @@ def discard_data(
 
 
 def _move_out(files: Files, root: Path, old_dir: Path) -> None:
-    """Move each old file to the same relative path under `old_dir`. A log on a separate volume stays there."""
+    """Move each old file to the same relative path under `old_dir`. A log on a separate volume stays on that volume."""
     old_log_dir = old_dir / LOG
     for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
@@ -231,7 +231,7 @@ def _move_in(
 
 
 def _old_data(files: Files, root: Path) -> Iterable[Path]:
-    """Yield the old files. The identity comes first, because no node starts on the rest once it has moved."""
+    """Yield the old data files, starting with the identity so that no node can start on partially moved data."""
     existing = set(files.names(root))
     for name in (IDENTITY, HARD_STATE, CORRUPT_MARKER, DIVERGED):
         if name in existing:
@@ -245,7 +245,7 @@ def _old_data(files: Files, root: Path) -> Iterable[Path]:
 
 
 def _free_name(files: Files, root: Path, identity: Identity) -> str:
-    """Return an unused `discarded-*` name. An epoch needs another if its data is later discarded as corrupt."""
+    """Return an unused `discarded-*` directory name. Data can be discarded more than once in the same epoch."""
     number, epoch = 1, identity.recovery_epoch
     while True:
         name = f"{DISCARDED}-{epoch}" if number == 1 else f"{DISCARDED}-{epoch}-{number}"

@@ -23,7 +23,7 @@ _SERVERS = (
 )
 
 _LEVELS = ("*", "*/*", "*/*/*")
-"""Deep enough for the root of a reused volume, such as coordination/log/changelog_1_100000.bin."""
+"""Glob patterns deep enough to find files such as coordination/log/changelog_1_100000.bin on a reused volume."""
 
 
 def describe_foreign_data(directory: Path) -> str:

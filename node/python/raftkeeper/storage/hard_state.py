@@ -56,9 +56,9 @@ _CHECKSUM_AT = SECTOR_BYTES - 4
 _SLOT = struct.Struct(f"<4sIQQQ{_CHECKSUM_AT - 32}x")
 _MAGIC = b"RKHS"
 SLOT_OFFSETS = (0, 4096)
-"""The slots are in different pages and sectors, so no single write touches both."""
+"""File offsets of the two copies of the term and vote. They are in different pages, so no write touches both."""
 MARK_OFFSET = 8192
-"""The mark has its own page, so that writing it without an fsync cannot affect the slots."""
+"""File offset of the log mark. It has its own page, so writing it without an fsync cannot corrupt the term or vote."""
 
 
 class LogEnd(NamedTuple):
@@ -96,7 +96,7 @@ class LogMark(NamedTuple):
 
 
 class SlotState(NamedTuple):
-    """The decoded contents of one slot."""
+    """One decoded copy of the term and vote in the hard state file."""
 
     sequence: int
     term: int
@@ -135,7 +135,7 @@ class HardStateFile:
         self.fd = fd
         self.state = state
         self.mark = mark
-        """The mark as found at startup. The writer advances the copy on disk with each block."""
+        """The log mark as read at startup. The writer advances the copy on disk with each block."""
 
     @classmethod
     def create(cls, files: Files, path: Path, term: int = 0) -> None:
@@ -150,7 +150,7 @@ class HardStateFile:
 
     @classmethod
     def open(cls, files: Files, path: Path) -> "HardStateFile":
-        """Open the file, and repair a slot that is corrupt or older than the other."""
+        """Open the file, and repair either copy of the term and vote if it is corrupt or older than the other."""
         fd = files.open(path)
         slots = [decode_slot(files.read(fd, SECTOR_BYTES, offset)) for offset in SLOT_OFFSETS]
         state = max((slot for slot in slots if slot is not None), default=None)

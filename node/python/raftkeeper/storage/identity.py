@@ -37,7 +37,11 @@ class Identity:
         return self.member_id == 0
 
     def may_become(self, other: "Identity") -> bool:
-        """Return whether `other` may replace this identity: only while waiting, and with the same incarnation."""
+        """Return whether `other` may replace this identity.
+
+        That is allowed only before the directory has joined an ensemble, and only with the same
+        incarnation.
+        """
         return self.is_waiting and self.incarnation == other.incarnation
 
 

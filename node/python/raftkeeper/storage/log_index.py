@@ -29,7 +29,7 @@ class Extent:
 
 
 class LogIndex:
-    """The extents and term runs of the log, ordered by index."""
+    """An index of the log by position: its extents, and the runs of entries that share a term."""
 
     def __init__(self) -> None:
         self.extents: list[Extent] = []

@@ -55,7 +55,7 @@ class LogImage:
     ends_early: StorageError | None = None
     """The error to report if the log ends before the durable mark."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
-    """The (index, payload) of each record whose kind is `collect_kind`."""
+    """The (index, payload) of each record of the kind that the scan was asked to collect."""
 
 
 class LogScan:

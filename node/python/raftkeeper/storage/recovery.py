@@ -33,10 +33,10 @@ _NO_VOTE = 0
 
 @dataclass(frozen=True, slots=True)
 class Recovered:
-    """The durable state found at startup. The last three fields are used only by the writer.
+    """The durable state found at startup.
 
     If `lost` is set, acknowledged entries are missing. A caller that still calls `start_writer`
-    must pass `lost_tail` to the Raft core.
+    must pass `lost_tail` to the Raft core. The last three fields are used only by the log writer.
     """
 
     term: int
@@ -53,7 +53,10 @@ class Recovered:
     lost: StorageError | None
     """The error that describes acknowledged entries missing from the end of the log, or None."""
     lost_tail: LogPosition
-    """The last acknowledged entry lost in this run or an earlier one. The member must vote as if it still had it."""
+    """The last acknowledged entry that the disk has lost, in this run or an earlier one.
+
+    The member must vote as if its log still ended with that entry.
+    """
     hard_state_file: HardStateFile
     log: LogImage
     restart: tuple[int, int] | None
@@ -142,7 +145,10 @@ def _build_result(
 
 
 def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
-    """Prepare the log for appends. If it is truncated, move the mark back to its end and record what was lost."""
+    """Prepare the log for appends.
+
+    If its tail was lost, record the loss and move the durable mark back to the log's end.
+    """
     image, hard_state = recovered.log, recovered.hard_state_file
     mark = hard_state.mark._replace(closed=False)
     if image.ends_early is not None:
@@ -177,7 +183,7 @@ def _find_last(image: LogImage, snapshot: SnapshotMeta | None) -> LogPosition:
 
 
 def _sync_all(files: Files, root: Path, image: LogImage, hard_state: HardStateFile) -> None:
-    """Sync everything that was read. A process killed between write and fsync leaves readable but volatile data."""
+    """Fsync all recovered files, since a process killed between write and fsync leaves readable but volatile data."""
     files.sync(image.segments[-1].fd)
     files.sync(hard_state.fd)
     for directory in (root / LOG, root / SNAPSHOTS, root):

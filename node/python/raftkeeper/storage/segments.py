@@ -52,7 +52,7 @@ class Segment:
 
 
 class SegmentAllocator:
-    """Creates zero-filled segments. This is slow, so it runs on the files thread."""
+    """Creates zero-filled log segments. This is slow, so it runs on a background thread."""
 
     def __init__(
         self,

@@ -221,7 +221,7 @@ class SnapshotStore:
     def keep_only(self, meta: SnapshotMeta) -> None:
         """Remove the snapshots that hold diverged state, keeping `meta` and those received after it.
 
-        The later ones must stay because the Raft core already knows about them.
+        Snapshots received after `meta` must stay because the Raft core already knows about them.
         """
         name = snapshot_name(meta.index, meta.term, installed=meta.installed)
         with self._lock:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 MIB = 1024 * 1024
 
 BLOCK_BYTES_MAX = 4 * MIB
-"""The approximate size limit of a block.
+"""The approximate size limit of a log block.
 
 Records that queue up during a slow fsync are split into several blocks, so that each can be read
 into memory.
@@ -15,7 +15,7 @@ EXTENT_BYTES = 256 * 1024
 """The granularity of the in-memory log index. Finding any entry takes one read of about this size."""
 
 ZERO_CHUNK_BYTES = 1 * MIB
-"""The sync interval when zero-filling a new segment, so that log writes never queue behind a whole segment."""
+"""Bytes written between fsyncs when zero-filling a segment, so that log writes never queue behind a whole segment."""
 
 ZERO_WRITE_BYTES = MIB // 16
 """The size of each write when zero-filling.
@@ -25,7 +25,7 @@ On ext4, a block costs 52 µs of CPU after 1 MiB writes and 42 µs after small o
 """
 
 SNAPSHOT_SYNC_BYTES = 4 * MIB
-"""The sync interval when writing a snapshot, so that log writes never queue behind a whole snapshot."""
+"""Bytes written between fsyncs of a snapshot, so that log writes never queue behind a whole snapshot."""
 
 SNAPSHOT_PIECE_BYTES_MAX = 256 * MIB
 """The largest valid snapshot chunk. A greater length is treated as corruption."""
@@ -38,21 +38,22 @@ class StorageOptions:
     segment_bytes: int = 32 * MIB
     """The size of a log segment.
 
-    Two are preallocated, so larger segments use more disk and smaller ones more renames.
+    Two segments are preallocated, so a larger size uses more disk space. A smaller size creates
+    files more often.
     """
     snapshots_kept: int = 3
     """The number of snapshots to retain. If the newest is corrupt, recovery uses an older one and the log."""
     tail_entries: int = 10_000
     """The number of log entries retained before the newest snapshot, for followers that lag slightly."""
     tail_bytes: int = 64 * MIB
-    """The size limit of those retained entries: a few seconds of peak load.
+    """The maximum total size of the entries that `tail_entries` retains: a few seconds of peak load.
 
     For a follower that lags further, sending a snapshot is cheaper.
     """
     record_bytes_max: int = 4 * MIB
-    """The largest payload that is proposed, unless it contains a large write."""
+    """The maximum payload size of a log entry that contains no large ClickHouse write."""
     large_write_bytes_max: int = 0
-    """The most that one large write can add to a payload. The log reserves space for it when the disk is full."""
+    """The maximum size of one large ClickHouse write. The log reserves space for it in case the disk fills up."""
     mark_ticks: int = 4
     """The interval, in writer ticks of 250 ms, at which the log mark is synced if it has moved; 0 disables this.
 

@@ -53,7 +53,7 @@ class Disk(Protocol):
 
 
 class Writer(LogWriter):
-    """Appends to the log on the disk thread, and creates and removes segments on the files thread."""
+    """Appends to the log on one background thread, and creates and removes segments on another."""
 
     # The Rust base class takes its arguments in `__new__`.
     def __new__(
@@ -112,7 +112,10 @@ class Writer(LogWriter):
         self._making: Future[Segment] | None = None
         self._removing: Future[None] | None = None
         self._to_remove: list[Segment] = []
-        """Segments awaiting removal. While `_removing` is in progress, only the files thread may modify the list."""
+        """Segments awaiting removal.
+
+        While `_removing` is in progress, only the background thread may modify the list.
+        """
         self._failure: StorageFailed | None = None
         self._make_spare()
 
@@ -132,7 +135,7 @@ class Writer(LogWriter):
     # Maintenance
 
     def tick(self) -> None:
-        """Collect the files thread's results, retry failed work, and periodically sync the log mark.
+        """Collect finished segment operations, retry failed ones, and periodically sync the log mark.
 
         Raises:
             StorageFailed: A write, fsync or segment operation has failed.
@@ -161,7 +164,7 @@ class Writer(LogWriter):
         return self._wal.first_index
 
     def before_tail(self, last: int) -> int:
-        """Return the highest index that may be purged while retaining the tail up to `last` for lagging followers."""
+        """Return the highest index that may be purged while keeping the entries before `last` that lagging followers need."""
         by_bytes = self._wal.before_tail(last, self._tail_bytes)
         return max(by_bytes, last - self._tail_entries, 0)
 
@@ -180,7 +183,7 @@ class Writer(LogWriter):
         }
 
     def close(self) -> None:
-        """Flush the pending records that fit, stop the threads and close the files."""
+        """Flush the pending records for which the log has space, stop the threads and close the files."""
         if self._failure is None:
             self.sync_mark(closed=True)
         self._disk.close()
@@ -208,7 +211,7 @@ class Writer(LogWriter):
         return future
 
     def _check_threads(self) -> None:
-        """Collect the files thread's results, and raise StorageFailed after a fatal error."""
+        """Collect finished segment operations, and raise StorageFailed after a fatal error."""
         if self._failure is not None:
             raise self._failure
         if self._making is not None and self._making.done():

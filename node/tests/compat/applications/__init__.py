@@ -1,1 +1,1 @@
-"""ClickHouse, HBase and Kafka before and after a migration from ZooKeeper."""
+"""Tests that ClickHouse, HBase and Kafka keep working after a migration from ZooKeeper."""

@@ -22,7 +22,7 @@ SETTINGS = ServerProfile(
 
 
 class Migration(Lifetime):
-    """A migration's source ZooKeeper, target and tool, with their lifetimes."""
+    """A migration under test, which starts and stops the source ZooKeeper, the target and the migration tool."""
 
     def __init__(self, directory: Path) -> None:
         self.source = ZooKeeper(SETTINGS, directory=directory / "source")
@@ -38,7 +38,7 @@ class Migration(Lifetime):
 
     @abstractmethod
     def begin(self) -> None:
-        """Do the steps during which the application still writes to the source."""
+        """Run the migration steps that take place while the application still writes to the source."""
 
     @abstractmethod
     def cut_over(self) -> Server | Ensemble:
@@ -46,7 +46,7 @@ class Migration(Lifetime):
 
 
 class OfflineMigration(Migration):
-    """Converts the data directory for a single member."""
+    """A migration that converts the stopped source's data directory for a standalone target."""
 
     def begin(self) -> None:
         """Do nothing: `convert` needs a stopped source."""
@@ -60,7 +60,7 @@ class OfflineMigration(Migration):
 
 
 class LiveMigration(Migration):
-    """Copies into a running ensemble of three, and follows the application's writes."""
+    """A migration that copies into a running three-member ensemble while the application keeps writing."""
 
     def begin(self) -> None:
         target = Ensemble(server=RaftKeeper, profile=SETTINGS, directory=self._target_directory)

@@ -48,7 +48,7 @@ def clickhouse(directory: Path, keeper: Server | Ensemble) -> Iterator[Engine]:
 
 @pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64")
 def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) -> None:
-    """The schema number is a znode version, and block and mutation numbers are sequence counters."""
+    """ClickHouse depends on migrated znode versions (schema) and sequence counters (block and mutation numbers)."""
     mutate = "ALTER TABLE app.events UPDATE a = a + 1 WHERE 1 SETTINGS mutations_sync = 2"
     with clickhouse(tmp_path, migration.source) as engine:
         engine.query(
@@ -78,7 +78,7 @@ def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) 
 
 
 def test_hbase_works_after_migration(migration: Migration, tmp_path: Path) -> None:
-    """HBase rebuilds most of its znodes from its files, but not its replication peers."""
+    """The test checks replication peers, because HBase rebuilds most other znodes from its own files."""
     with JavaApplication("hbase", tmp_path, migration.source.address) as hbase:
         hbase.run("create events a")
         hbase.run("add-peer first")
@@ -102,7 +102,7 @@ def test_hbase_works_after_migration(migration: Migration, tmp_path: Path) -> No
 
 
 def test_kafka_works_after_migration(migration: Migration, tmp_path: Path) -> None:
-    """Topics are znodes, the controller is fenced by a znode version, and a broker's epoch is a zxid."""
+    """Kafka depends on migrated znodes (topics), versions (controller fencing) and zxids (broker epochs)."""
     epochs = []
     with JavaApplication("kafka", tmp_path, migration.source.address) as kafka:
         kafka.run("create events")

@@ -59,7 +59,7 @@ def use_table(engine: Engine) -> None:
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_keeper_map_reads_keys_in_batches(nodes: int, tmp_path: Path) -> None:
-    """KeeperMap reads 100 keys per multiRead, which the node counts as one request."""
+    """KeeperMap reads 100 keys per multiRead, so the number of requests shows whether reads are batched."""
     with (
         make("raftkeeper", nodes=nodes) as keeper,
         Engine(tmp_path / "engine", ports_of(keeper)[:1]) as engine,
@@ -83,7 +83,7 @@ def received_by(keeper: Server | Ensemble) -> int:
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_transactions_and_unique_keys_work(nodes: int, tmp_path: Path) -> None:
-    """ClickHouse enables these only if the keeper reports four ClickHouse Keeper feature flags."""
+    """ClickHouse enables these features only if the server reports four ClickHouse Keeper feature flags."""
     with (
         make(RaftKeeper.kind, nodes=nodes) as keeper,
         Engine(tmp_path / "engine", ports_of(keeper)) as engine,

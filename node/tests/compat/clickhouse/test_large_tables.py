@@ -66,7 +66,7 @@ def engine(node: Node, tmp_path: Path) -> Iterator[Engine]:
 
 
 def test_table_with_many_parts(engine: Engine, node: Node) -> None:
-    """Background cleanup removes one partition and DROP the other. Parts are cloned, as inserts take minutes."""
+    """Parts are cloned on disk, because inserting this many would take minutes."""
     engine.query(CREATE_TABLE)
     engine.query("INSERT INTO d.t VALUES (0), (1)")
     originals = engine.query("SELECT path FROM system.parts WHERE database = 'd'")
@@ -81,7 +81,6 @@ def test_table_with_many_parts(engine: Engine, node: Node) -> None:
 
 
 def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: Node) -> None:
-    """A partition keeps its block counter after its parts are gone."""
     engine.query(CREATE_TABLE)
     create(node, ((f"{TABLE}/block_numbers/{number}", b"") for number in range(COUNT)))
     engine.query("ALTER TABLE d.t DELETE WHERE k = 1 SETTINGS mutations_sync = 1")
@@ -102,7 +101,6 @@ def test_replica_with_a_long_queue(engine: Engine, node: Node) -> None:
 
 
 def test_table_with_many_mutations(engine: Engine, node: Node) -> None:
-    """The mutation entries are written directly and affect no parts."""
     engine.query(CREATE_TABLE)
     engine.query("DETACH TABLE d.t SYNC")
     append(node, "mutations/", map(MUTATION.format, range(COUNT)))
@@ -115,7 +113,6 @@ def test_table_with_many_mutations(engine: Engine, node: Node) -> None:
 def test_keeper_map_is_written_and_read_in_single_requests(
     engine: Engine, rows: int, value_bytes: int
 ) -> None:
-    """An INSERT or UPDATE is one multi, and a block of keys is one multiRead."""
     engine.query("CREATE TABLE d.t (k UInt64, v String) ENGINE = KeeperMap('/t') PRIMARY KEY k")
     engine.query(f"INSERT INTO d.t SELECT number, repeat('x', {value_bytes}) FROM numbers({rows})")
     engine.query("ALTER TABLE d.t UPDATE v = upper(v) WHERE 1")
@@ -155,7 +152,7 @@ def append(node: Node, prefix: str, values: Iterable[str]) -> None:
 
 
 def create(node: Node, znodes: Iterable[tuple[str, bytes]], flags: int = 0) -> None:
-    """Create znodes from (path, data) in a session of their own, and close it."""
+    """Create znodes from (path, data) pairs, using a temporary session."""
     header, end = struct.pack(">i?i", wire.CREATE, False, -1), struct.pack(">i?i", -1, True, -1)
     creates = [header + wire.create_body(path, data, flags) for path, data in znodes]
     with RawClient(node.port, DEADLINE_S) as client:

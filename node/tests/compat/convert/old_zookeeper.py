@@ -13,7 +13,7 @@ from harness.cluster.zookeeper import fetch_jars
 RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
 
 TRANSACTIONS_PER_SNAPSHOT = 200
-"""Low, so that some snapshots are always written under load."""
+"""ZooKeeper's `snapCount`. It is low so that some snapshots are always written while clients write."""
 
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

@@ -31,7 +31,7 @@ SETTINGS = ServerProfile(
     environment={"JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"},
 )
 ROUNDS = int(os.environ.get("CONVERSION_ROUNDS", "1"))
-"""Rounds per case. Each kills the server at a different time."""
+"""The number of rounds per test case. Each round kills the server at a different time."""
 
 SYSTEM_PATHS = ("/zookeeper", "/zookeeper/config")
 

@@ -12,7 +12,7 @@ from harness.cluster import make
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 ATTEMPTS = 5
-"""The race described in the test fails about one attempt in five."""
+"""The number of attempts per test. A race in Curator's own tests fails about one attempt in five."""
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +48,7 @@ def test_curator_recipes_work(kind: str, nodes: int, classes: Path) -> None:
 def test_curator_upstream_reconfiguration_test_passes(
     method: str, classes: Path, tmp_path: Path
 ) -> None:
-    """Retried, because these tests race with the client's event thread.
+    """Each test is retried, because Curator's tests race with the client's event thread.
 
     They end by comparing the new configuration with the client's address list, without waiting for
     the event thread to update it.

@@ -33,7 +33,7 @@ REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 NODE_DIRECTORY = Path(__file__).parents[3]
 
 TEST_TIMEOUT_S = 120
-"""kazoo's tests wait for up to 60 s, so a longer one is hanging."""
+"""The timeout per test. kazoo's tests wait for at most 60 s, so a test that exceeds this has hung."""
 
 SUITE_TIMEOUT_S = 3_600
 
@@ -126,7 +126,7 @@ def _variables(kind: str, outcomes: Path, nodes: int, only: Sequence[str]) -> di
 
 
 def compare(theirs: Mapping[str, str], ours: Mapping[str, str], nodes: int = 1) -> list[str]:
-    """Return the regressions against ZooKeeper, followed by anything that weakens the comparison."""
+    """Return the tests that pass only on ZooKeeper, followed by any problems that make the comparison unreliable."""
     worse = [
         f"passes on ZooKeeper, {ours[test]} on RaftKeeper: {test}"
         for test, outcome in sorted(theirs.items())

@@ -53,7 +53,6 @@ def tickets(kdc: Kdc, name: str) -> Tickets:
 def test_kerberos_ensemble_needs_no_secret_and_survives_kdc_outage(
     kdc: Kdc, tmp_path: Path
 ) -> None:
-    """A killed leader rejoins, and established connections do not need the KDC."""
     ensemble = Ensemble(tmp_path, peer_kerberos_members=MEMBERS)
     for number, node in ensemble.nodes.items():
         principal = f"keeper/host-{number}@{REALM}"
@@ -98,7 +97,6 @@ async def test_peer_without_ticket_is_rejected(kdc: Kdc, purpose: Purpose) -> No
 async def test_ticket_and_secret_are_required_in_both_directions(
     kdc: Kdc, tmp_path: Path, name: str, word: str, cause: str
 ) -> None:
-    """Cover another principal of the realm, a node without Kerberos and a member with the wrong secret."""
     one = await PeerNode(
         1, tickets=tickets(kdc, "keeper/a"), secret_file=secret(tmp_path, OURS)
     ).serve()
@@ -117,7 +115,7 @@ async def test_ticket_and_secret_are_required_in_both_directions(
 
 @on_uvloop
 async def test_intercepted_ticket_is_rejected(kdc: Kdc) -> None:
-    """Only the ticket's owner can sign the handshake, so this holds even if the ticket was never used."""
+    """Only the ticket's owner can sign the handshake, so even a ticket that was never used is rejected."""
     own = tickets(kdc, "keeper/a")
     one = await PeerNode(1, tickets=own).serve()
     ticket, _ = await tickets(kdc, "keeper/b").get_ticket(own.principal)
@@ -146,7 +144,7 @@ def test_proof_and_signature_are_bound_to_one_connection(kdc: Kdc) -> None:
 
 @on_uvloop
 async def test_unresponsive_kdc_is_reported_and_queried_once(kdc: Kdc) -> None:
-    """Repeated connection attempts must not accumulate threads."""
+    """Repeated connection attempts must not each leave a thread blocked on the KDC."""
     one = tickets(kdc, "keeper/a")
     with kdc.paused():
         before = set(threading.enumerate())

@@ -76,7 +76,6 @@ def digest_login_module(user: str, password: str) -> str:
 def test_password_authentication_matches_zookeeper(
     logins: Logins, classes: Path, nodes: int
 ) -> None:
-    """Cover known users, the superuser, wrong credentials and no credentials."""
     outputs = {}
     for kind in ("zookeeper", "raftkeeper"):
         with make(kind, logins.settings("password"), nodes) as servers:
@@ -100,7 +99,6 @@ def test_password_authentication_matches_zookeeper(
 def test_kerberos_authentication_matches_zookeeper(
     logins: Logins, classes: Path, nodes: int, *, short: bool
 ) -> None:
-    """Cover a service principal and a user principal."""
     outputs = {}
     modules = [logins.kerberos(f"{identity}@{REALM}") for identity in ("hbase/worker", "alice")]
     for kind in ("zookeeper", "raftkeeper"):
@@ -116,7 +114,7 @@ def test_kerberos_authentication_matches_zookeeper(
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_kazoo_authenticates_with_password_and_kerberos(logins: Logins, nodes: int) -> None:
-    """The same servers accept both mechanisms, which ZooKeeper does not support."""
+    """One set of servers accepts both mechanisms at the same time, which ZooKeeper does not support."""
     logins.kerberos(f"alice@{REALM}")
     ticket = logins.kdc.ticket(f"alice@{REALM}", logins.keytabs[f"alice@{REALM}"])
     logins.kerberos(SERVICE)

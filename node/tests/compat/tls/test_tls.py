@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
 SESSION_TIMEOUT_S = 40.0
 STALL_S = 5.0
-"""The response deadline. With this session timeout, a stalled kazoo waits 8 to 13 s for its next ping."""
+"""The response deadline. It is shorter than the 8 to 13 s that a stalled kazoo waits for its next ping."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     "ignore:Exception ignored in. <ssl.SSLSocket:pytest.PytestUnraisableExceptionWarning",
 )
 def test_kazoo_does_not_stall_after_watch_event(servers: Servers) -> None:
-    """A watch event arrives together with the response to the request that triggered it."""
+    """The event and the response to the triggering request arrive together, so TLS could buffer one of them."""
     client = KazooClient(
         servers.hosts,
         timeout=SESSION_TIMEOUT_S,

@@ -58,7 +58,10 @@ class Client:
         recording: Recording,
         catch_up: Callable[[], None] = lambda: None,
     ) -> None:
-        """Connect. `catch_up` must block until this client's server has caught up with what other clients saw."""
+        """Connect to a server.
+
+        `catch_up` must block until that server has applied every write that other clients saw.
+        """
         self.name = name
         self.session = 0
         self.password = bytes(16)
@@ -236,7 +239,7 @@ class Client:
         return self._xid
 
     def _check_sent(self, complete: bool) -> None:
-        """Record a failed send as a plain disconnect, because whether a send fails depends on timing."""
+        """Record a failed send as a disconnect, so that the transcript does not depend on when the server closed."""
         if not complete and not self._closed:
             self._record_disconnect()
 

@@ -47,7 +47,7 @@ class Masks:
         self._names_by_password.setdefault(password, name)
 
     def header_zxid(self, zxid: int, position: str) -> str:
-        """Mask a header zxid as `new` if it is the highest so far, and otherwise as its first position."""
+        """Mask a response header's zxid as `new` if it is the highest so far, or else as the step where it first appeared."""
         if zxid > 0 and (not self._zxids or zxid > self._zxids[-1]):
             self._zxids.append(zxid)
             self._positions_by_zxid[zxid] = position
@@ -55,7 +55,7 @@ class Masks:
         return self.zxid(zxid)
 
     def zxid(self, zxid: int) -> str:
-        """Mask a zxid in a body. One that no header contained is described relative to the known ones."""
+        """Mask a zxid in a response body. A zxid that no header contained is described relative to the known zxids."""
         if zxid <= 0:
             return str(zxid)
         if zxid in self._positions_by_zxid:
@@ -171,7 +171,7 @@ def _time(milliseconds: int) -> str:
 
 
 def _modification_time(stat: dict[str, int]) -> str:
-    """Mask mtime, exposing any value that is inconsistent with ctime."""
+    """Mask mtime in a way that still reveals a value that is inconsistent with ctime."""
     created, modified = stat["ctime"], stat["mtime"]
     if stat["czxid"] == stat["mzxid"]:
         return "ctime" if created == modified else f"ctime{modified - created:+d}"

@@ -73,7 +73,7 @@ class Run:
             client.discard()
 
     def close_abandoned_sessions(self) -> None:
-        """Close the sessions of disconnected clients. Their expiry would consume a zxid during a later test."""
+        """Close the sessions of disconnected clients, so that their expiry does not consume a zxid in a later test."""
         cleanup = Run(self._server, Recording("cleanup", ""))
         for client in self._clients:
             if client.session:

@@ -49,12 +49,12 @@ class FakeEnsemble:
     leader_confirmed: bool = True
     hangs: bool = False
     loses: bool = False
-    """If set, a new leader overwrites each proposed change."""
+    """Whether a simulated new leader overwrites each proposed membership change."""
     clients: int = 3
     rounds: tuple[ShedRound, ...] = ()
     draining: bool = False
     drained: bool = False
-    """Whether the last drain included leadership."""
+    """Whether the last drain request also asked for a leadership transfer."""
     busy: bool = False
     foreign: set[int] = field(default_factory=set)
     """Nodes that belong to another ensemble."""

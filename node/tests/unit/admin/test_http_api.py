@@ -57,7 +57,7 @@ async def test_liveness_passes_while_data_is_loading(served: tuple[NodeView, str
 
 
 async def test_readiness_fails_when_the_disk_is_full(served: tuple[NodeView, str]) -> None:
-    """Creating a session is a write, so new clients must connect to another member."""
+    """Creating a session is a write, so a member with a full disk must not receive new clients."""
     view, address = served
     assert view.parts is not None
     view.parts.writer.full = "no space"  # type: ignore[misc]
@@ -67,7 +67,7 @@ async def test_readiness_fails_when_the_disk_is_full(served: tuple[NodeView, str
 
 
 async def test_probes_report_lease_and_storage_faults(served: tuple[NodeView, str]) -> None:
-    """Each fault fails readiness with its reason. Only a disk that hangs alone fails liveness."""
+    """Every fault fails readiness with its reason. Liveness fails only if this member's disk alone hangs."""
     view, address = served
     parts: Any = view.parts
     parts.engine.read_only = True
@@ -132,7 +132,7 @@ async def test_long_lists_yield_to_the_event_loop(
 async def test_disconnect_during_a_long_list_is_not_logged(
     served: tuple[NodeView, str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Otherwise an unauthenticated client could flood the log."""
+    """Logging each disconnect would let an unauthenticated client flood the log."""
     view, address = served
     assert view.parts is not None
     [row, *_] = view.parts.engine.watches()
@@ -156,7 +156,6 @@ async def test_disconnect_during_a_long_list_is_not_logged(
 
 
 async def test_probe_overtakes_pipelined_requests(served: tuple[NodeView, str]) -> None:
-    """Expensive pages wait in their lane, probes do not, and every pipelined request gets a response."""
     view, address = served
     view.scheduler.pause(Lane.HTTP)
     reader, writer = await asyncio.open_connection("127.0.0.1", int(address.rpartition(":")[2]))
@@ -181,7 +180,7 @@ async def test_whitelist_applies_to_every_name_and_alias(served: tuple[NodeView,
 
 
 async def test_only_listing_commands_reveal_paths_or_sessions(served: tuple[NodeView, str]) -> None:
-    """With these four disabled, no response contains a path or a session ID."""
+    """With the four listing commands disabled, no response contains a path or a session ID."""
     view, address = served
     words = {*FOUR_LETTER_WORDS} - {"cons", "dump", "wchc", "wchp"}
     view.config = build_view(whitelist=[*words]).config

@@ -150,7 +150,6 @@ async def test_connection_limit_includes_pending_tls_handshakes(
 
 
 async def test_flood_evicts_only_its_own_connections_and_their_work(served: Served) -> None:
-    """Queued requests are not authenticated yet, so they cannot lock out another address."""
     scheduler = served.view.scheduler
     scheduler.pause(Lane.ADMIN)
     other = await served.connect(QUICK, source="127.0.0.2")
@@ -202,7 +201,6 @@ async def test_input_is_parsed_in_bounded_steps() -> None:
 async def test_loopback_listener_rejects_foreign_hosts_and_origins(
     served: Served, headers: str, *, is_allowed: bool
 ) -> None:
-    """Probes, forwarded ports and configured proxies are accepted."""
     served.view.config = Config.model_validate({"http": {"allowed_hosts": "Proxy.example"}})
     client = await served.connect(f"GET / HTTP/1.0\r\n{headers}\r\n\r\n".encode())
     response = await asyncio.get_running_loop().sock_recv(client, 4096)
@@ -210,7 +208,7 @@ async def test_loopback_listener_rejects_foreign_hosts_and_origins(
 
 
 async def test_wildcard_listener_accepts_any_host() -> None:
-    """Pods are reached through service names that the node does not know."""
+    """This is needed because pods are reached through service names that the node does not know."""
     served, sock = Served(), socket.create_server(("", 0))
     served.sock.close()
     served.address = ("127.0.0.1", sock.getsockname()[1])
@@ -220,7 +218,6 @@ async def test_wildcard_listener_accepts_any_host() -> None:
 
 
 async def test_short_request_overtakes_long_input(served: Served) -> None:
-    """This holds even if both come from the same address."""
     served.view.scheduler.pause(Lane.HTTP_BULK_INPUT)
     await served.connect(SLOW * 100)
     assert await receive(await served.connect(QUICK)) == b"ok"

@@ -113,7 +113,6 @@ def test_connection_loss_does_not_suggest_replace(populated: Engine) -> None:
 
 
 async def test_restore_preserves_types_and_never_lowers_a_counter(populated: Engine) -> None:
-    """The parent of the restored path is updated as by an ordinary create."""
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create_typed(source, "/app/container")
     create_typed(source, "/app/ttl", ttl_ms=5000)

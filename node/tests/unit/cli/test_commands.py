@@ -158,7 +158,7 @@ PAGE = Path(__file__).parents[4] / "docs" / "reference" / "configuration.md"
 
 
 def test_configuration_reference_is_up_to_date() -> None:
-    """Regenerate it with `raftkeeper config reference > docs/reference/configuration.md`."""
+    """To fix a failure, run `raftkeeper config reference > docs/reference/configuration.md`."""
     assert PAGE.read_text() == build_reference()
 
 

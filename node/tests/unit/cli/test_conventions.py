@@ -145,5 +145,5 @@ def test_progress_bar_is_drawn_on_terminal() -> None:
 
 
 def test_command_reference_is_up_to_date() -> None:
-    """Regenerate it with `python -m raftkeeper.cli.reference > docs/reference/cli.md`."""
+    """To fix a failure, run `python -m raftkeeper.cli.reference > docs/reference/cli.md`."""
     assert (ROOT / "docs" / "reference" / "cli.md").read_text() == build_reference()

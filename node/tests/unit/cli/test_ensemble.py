@@ -64,7 +64,6 @@ async def test_status_lists_reachable_and_unreachable_endpoints(node: AdminNode)
 
 
 async def test_status_shows_the_memory_warning(node: AdminNode) -> None:
-    """The fake engine holds 90 of 100 bytes."""
     async with serving(node) as client:
         output = (await run(endpoint(client), node, "member", "status")).output
         assert f"{endpoint(client)}: memory warning: the state exceeds" in output

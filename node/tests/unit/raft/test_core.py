@@ -98,7 +98,7 @@ def test_uncached_committed_entries_are_returned_as_a_range() -> None:
 
 
 def test_bootstrap_entry_always_has_term_1() -> None:
-    """With a later term, it would appear newer than a log with committed entries."""
+    """With a later term, the bootstrap entry would make a log appear newer than one with committed entries."""
     for hard_state in HardState(0, 0), HardState(1, 2), HardState(7, 1):
         core = RaftCore(RaftConfig(1, nonce=0), InitialState(hard_state=hard_state))
         core.bootstrap(Membership.of([1, 2, 3]))
@@ -203,7 +203,7 @@ def test_check_core_detects_violation() -> None:
 
 
 def test_entry_from_earlier_term_commits_only_with_no_op() -> None:
-    """See Raft, section 5.4.2."""
+    """This is the commit rule of the Raft paper, section 5.4.2."""
     initial = InitialState(
         hard_state=HardState(1, 1),
         term_starts=((1, 1),),

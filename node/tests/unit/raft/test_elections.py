@@ -34,7 +34,7 @@ def test_leader_ignores_campaign_and_unreachable_follower() -> None:
 
 
 def test_candidate_does_not_lead_before_own_vote_is_durable() -> None:
-    """Otherwise it could crash and then vote for another member in the term that it led."""
+    """A candidate that led earlier could crash and then vote for another member in the same term."""
     scenario = ClusterScenario()
     for line in ("nodes 3", "campaign 1", "deliver", "deliver", "deliver"):
         scenario.do(line)
@@ -59,7 +59,7 @@ def test_learners_and_non_members_never_campaign() -> None:
 
 
 def test_learner_without_leader_grants_pre_vote() -> None:
-    """A membership that it has not received yet may need its vote."""
+    """The learner may already be a voter in a membership that it has not received yet."""
     core = core_of(ensemble("nodes 3 learners=4"), 4)
     core.set_election_timeout(core.config.election_ticks)
     core.step(Heartbeat(1, 4, 2, 2, 1))
@@ -159,7 +159,6 @@ def test_forced_vote_request_with_stale_log_is_rejected() -> None:
 
 
 def test_progress_of_a_large_message_counts_as_contact() -> None:
-    """This applies only between the leader and a follower."""
     scenario = ensemble()
     cores = [core_of(scenario, member) for member in (1, 2, 3)]
     for _ in range(50):

@@ -43,7 +43,6 @@ def test_log_may_overlap_snapshot() -> None:
 def test_log_inconsistent_with_snapshot_is_rejected(
     snapshot: tuple[int, int], starts: list[tuple[int, int]], last: int
 ) -> None:
-    """The cases: a gap, a term mismatch, a short log, decreasing terms, and a run past the end."""
     with pytest.raises(InvariantViolation):
         RaftLog(snapshot=snapshot, term_starts=starts, last_index=last, cache_bytes_max=9)
 

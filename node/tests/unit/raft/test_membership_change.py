@@ -35,7 +35,7 @@ def test_member_ids_are_never_reused() -> None:
 
 
 def test_new_member_id_is_confirmed_on_commit() -> None:
-    """Until then, the entry may be truncated and the ID assigned to another member."""
+    """Until the change commits, its entry may be truncated and the ID assigned to another member."""
     scenario = ensemble("nodes 3 learners=4")
     leader, follower = core_of(scenario, 1), core_of(scenario, 2)
     scenario.do("change 1 add m5")

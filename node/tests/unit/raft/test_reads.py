@@ -12,7 +12,6 @@ from raftkeeper.raft.reads import WAITING_READS_MAX
 
 
 def test_leader_bounds_the_requests_that_wait_for_a_round() -> None:
-    """A dropped request is accepted when the follower repeats it later."""
     core = core_of(ensemble(), 1)
     assert core.leader is not None
     for context in range(WAITING_READS_MAX + 1):

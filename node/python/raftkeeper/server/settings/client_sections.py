@@ -144,7 +144,7 @@ class Client(Section):
     @field_validator("memory_bytes_max")
     @classmethod
     def check_memory_bytes(cls, value: int) -> int:
-        """Reject a client budget that is too small for a few large requests."""
+        """Reject a client memory budget that is too small to hold a few large requests."""
         if 0 < value < 4 * MIB:
             raise ValueError(f"must be at least {4 * MIB}, or 0 to derive it from the memory limit")
         return value
@@ -331,7 +331,7 @@ class Auth(Section):
     @field_validator("kerberos_name_rules")
     @classmethod
     def check_name_rules(cls, value: str) -> str:
-        """Reject rules that cannot be parsed, since ignoring one would change access rights."""
+        """Reject name mapping rules that cannot be parsed, since ignoring one would change access rights."""
         parse_rules(value)
         return value
 

@@ -90,7 +90,7 @@ class Memory(Section):
 
     @model_validator(mode="after")
     def check_limit(self) -> Self:
-        """Reject a limit that an empty node would exhaust, which would block writes on all members."""
+        """Reject a memory limit that an empty node would exhaust, which would block writes on all members."""
         if 0 < self.limit_bytes < 64 * MIB:
             raise ValueError(
                 f"limit_bytes is {self.limit_bytes}: use at least {64 * MIB} (64 MiB), or 0 to detect it"
@@ -207,14 +207,14 @@ class Config(Section):
     @computed_field  # type: ignore[prop-decorator]
     @property
     def record_bytes_max(self) -> int:
-        """Maximum size of a log entry without a large write: a full batch plus the request that overflowed it."""
+        """Maximum size of a log entry that holds no large ClickHouse write: a full batch plus one more request."""
         requested = self.storage.batch_bytes_max + self.client.frame_bytes_max
         return max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
 
     @computed_field  # type: ignore[prop-decorator]
     @property
     def large_write_bytes_max(self) -> int:
-        """Maximum size of a ClickHouse write. A quarter of the segment is reserved for the rest of its entry."""
+        """Maximum size of one ClickHouse write, chosen to leave a quarter of a log segment for the rest of its entry."""
         return self.storage.segment_bytes // 4 * 3
 
     @computed_field  # type: ignore[prop-decorator]
@@ -304,7 +304,7 @@ class Config(Section):
 
     @model_validator(mode="after")
     def check_required_schemes(self) -> Self:
-        """Require that at least one of the required schemes is enabled."""
+        """Require that at least one of the authentication schemes that clients must use is enabled."""
         required, client = self.auth.required_schemes, self.client
         asks_for_certificates = client.tls_port and client.tls_client_auth != "none"
         possible = {"x509"} if asks_for_certificates else set()

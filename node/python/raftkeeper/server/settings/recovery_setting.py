@@ -12,7 +12,7 @@ EPOCH_MAX = (1 << 31) - 1
 
 @dataclass(frozen=True, slots=True)
 class RecoverySetting:
-    """A forced recovery. Data from an earlier epoch belongs to the abandoned ensemble."""
+    """A parsed `ensemble.recovery` value. Data from an earlier recovery epoch belongs to the abandoned ensemble."""
 
     epoch: int
     survivor: str

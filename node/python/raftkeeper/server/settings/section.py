@@ -50,7 +50,7 @@ _UNITS = {
     "_bytes_max": "bytes",
     "_bytes_per_s": "bytes per second",
 }
-"""Units by key suffix, named in the error for values such as `4s` or `32MiB`."""
+"""The unit that each key suffix implies. Error messages name it when a value such as `4s` includes a unit."""
 
 _INTEGER_ERRORS = {
     "int_type",

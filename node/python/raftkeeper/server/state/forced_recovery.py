@@ -201,7 +201,7 @@ def begin_successor(
 def begin_in(
     path: Path, state: CompleteState, identity: Identity, membership: Membership, term: int
 ) -> None:
-    """Run `begin_successor` in an empty directory. It must be repeated after a crash."""
+    """Do the work of `begin_successor` in an empty directory. After a crash, the caller must start over."""
     directory = DataDirectory.open(path, StorageOptions(), restoring=True)
     try:
         begin_successor(directory, state, identity, membership, term)

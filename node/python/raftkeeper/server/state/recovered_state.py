@@ -55,7 +55,10 @@ def build_core(config: RaftConfig, recovered: Recovered, path: Path) -> RaftCore
 
 
 def check_not_alone(core: RaftCore, recovered: Recovered) -> None:
-    """Raise StorageError if the log lost its tail and there is no other voter. Call it before writing to the log."""
+    """Raise StorageError if the log lost its tail and no other voter can restore it.
+
+    Call this before writing to the log.
+    """
     if recovered.lost is not None and not core.membership.voters - {core.config.member_id}:
         raise recovered.lost
 

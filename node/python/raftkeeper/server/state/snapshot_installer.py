@@ -42,7 +42,11 @@ class Step(Enum):
 
 
 class SnapshotInstaller:
-    """Fetches and installs one snapshot at a time. A fetch for the core supersedes a repair, since it also repairs."""
+    """Fetches and installs one snapshot at a time.
+
+    A fetch that the Raft core requests supersedes a fetch that repairs a diverged state, because
+    either snapshot replaces the state.
+    """
 
     def __init__(
         self,
@@ -59,7 +63,7 @@ class SnapshotInstaller:
         snapshots: Snapshots | None,
         suspend: Callable[[str], None],
     ) -> None:
-        """Create an installer that calls `suspend` with a reason to disconnect all clients."""
+        """Create an installer. It calls `suspend` with a reason when all clients must be disconnected."""
         self.diverged = ""
         """Why this member's state is known to have diverged, or '' if it is not."""
         self.on_replace: Callable[[SnapshotMeta], None] = lambda _meta: None
@@ -82,7 +86,7 @@ class SnapshotInstaller:
         self._fetching: Purpose | None = None
         self._step = Step.NONE
         self._snapshot: SnapshotMeta | None = None
-        """What the step is about. None while others are removed for one that is not wanted any more."""
+        """The snapshot that `_step` applies to, or None if there is none or it has been superseded."""
         self._restoring: Iterator[None] | None = None
 
     @property
@@ -102,7 +106,7 @@ class SnapshotInstaller:
             )
 
     def tick(self) -> None:
-        """Continue or retry the repair of a diverged state. Called on every slow tick."""
+        """Continue or retry the repair of a diverged state. Called four times a second."""
         if not self.diverged:
             return
         self._persist_marker()
@@ -197,9 +201,9 @@ class SnapshotInstaller:
             log.error("digest.marker_failed", reason=str(error), effect="retrying on the next tick")
 
     def _fetch_for_repair(self) -> None:
-        """Fetch a snapshot from the majority, preferring the leader.
+        """Fetch a snapshot from a member whose state matches the majority's, preferring the leader.
 
-        If none of it is still a member, use the leader.
+        If all of those members have since been removed, fetch from the leader.
         """
         self._retry_at_us = self._clock.now_us() + int(limits.SNAPSHOT_FETCH_RETRY_S * 1_000_000)
         core, leader = self._core, self._core.leader_id
@@ -247,7 +251,7 @@ class SnapshotInstaller:
                 self._restore(meta)
 
     def _remove_others(self, meta: SnapshotMeta) -> None:
-        """Remove all other snapshots, so that a restart cannot load the diverged state."""
+        """Remove every snapshot except `meta`, so that a restart cannot load the diverged state."""
         assert self._snapshots is not None
         self._step = Step.CLEARING
         self.on_replace(meta)  # aborts any snapshot of the diverged state in progress
@@ -327,7 +331,7 @@ class SnapshotsInThread:
     def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
-        """Remove all other snapshots in the background, then call `on_done` with the error or None."""
+        """Remove every snapshot except `meta` in the background, then call `on_done` with the error or None."""
 
         def notify(done: asyncio.Future[None]) -> None:
             if not done.cancelled():

@@ -113,7 +113,7 @@ class Snapshotter:
         return self._core.applied_index
 
     def start_for_peer(self) -> None:
-        """Start a snapshot that another member needs, unless a recent failure is still backing off."""
+        """Start a snapshot that another member needs, unless the backoff after a recent failure is still running."""
         if self._clock.now_us() >= self._not_before_us:
             self.start()
 
@@ -174,7 +174,7 @@ class Snapshotter:
         )
 
     def _purge(self) -> int:
-        """Compact the log, keeping the entries that an active follower needs unless it is too far behind."""
+        """Compact the log, but keep the entries that an active follower needs unless that follower is too far behind."""
         keep_bytes = limits.FOLLOWER_LOG_FACTOR * self._settings.every_log_bytes
         index = self._data.snapshots.purge_index(self._writer.before_tail)
         if self._writer.metrics()["log_disk_bytes"] < keep_bytes:

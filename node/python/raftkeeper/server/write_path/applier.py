@@ -37,7 +37,7 @@ class _Range:
     last: Index
     records: Iterator[LogRecord] | None = None
     unfinished: tuple[LogRecord, ...] = ()
-    """The partly applied record, if any, which is resumed first."""
+    """The record whose application is incomplete, if any. It is resumed before the rest of the range."""
 
 
 class Applier:
@@ -56,7 +56,11 @@ class Applier:
         clients: Clients,
         on_applied_later: Callable[[], None],
     ) -> None:
-        """Create an applier that reads the log with `read` and calls `on_applied_later` after each queued slice."""
+        """Create an applier.
+
+        It reads the log with `read`, and calls `on_applied_later` after each time slice of queued
+        entries.
+        """
         self.blocked = False
         self.applied_index: Index = 0
         """The index of the last entry that was applied."""

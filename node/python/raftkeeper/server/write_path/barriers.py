@@ -15,7 +15,7 @@ OnPassed = Callable[[bool], None]
 
 
 class Barriers:
-    """Tracks pending barriers. The engine's tokens are positive and increasing, and internal ones are negative."""
+    """Tracks pending read barriers by token. Client barriers have positive tokens, and internal ones negative."""
 
     def __init__(self, engine: Engine, core: RaftCore) -> None:
         self._engine = engine

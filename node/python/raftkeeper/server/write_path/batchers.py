@@ -60,7 +60,10 @@ class _Pacer:
         self._has_timer = False
 
     def should_wait(self, in_flight: int, work: int) -> bool:
-        """Return whether the next batch must wait. Call it if batches are in flight or prompt clients are missing."""
+        """Return whether the next batch must be delayed, and if so arrange a wakeup.
+
+        Call this only while batches are in flight or more client requests are expected shortly.
+        """
         if in_flight >= limits.BATCHES_IN_FLIGHT_MAX:
             return True
         if work & WANTS_PROMPT_BATCH:
@@ -103,7 +106,7 @@ class LeaderBatcher:
     ) -> None:
         self.has_followers = False
         self.pending_bytes_max = 0
-        """Limit on this node's batches in flight; 0 while they are blocked."""
+        """Maximum total size of this node's batches in flight, or 0 while no batch may be submitted."""
         self._engine = engine
         self._core = core
         self._writer = writer
@@ -143,7 +146,7 @@ class LeaderBatcher:
         return True
 
     def _release_notices_in_time(self) -> None:
-        """Send commit notices once the stream of entries pauses. Until then, appends carry the commit index."""
+        """Send the commit index to followers once proposals pause. Until then, append messages carry it."""
         wait_us = self._pacer.last_sent_us + limits.COMMIT_NOTICE_WAIT_US - self._clock.now_us()
         self._has_notice_timer = wait_us >= limits.TIMER_US_MIN
         if self._has_notice_timer:
@@ -168,7 +171,7 @@ class ForwardingBatcher:
         metrics: DriverMetrics,
     ) -> None:
         self.pending_bytes_max = 0
-        """Limit on this node's batches in flight; 0 while they are blocked."""
+        """Maximum total size of this node's batches in flight, or 0 while no batch may be submitted."""
         self._engine = engine
         self._core = core
         self._links = links
@@ -224,7 +227,7 @@ class ForwardingBatcher:
 
 
 class NoBatcher:
-    """Used while no leader is known. Requests accumulate in the engine until it applies backpressure."""
+    """The batcher used while no leader is known. Requests accumulate in the engine, which applies backpressure."""
 
     def propose(self) -> bool:
         return False

@@ -55,7 +55,7 @@ from raftkeeper.storage import Writer
 log = get_logger(__name__)
 
 WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_SASL
-"""Pending engine work other than writes."""
+"""Bit mask of the kinds of pending engine work other than writes."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -73,7 +73,7 @@ class Driver:
     clock: Clock
     runner: StepRunner
     peering: Peering
-    """Holds the batcher for the current role."""
+    """The component that tracks this member's Raft role and holds the batcher for it."""
     applier: Applier
     metrics: DriverMetrics
 
@@ -95,7 +95,7 @@ class Driver:
     take_sasl_events: Callable[[], None] | None = None
     """Handler for SASL tokens, set if SASL is enabled."""
     draining: bool = False
-    """Whether clients are being disconnected, a few per slow tick, so that they move to other members."""
+    """Whether clients are being disconnected gradually, so that they move to other members."""
     clients_left: int = 0
 
     _rejecting: str = field(default="", init=False)
@@ -158,7 +158,7 @@ class Driver:
             self.runner.schedule()
 
     def serve_engine(self) -> None:
-        """Perform the engine's pending work other than writes, then advance."""
+        """Perform the engine's pending work other than writes, then call `advance`."""
         self.check_disk_full()
         if self.engine.pending_work & WANTS_BARRIER:
             self.barriers.start_for_clients()
@@ -266,7 +266,7 @@ class Driver:
         return has_more
 
     def count_fsyncs(self) -> None:
-        """Move the writer's recent fsync durations into the metrics. Called on slow ticks and before reporting."""
+        """Move the log writer's recent fsync durations into the metrics. Called periodically and before reporting."""
         durations_us = self.writer.fsync_us()
         self.metrics.count_fsyncs(durations_us)
         self.disk_latency.record(durations_us)

@@ -24,7 +24,7 @@ RandInt = Callable[[int, int], int]
 
 
 class Capacity(NamedTuple):
-    """How much state the sender can hold, for the leader of `term`."""
+    """A follower's report to the leader of `term` of how much state it can hold in memory."""
 
     term: int
     state_bytes_max: int
@@ -36,10 +36,10 @@ class ForwardedBatch(NamedTuple):
 
     term: int
     number: int
-    """Sequence number within the follower's run. Batches arrive in order and without gaps."""
+    """Sequence number of the batch since the follower started. Batches arrive in order and without gaps."""
     data: bytes
     is_prompt: bool = False
-    """Whether its clients send their next request as soon as they get a response."""
+    """Whether the batch's clients tend to send their next request as soon as they get a response."""
 
 
 class LeaseGrant(NamedTuple):
@@ -48,7 +48,7 @@ class LeaseGrant(NamedTuple):
     data: bytes
     """Opaque payload for `Engine.renew_leases`."""
     commit_index: int
-    """The leader's commit index. Heartbeats carry it only up to the receiver's last acknowledged entry."""
+    """The leader's actual commit index. Heartbeats cap it at the receiver's last acknowledged entry."""
     log_stalled: bool
     """Whether the leader's log has stopped making progress."""
 
@@ -71,7 +71,7 @@ class Clients(Protocol):
         """The number of open connections."""
 
     def deliver(self) -> None:
-        """Send the engine's pending responses and watch events, then perform its connection actions."""
+        """Send the engine's pending responses and watch events, then perform the connection actions it requested."""
 
     def admit(self) -> None:
         """Start accepting clients."""
@@ -224,7 +224,7 @@ class PeerHandler(Protocol):
         """Handle a follower's report of session activity."""
 
     def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
-        """Handle the leader's response to this member's touches."""
+        """Handle the leader's response to this member's report of session activity."""
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
         """Record why a follower should not lead, or '' if it may."""
@@ -233,7 +233,7 @@ class PeerHandler(Protocol):
         """Record how much state a follower can hold."""
 
     def on_contact(self, member: MemberId) -> None:
-        """Handle progress of a fragmented message to or from `member`."""
+        """Record that `member` is alive because part of a large message was sent to or received from it."""
 
     def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
         """Handle a member's report of its mean fsync time."""

@@ -23,7 +23,7 @@ log = get_logger(__name__)
 
 
 class ServingGate:
-    """Opens and closes the node to clients. The driver calls `begin` after each step until the node has caught up."""
+    """Controls whether the node accepts clients. The driver calls `begin` repeatedly until the node has caught up."""
 
     def __init__(
         self,

@@ -14,7 +14,7 @@ class StepRunner:
     def __init__(self, loop: Loop, on_fatal: Callable[[BaseException], None]) -> None:
         self.stopped = False
         self.on_scheduled: Callable[[], None] = lambda: None
-        """The step that `schedule` runs."""
+        """The callback that `schedule` runs in the next loop iteration."""
         self._loop = loop
         self._on_fatal = on_fatal
         self._is_scheduled = False

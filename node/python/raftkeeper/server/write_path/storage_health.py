@@ -1,12 +1,14 @@
 """Detects a log that makes no progress, and whether the fault is this member's or shared (ADR 13).
 
-    why_not_lead   a write hangs while the others commit     leadership moves
-    stalled        an entry stays unapplied                  readiness fails
-    halted         stalled, and nothing at all is applied    a leader expires no session
-    behind         a committed entry stays unapplied         clients are disconnected too
-    why_restart    behind, one write hangs, the others work  liveness fails
+    condition      meaning                                          effect
+    why_not_lead   a write hangs while other members commit         leadership is transferred
+    stalled        an entry stays unapplied                         readiness fails
+    halted         stalled, and no entry at all is applied          the leader expires no session
+    behind         a committed entry stays unapplied                clients are disconnected too
+    why_restart    behind, a write hangs, the leader is healthy     liveness fails
 
-Durations are counted in slow ticks, so that a process that was stopped does not blame its disk.
+Durations are counted in samples rather than clock time, so that a paused process does not mistake
+the pause for a disk stall.
 """
 
 import math
@@ -23,7 +25,7 @@ log = get_logger(__name__)
 
 
 class LogPositions(Protocol):
-    """The part of `RaftCore` that is sampled."""
+    """The log indexes of `RaftCore` that `StorageHealth` samples."""
 
     persisted_index: Index
     commit_index: Index
@@ -34,7 +36,7 @@ class LogPositions(Protocol):
 
 
 class StorageHealth:
-    """Conditions of the log. Each is a human-readable reason, or '' if the condition does not hold."""
+    """Health conditions of the log. Each is a human-readable reason, or '' if the condition does not hold."""
 
     def __init__(self, settings: EnsembleSettings) -> None:
         self.stalled = ""
@@ -53,16 +55,19 @@ class StorageHealth:
         self._write_samples = 0
         self._previous_write_samples = 0
         self._outrun_samples = 0
-        """Samples of the current write at which the others had committed entries that are not durable here."""
+        """Number of samples during the current disk write in which the commit index was ahead of the durable index."""
 
     @property
     def halted(self) -> str:
-        """Why no session should expire. A log that lags but advances must still free the locks of dead clients."""
+        """Why session expiry must be suspended, or '' if the log still advances.
+
+        A log that merely lags must still expire sessions, to release the locks of dead clients.
+        """
         return self.stalled if self._samples_since_apply >= self._stall_samples else ""
 
     @property
     def why_not_lead(self) -> str:
-        """Why another member should lead. A disk that is only as slow as the others is not a reason."""
+        """Why this member should not lead, or '' if it may. A disk that is only as slow as its peers' is no reason."""
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a write to its disk is hanging"
@@ -72,7 +77,7 @@ class StorageHealth:
 
     @property
     def why_restart(self) -> str:
-        """Why this process should be restarted. A restart cannot fix a stall that the quorum shares."""
+        """Why this process should be restarted, or '' if a restart would not help, as when the whole quorum is stalled."""
         is_dead = self._write_samples >= limits.DISK_DEAD_STALLS * self._stall_samples
         if is_dead and self.behind and self._samples_since_healthy_leader < self._stall_samples:
             return (
@@ -82,7 +87,7 @@ class StorageHealth:
         return ""
 
     def on_grant(self, grant: LeaseGrant) -> None:
-        """Record what a quorum-confirmed leader reports about its log."""
+        """Record the commit index and log health that the leader reported in a lease grant."""
         self._leader_commit = max(self._leader_commit, grant.commit_index)
         self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
 

@@ -17,7 +17,7 @@ from ..run import Run
 
 COLLECT_DEADLINE_S = 10.0
 TTL_MS = 2_000
-"""Long enough to inspect the znode before it expires, even on a busy machine."""
+"""The TTL of test znodes. It leaves time to inspect them before they expire, even on a busy machine."""
 
 TTL_MAX_MS = 0xFF_FFFF_FFFF
 

@@ -8,7 +8,7 @@ from ..run import Run
 EXPIRY_DEADLINE_S = 15.0
 
 SHORT_TIMEOUT_MS = 2_000
-"""Long enough to set a watch before the session expires, even on a busy machine."""
+"""A session timeout that leaves time to set a watch before the session expires, even on a busy machine."""
 
 
 def scenario(run: Run) -> None:

@@ -35,7 +35,7 @@ GOLDEN_SEED = 1
 GOLDEN_STEPS = 300
 
 BURST_STEPS = 12
-"""Small enough that a reader can match the responses to the requests."""
+"""The number of pipelined requests per burst, kept small so that the transcript stays readable."""
 
 TTL_MS = 3_600_000
 

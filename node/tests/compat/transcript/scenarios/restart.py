@@ -6,7 +6,7 @@ from ..api import EPHEMERAL, SEQUENTIAL, create_op, set_data_op
 from ..run import Run
 
 ABANDONED_TIMEOUT_MS = 8_000
-"""Longer than a restart plus a few requests, even for a JVM on a busy machine."""
+"""A session timeout that outlasts a restart plus a few requests, even for a JVM on a busy machine."""
 
 EXPIRY_DEADLINE_S = 25.0
 

@@ -46,7 +46,7 @@ def scenario(run: Run) -> None:
 
 
 def _remaining_watches(run: Run, a: ApiClient) -> None:
-    """A removed watch does not fire, and the others still do."""
+    """A removed watch does not fire, but the remaining watches do."""
     w = run.client("w")
     w.get_data("/wr", watch=True)
     w.get_children("/wr", watch=True)

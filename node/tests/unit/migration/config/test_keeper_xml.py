@@ -202,7 +202,6 @@ def test_invalid_or_unsupported_file_is_rejected(
 def test_allow_list_overrides_white_list(
     file: Path, capsys: pytest.CaptureFixture[str], words: list[str]
 ) -> None:
-    """An empty list allows no command."""
     lists = (
         f"<four_letter_word_allow_list>{','.join(words)}</four_letter_word_allow_list>"
         "<four_letter_word_white_list>*</four_letter_word_white_list>"
@@ -235,7 +234,7 @@ def test_raftkeeper_2_translation_matches_its_actual_behavior(
 def test_untranslatable_keeper_security_setting_is_an_error(
     file: Path, capsys: pytest.CaptureFixture[str], tag: str, value: str, source: str
 ) -> None:
-    """Dropping a connection password would admit every client."""
+    """Silently dropping a setting such as a connection password would admit every client."""
     element = {"xml": f"<{tag}>{value}</{tag}>", "from_env": f'<{tag} from_env="NOT_SET"/>'}
     file.write_text(CLICKHOUSE.replace("<tcp_port>", f"{element.get(source, '')}<tcp_port>"))
     if source == "yaml":

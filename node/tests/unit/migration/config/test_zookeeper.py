@@ -376,7 +376,7 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
 def test_translation_follows_the_effect_of_a_setting(
     server: ServerFiles, lines: str, script: str, setting: str, expected: object
 ) -> None:
-    """ZooKeeper ignores misplaced settings, and each boolean has its own spelling."""
+    """ZooKeeper ignores misplaced settings, and accepts different spellings for different boolean settings."""
     (server.directory / "zookeeper-env.sh").write_text(script)
     assert server.translate("\n".join(lines.split())).values.get(setting) == expected
 
@@ -393,7 +393,7 @@ def test_wildcard_enables_only_commands_that_zookeeper_has(server: ServerFiles) 
 def test_sasl_user_named_super_is_reported(
     server: ServerFiles, user: str, *, is_reported: bool
 ) -> None:
-    """The user is not made a superuser automatically, which would grant more access than ZooKeeper did."""
+    """Making that user a superuser automatically would grant more access than ZooKeeper did."""
     jaas = server.directory / "jaas.conf"
     jaas.write_text(f'Server {{ x.DigestLoginModule required {user} user_kafka="b"; }};')
     (server.directory / "java.env").write_text(f"JVMFLAGS=-Djava.security.auth.login.config={jaas}")
@@ -403,7 +403,7 @@ def test_sasl_user_named_super_is_reported(
 
 
 def test_relative_certificate_path_is_reported(server: ServerFiles) -> None:
-    """The service has a different working directory."""
+    """A relative path would break, because RaftKeeper runs in a different working directory."""
     result = server.translate("secureClientPort=2281\nssl.keyStore.location=conf/node.pem")
     assert "make client.tls_certificate an absolute path" in result.comment
 
@@ -428,7 +428,6 @@ def test_relative_certificate_path_is_reported(server: ServerFiles) -> None:
 def test_untranslatable_security_setting_is_an_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], lines: str
 ) -> None:
-    """The error names the setting, and no configuration is printed."""
     file = tmp_path / "zoo.cfg"
     file.write_text("\n".join(["clientPort=2181", *lines.split()]))
     assert main(["config", "translate", str(file)]) == 2
@@ -463,7 +462,7 @@ def test_jaas_file_without_server_section_leaves_sasl_off(
 def test_security_setting_with_unknown_effect_is_an_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], script: str, setting: str
 ) -> None:
-    """The effect depends on a custom login module, or on the environment of the start script."""
+    """The effect of these settings depends on a custom login module or on the start script's environment."""
     (tmp_path / "jaas.conf").write_text("Server { example.LdapModule required; };")
     (tmp_path / "java.env").write_text(script)
     (tmp_path / "zoo.cfg").write_text("clientPort=2181")

@@ -29,7 +29,7 @@ def properties(script: str) -> dict[str, str | None]:
     ],
 )
 def test_properties_match_the_shell(script: str) -> None:
-    """Bash expands the variables in the order that zkServer.sh uses."""
+    """The reference values come from Bash, which expands the variables in the order that zkServer.sh uses."""
     command = f"{script}\nprintf '%s\\n' $SERVER_JVMFLAGS $JVMFLAGS"
     flags = subprocess.check_output(["bash", "-fc", command], env={}, text=True, timeout=60).split()
     expected = dict(flag[2:].partition("=")[::2] for flag in flags if flag.startswith("-D"))
@@ -50,10 +50,10 @@ def test_properties_match_the_shell(script: str) -> None:
     ],
 )
 def test_property_that_depends_on_the_environment_is_unknown(script: str) -> None:
-    """The scripts are not executed, so neither value may be assumed."""
+    """The translator does not execute the scripts, so it must not guess a value."""
     assert properties(script) == {"a": None}
 
 
 def test_pasted_flags_are_accepted() -> None:
-    """Operators copy the flags of a service file into java.env."""
+    """This is needed because operators copy Java flags from a service file into java.env."""
     assert properties("JVMFLAGS=-Da=1\n-Db=2 -Dc=3") == {"a": "1", "b": "2", "c": "3"}

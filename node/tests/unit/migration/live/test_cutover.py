@@ -27,7 +27,7 @@ from raftkeeper.migration.live.tree_copy import TreeCopy
 async def test_source_shutdown_after_cutover_does_not_suggest_resume(
     source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Resuming would delete what the target's clients have written since."""
+    """Resuming would delete what clients have written to the target since the cutover."""
     monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 0.1)
     messages = []
 

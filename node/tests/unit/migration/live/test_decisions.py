@@ -97,7 +97,6 @@ def test_ledger_digests_track_updates_and_deletions() -> None:
 
 
 async def test_failed_walk_retrieves_all_task_exceptions() -> None:
-    """A lost connection fails all chunks in flight."""
     unhandled: list[object] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, error: unhandled.append(error))
     walk = Walk("/")

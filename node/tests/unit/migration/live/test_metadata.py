@@ -142,7 +142,7 @@ async def test_migration_resumes_after_any_request(source: FakeServer) -> None:
 async def test_delayed_import_of_an_earlier_connection_is_rejected(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """Such a request may have been queued on a partitioned follower."""
+    """The delayed import may have been queued on a partitioned follower."""
     requests = record_requests(target)
     assert (await migrate(source, target)).is_done
     delayed = [request for request in requests if wire.buffer(b"/a") in request]
@@ -166,7 +166,7 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
 
 
 async def test_value_near_request_size_limit_is_copied() -> None:
-    """An import record is larger than the setData request that wrote the value."""
+    """This is an edge case because an import record is larger than the setData request that wrote the value."""
     source, target = EngineClient(bootstrapped_engine()), superuser(bootstrapped_engine())
     limit = 1000
     for length in range(limit - 130, limit):

@@ -81,7 +81,6 @@ async def test_report_counts_descendants_of_a_rejected_znode(
 async def test_source_without_the_zookeeper_znode_is_migrated(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """ClickHouse Keeper has no /zookeeper. User data under the target's /zookeeper is deleted only with --resume."""
     listing, names = wire.read_request(wire.GET_CHILDREN, "/"), (1).to_bytes(4) + wire.buffer(b"a")
     source.call = lambda request: (
         Reply(wire.OK, names) if request == listing else source.client.call(request)
@@ -108,7 +107,7 @@ async def test_raftkeeper_member_that_may_have_clients_is_not_read(
     addresses: int,
     dry_run: bool,
 ) -> None:
-    """A single getACL would put its zxid ahead of the other members."""
+    """On RaftKeeper 2.x, a single getACL would put that member's zxid ahead of the other members."""
     imitate_raftkeeper(source, mode, clients)
     requests = record_requests(source)
     plan = Plan(
@@ -131,7 +130,7 @@ async def test_raftkeeper_name_must_resolve_to_one_member(
     second: str,
     is_one_host: bool,
 ) -> None:
-    """Further sessions could otherwise reach members that have clients."""
+    """If the name resolved to several members, additional sessions could reach members that have clients."""
     imitate_raftkeeper(source, "follower", 0)
     ((host, port),), resolve = source.server.endpoints(), socket.getaddrinfo
     monkeypatch.setattr(
@@ -154,7 +153,7 @@ async def test_raftkeeper_name_must_resolve_to_one_member(
 async def test_raftkeeper_member_is_read_if_harmless_or_forced(
     source: FakeServer, target: FakeServer, *, mode: str, clients: int, checks: bool
 ) -> None:
-    """The clients of a standalone server have no other member to fail over to."""
+    """Reading a standalone server is harmless, because its clients have no other member to fail over to."""
     imitate_raftkeeper(source, mode, clients)
     plan = Plan(source.server, target.server, cut_over=True, verify_source=checks)
     assert (await Migration(plan, print).run()).is_done

@@ -133,7 +133,7 @@ def test_log_without_its_snapshot_is_rejected(tmp_path: Path) -> None:
 
 
 def test_log_must_reach_index_of_corrupt_snapshot(tmp_path: Path) -> None:
-    """Otherwise an older state would be mistaken for the latest."""
+    """If the log ended earlier, an older state would be mistaken for the latest."""
     write_clickhouse(tmp_path)
     (tmp_path / f"snapshot_{INDEX + 3}.bin.zstd").write_bytes(b"corrupt")
     convert(tmp_path)
@@ -181,7 +181,7 @@ def test_orphan_znode_is_rejected(tmp_path: Path) -> None:
 
 
 def test_entries_after_recorded_commit_index_are_reported(tmp_path: Path) -> None:
-    """The commit index file has no checksum and can lag behind acknowledged writes."""
+    """These entries may be committed, because the commit index file can lag behind acknowledged writes."""
     write_raftkeeper(tmp_path)
     (tmp_path / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
     warnings = detect_source(tmp_path).load(lambda _: None, verify_digest=True).warnings

@@ -42,7 +42,7 @@ def check_selection(
 
 
 def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
-    """Write the files of a member whose writes were all in epoch 1."""
+    """Write the files of a ZooKeeper member whose writes were all in epoch 1."""
     directory.mkdir(parents=True, exist_ok=True)
     server = Server(zxid=EPOCH)
     (directory / "snapshot.0").write_bytes(snapshot(server.tree.items(), {}, server.acls))
@@ -57,7 +57,7 @@ def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
 def test_raftkeeper_member_is_selected_by_index_not_zxid(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Reads have advanced the zxid of the stale member."""
+    """In RaftKeeper 2.x reads consume zxids, so the stale member here has the higher zxid."""
     stale, recent = members
     write_raftkeeper(stale, zxid=ZXID + 500)
     (stale / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
@@ -90,7 +90,7 @@ def test_zookeeper_member_is_selected_by_epoch_then_zxid(
 def test_corrupt_member_is_not_ignored(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The corrupt member may be the most recent one."""
+    """The corrupt member cannot be skipped, because it may have the most recent data."""
     for member in members:
         write_zookeeper(member, 3, 1)
     (members[1] / "log.100000001").write_bytes(b"corrupt" * 9)
@@ -105,7 +105,7 @@ def test_corrupt_member_is_not_ignored(
 def test_member_without_writes_since_synchronization_converts(
     tmp_path: Path, zxid: int, epoch: int, *, has_log: bool
 ) -> None:
-    """Neither an election nor a snapshot from the leader is logged."""
+    """ZooKeeper logs neither an election nor a snapshot received from the leader, so this member's log has no sign of them."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, epoch)
     file = directory / f"snapshot.{zxid:x}"
@@ -142,7 +142,7 @@ def test_omitted_log_directory_is_an_error(
 
 
 def test_old_member_without_a_log_is_an_error(tmp_path: Path) -> None:
-    """Only the age of its first snapshot distinguishes a restarted member with a dataLogDir from a new one."""
+    """A member whose log is in a separate dataLogDir differs from a new member only by the age of its first snapshot."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)
     (directory / "log.100000001").unlink()

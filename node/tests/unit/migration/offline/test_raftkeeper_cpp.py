@@ -151,7 +151,6 @@ def test_log_missing_committed_entry_is_rejected(tmp_path: Path) -> None:
 
 
 def test_corrupt_log_is_rejected(tmp_path: Path) -> None:
-    """The checksum does not cover the term, so corruption there goes unnoticed."""
     file, rng = tmp_path / "log_1_open_20260102030405", random.Random(3)
     original = writer.LOG_HEAD + entry(1) + entry(2) + entry(3)
     for _ in range(200):
