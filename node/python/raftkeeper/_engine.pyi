@@ -691,8 +691,8 @@ class ClientServer:
             plain_fd: The plaintext listening socket. The server takes ownership.
             tls_fd: The TLS listening socket. The server takes ownership.
             tls: The configuration for connections on `tls_fd`.
-            work_fd: An eventfd, signaled when `Engine.pending_work` gains a bit.
-            notice_fd: An eventfd, signaled when there are notices or the last client disconnects.
+            work_fd: An eventfd or pipe, signaled when `Engine.pending_work` gains a bit.
+            notice_fd: An eventfd or pipe, signaled when there are notices or the last client disconnects.
             now_us: The current time on the clock that is passed to `Engine`.
             connections_max: Maximum number of connections.
             connections_per_address_max: Maximum number of connections from one address.
@@ -893,7 +893,7 @@ def scan_block(
 class DiskThread:
     """The thread that writes and fsyncs the log. It runs jobs in order, without the GIL.
 
-    It signals the eventfd `notify_fd` after each job. After one job fails, all later jobs fail too.
+    It signals `notify_fd`, an eventfd or pipe, after each job. After one job fails, all later jobs fail too.
     """
 
     def __new__(cls, notify_fd: int) -> Self: ...
@@ -917,10 +917,10 @@ class DiskThread:
         """Finish the queued jobs and join the thread."""
 
 @final
-class EventFdWakeup:
-    """Wakes the event loop through a non-blocking eventfd. The caller owns the descriptor."""
+class FdWakeup:
+    """Wakes the event loop through a non-blocking eventfd or pipe. The caller owns the descriptors."""
 
-    def __new__(cls, fd: int) -> Self: ...
+    def __new__(cls, read_fd: int, write_fd: int) -> Self: ...
     def notify(self) -> None: ...
     def drain(self) -> None: ...
 

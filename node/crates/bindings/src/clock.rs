@@ -5,11 +5,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use pyo3::prelude::*;
 
+/// The clock behind both `Instant` and Python's `time.monotonic`. The I/O threads extrapolate from it with `Instant`.
+#[cfg(target_vendor = "apple")]
+const MONOTONIC: libc::clockid_t = libc::CLOCK_UPTIME_RAW;
+#[cfg(not(target_vendor = "apple"))]
+const MONOTONIC: libc::clockid_t = libc::CLOCK_MONOTONIC;
+
 #[pyfunction]
 pub fn monotonic_us() -> i64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: `time` outlives the call. `CLOCK_MONOTONIC` is always available on Linux.
-    unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
+    // SAFETY: `time` outlives the call, and the clock is always available.
+    unsafe { libc::clock_gettime(MONOTONIC, &raw mut time) };
     time.tv_sec * 1_000_000 + time.tv_nsec / 1000
 }
 

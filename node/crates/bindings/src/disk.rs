@@ -21,6 +21,7 @@ const DURATIONS_MAX: usize = 4096;
 
 /// Requested scheduler time slice. The thread runs for tens of microseconds at a time, and a short slice gets it
 /// scheduled sooner on a busy CPU without increasing its share.
+#[cfg(target_os = "linux")]
 const SLICE_NS: u64 = 100_000;
 
 #[derive(Default)]
@@ -118,6 +119,7 @@ impl DiskThread {
 }
 
 fn run(shared: &Shared, notify_fd: RawFd) {
+    #[cfg(target_os = "linux")]
     request_time_slice(SLICE_NS);
     while let Some(job) = next_job(shared) {
         let outcome = write_and_sync(&job);
@@ -146,6 +148,7 @@ fn run(shared: &Shared, notify_fd: RawFd) {
 
 /// Requests a time slice for the calling thread. Has no effect before Linux 6.12, or under a scheduling policy other
 /// than `SCHED_OTHER`.
+#[cfg(target_os = "linux")]
 fn request_time_slice(slice_ns: u64) {
     // SAFETY: the calls only affect this thread's scheduling. `attributes` outlives them and has the correct `size`.
     unsafe {
@@ -198,30 +201,38 @@ fn write(write: &Write) -> Result<ManuallyDrop<File>> {
     Ok(file)
 }
 
-/// A non-blocking eventfd, owned and polled by the driver.
+/// Wakes the event loop through a non-blocking eventfd or pipe. The caller owns the descriptors.
 #[pyclass(frozen, module = "raftkeeper._engine")]
-pub struct EventFdWakeup(RawFd);
+pub struct FdWakeup {
+    read_fd: RawFd,
+    write_fd: RawFd,
+}
 
 #[pymethods]
-impl EventFdWakeup {
+impl FdWakeup {
     #[new]
-    const fn new(fd: RawFd) -> Self {
-        Self(fd)
+    const fn new(read_fd: RawFd, write_fd: RawFd) -> Self {
+        Self { read_fd, write_fd }
     }
 
     fn notify(&self) {
-        notify(self.0);
+        notify(self.write_fd);
     }
 
-    /// Resets the counter. The read fails only if the counter is already zero.
+    /// Discards the pending wakeups. An eventfd takes one read, which fails only if none is pending.
     fn drain(&self) {
-        let mut count = 0;
-        // SAFETY: `count` is eight bytes and outlives the call.
-        unsafe { libc::eventfd_read(self.0, &raw mut count) };
+        let mut buffer = [0u8; 256];
+        loop {
+            // SAFETY: `buffer` has the given length and outlives the call.
+            let count = unsafe { libc::read(self.read_fd, buffer.as_mut_ptr().cast(), buffer.len()) };
+            if count < buffer.len() as isize {
+                return;
+            }
+        }
     }
 }
 
-/// Signals an eventfd. The write fails only if the counter is saturated, in which case a wakeup is already pending.
+/// Signals an eventfd or pipe. The write fails only if it is full, in which case a wakeup is already pending.
 pub fn notify(fd: RawFd) {
     let one = 1u64.to_ne_bytes();
     // SAFETY: `one` is eight bytes and outlives the call.

@@ -31,7 +31,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<clients::ClientServer>()?;
     module.add_class::<clients::TlsConfig>()?;
     module.add_class::<disk::DiskThread>()?;
-    module.add_class::<disk::EventFdWakeup>()?;
+    module.add_class::<disk::FdWakeup>()?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<histogram::Histogram>()?;
     module.add_class::<log_writer::LogWriter>()?;

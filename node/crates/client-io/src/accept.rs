@@ -14,7 +14,7 @@ use mio::{Interest, Registry, Token};
 use socket2::SockRef;
 
 use crate::connection_limits::Admitted;
-use crate::limits::{ACCEPT_RETRY, ACCEPTS_MAX, KERNEL_UNSENT_BYTES};
+use crate::limits::{ACCEPT_RETRY, ACCEPTS_MAX};
 use crate::notices::Notice;
 use crate::routed::Mail;
 use crate::server::Common;
@@ -133,7 +133,8 @@ fn admit(
     let options = SockRef::from(&socket);
     // These options only improve latency, so errors are ignored.
     let _ = options.set_tcp_nodelay(true);
-    let _ = options.set_tcp_notsent_lowat(KERNEL_UNSENT_BYTES);
+    #[cfg(target_os = "linux")]
+    let _ = options.set_tcp_notsent_lowat(crate::limits::KERNEL_UNSENT_BYTES);
     if is_tls {
         common.metrics.handshakes.fetch_add(1, Relaxed);
     }

@@ -128,7 +128,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
     connections = parts.clients.metrics()
     return {
         "uptime": view.uptime_ms,
-        "open_file_descriptor_count": open_files(),
+        **read_proc_metrics(),
         "max_file_descriptor_count": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
         "outstanding_tls_handshake": connections["handshakes"],
         "unsuccessful_handshake": connections["handshakes_failed"],
@@ -141,7 +141,6 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "process_cpu_seconds_total": process_time(),
         "process_start_time_seconds": view.started_ms / 1000,
         "snapshot_error_count": snapshots.failed,
-        "resident_memory_bytes": resident_bytes(),
         "log_stalled": int(bool(parts.driver.storage_health.stalled)),
         "memory_limit_bytes": view.memory.limit.limit_bytes,
         "memory_used_bytes": view.memory.used_bytes,
@@ -232,6 +231,14 @@ def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
         for member in parts.driver.members()
         if member.match_index is not None and member.id != parts.core.config.member_id
     ]
+
+
+def read_proc_metrics() -> dict[str, int]:
+    """Return the metrics that come from /proc, or none on a system without it."""
+    try:
+        return {"open_file_descriptor_count": open_files(), "resident_memory_bytes": resident_bytes()}
+    except FileNotFoundError:
+        return {}
 
 
 def open_files() -> int:

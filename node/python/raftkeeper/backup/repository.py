@@ -25,6 +25,7 @@ from typing import Any, BinaryIO, Protocol
 from urllib.parse import unquote, urlsplit
 
 from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
+from raftkeeper.storage.files import sync_to_disk
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
 
@@ -256,7 +257,7 @@ class DirectoryRepository:
             with temporary.open("wb") as copy:
                 shutil.copyfileobj(source, copy, COPY_BUFFER_BYTES)
                 copy.flush()
-                os.fsync(copy.fileno())
+                sync_to_disk(copy.fileno())
             temporary.replace(path)
         except OSError:
             temporary.unlink(missing_ok=True)  # free the space for the next attempt
@@ -266,7 +267,7 @@ class DirectoryRepository:
     def _sync_directory(self) -> None:
         fd = os.open(self._directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            os.fsync(fd)
+            sync_to_disk(fd)
         finally:
             os.close(fd)
 

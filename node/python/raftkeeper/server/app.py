@@ -7,7 +7,6 @@ before anything is modified.
 
 import asyncio
 import gc
-import os
 import socket
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -48,6 +47,7 @@ from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, StorageError, Writer
+from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
@@ -121,7 +121,7 @@ class Node:
         self._clock = SystemClock()
         self._view = NodeView(config, self._clock)
         self._fatal: BaseException | None = None
-        self._notify_fd = -1
+        self._wakeups = CLOSED
         self._mechanisms = open_mechanisms(config.auth)
         self._authenticator: SaslAuthenticator | None = None
 
@@ -213,8 +213,8 @@ class Node:
         transport: PeerTransport | None,
     ) -> NodeParts:
         self._view.member_id = data.identity.member_id
-        self._notify_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        writer = directory.start_writer(self._notify_fd)
+        self._wakeups = WakeupChannel.open()
+        writer = directory.start_writer(self._wakeups)
         driver = self._make_driver(directory, data, writer, clients, stop=stop, transport=transport)
         driver.installer.load_faults(directory)
         if self._surfaces.reconfig is not None:
@@ -287,8 +287,8 @@ class Node:
 
         def on_fatal(error: BaseException) -> None:
             self._fatal = error
-            # A driver that has stopped does not drain the eventfd, so the loop would spin.
-            asyncio.get_running_loop().remove_reader(self._notify_fd)
+            # A driver that has stopped does not drain its wakeups, so the loop would spin.
+            asyncio.get_running_loop().remove_reader(self._wakeups.read_fd)
             stop.request("failure")
 
         return build_driver(
@@ -317,7 +317,7 @@ class Node:
     async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
         """Replay the log and start accepting clients. Return False if stopped before that."""
         asyncio.get_running_loop().add_reader(
-            self._notify_fd, parts.driver.runner.guarded, parts.driver.on_wake
+            self._wakeups.read_fd, parts.driver.runner.guarded, parts.driver.on_wake
         )
         Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
@@ -333,7 +333,7 @@ class Node:
             parts.engine,
             self._surfaces.commands(self._view),
             connections_max=connections_max,
-            work_fd=self._notify_fd,
+            work_fd=self._wakeups.write_fd,
         )
         self._view.state = "serving"
         self._view.serving_us = self._clock.now_us()
@@ -411,7 +411,7 @@ class Node:
                 failure = mark_data_corrupt(parts.data, failure)
         await parts.snapshotter.close()
         parts.driver.runner.stop()
-        asyncio.get_running_loop().remove_reader(self._notify_fd)
+        asyncio.get_running_loop().remove_reader(self._wakeups.read_fd)
         try:
             parts.writer.close()
         except StorageError as error:

@@ -5,7 +5,6 @@ driver for writes, and this module for four-letter commands and log messages.
 """
 
 import asyncio
-import os
 import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -20,6 +19,7 @@ from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
 from raftkeeper.server.tls import ClientTls
+from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
@@ -64,7 +64,7 @@ class Clients:
         """The plaintext and TLS sockets, until `serve` hands them to the I/O threads."""
         self._server: ClientServer | None = None
         self._admits = False
-        self._notice_fd = -1
+        self._notices = CLOSED
         self._woken = asyncio.Event()
         self._in_progress: dict[int, _Command] = {}
         try:
@@ -90,12 +90,12 @@ class Clients:
             engine: The engine that handles requests.
             commands: The four-letter commands.
             connections_max: The connection limit.
-            work_fd: The eventfd that wakes the driver.
+            work_fd: The descriptor that wakes the driver.
         """
         client = self._config.client
         self._commands = commands
-        self._notice_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        asyncio.get_running_loop().add_reader(self._notice_fd, self._on_notices)
+        self._notices = WakeupChannel.open()
+        asyncio.get_running_loop().add_reader(self._notices.read_fd, self._on_notices)
         plain_fd, tls_fd = (self._detach(slot) for slot in range(2))
         self._server = ClientServer(
             engine,
@@ -103,7 +103,7 @@ class Clients:
             tls_fd=tls_fd,
             tls=self._tls_config,
             work_fd=work_fd,
-            notice_fd=self._notice_fd,
+            notice_fd=self._notices.write_fd,
             now_us=self._clock.now_us(),
             connections_max=connections_max,
             connections_per_address_max=client.connections_per_address_max,
@@ -176,8 +176,8 @@ class Clients:
         """Stop the I/O threads and close the ports."""
         if self._server is not None:
             self._server.stop()
-            asyncio.get_running_loop().remove_reader(self._notice_fd)
-            os.close(self._notice_fd)
+            asyncio.get_running_loop().remove_reader(self._notices.read_fd)
+            self._notices.close()
             self._server, self.deliver = None, _deliver_nothing
         self._close_sockets()
 
@@ -197,7 +197,7 @@ class Clients:
     # ---- notices from the I/O threads ----
 
     def _on_notices(self) -> None:
-        os.eventfd_read(self._notice_fd)
+        self._notices.wakeup().drain()
         self._woken.set()
         if self._server is None:
             return

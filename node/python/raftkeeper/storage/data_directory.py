@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 
-from raftkeeper._engine import DiskThread, EventFdWakeup
+from raftkeeper._engine import DiskThread
 from raftkeeper.storage.data_faults import DataFault, read_fault, remove_fault, write_fault
 from raftkeeper.storage.directory_swap import DirectorySwap, finish_swap
 from raftkeeper.storage.files import Files, RealFiles, translate_os_errors
@@ -31,6 +31,7 @@ from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import StorageOptions
+from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Disk, Wakeup, Writer
 
@@ -223,7 +224,7 @@ class DataDirectory:
 
     def start_writer(
         self,
-        notify_fd: int = -1,
+        channel: WakeupChannel = CLOSED,
         *,
         wakeup: Wakeup | None = None,
         disk: Disk | None = None,
@@ -232,8 +233,8 @@ class DataDirectory:
         """Start the log writer. Call this once, after `recover`. If `Recovered.lost` is set, this accepts the loss.
 
         Args:
-            notify_fd: The eventfd through which background threads wake the event loop.
-            wakeup: Replaces the eventfd in tests.
+            channel: The channel through which background threads wake the event loop.
+            wakeup: Replaces the channel in tests.
             disk: Replaces the disk thread in tests.
             executor: Replaces the thread that creates and removes segments in tests.
 
@@ -256,9 +257,9 @@ class DataDirectory:
             log=recovered.log,
             hard_state=recovered.hard_state_file,
             allocator=self._allocator(),
-            disk=disk or DiskThread(notify_fd),
+            disk=disk or DiskThread(channel.write_fd),
             executor=executor or ThreadPoolExecutor(1, thread_name_prefix="raftkeeper-files"),
-            wakeup=wakeup or EventFdWakeup(notify_fd),
+            wakeup=wakeup or channel.wakeup(),
         )
         if recovered.restart is not None:
             writer.write(0, None, [], restart=recovered.restart)

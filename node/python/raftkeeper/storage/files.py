@@ -17,6 +17,19 @@ from raftkeeper.storage.storage_errors import StorageError, StorageFull
 
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})
 NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
+ZERO_FILL_BYTES = 1024 * 1024
+
+
+def sync_to_disk(fd: int) -> None:
+    """Make a file or directory durable. On macOS, `fsync` alone does not flush the drive's cache."""
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        try:
+            fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
+            return
+        except OSError as error:
+            if error.errno != errno.ENOTSUP:  # as on network file systems
+                raise
+    os.fsync(fd)
 
 
 def is_shortage(error: BaseException | None) -> TypeGuard[OSError]:
@@ -110,15 +123,19 @@ class RealFiles:
             offset += written
 
     def preallocate(self, fd: int, length: int) -> None:
-        os.posix_fallocate(fd, 0, length)
+        if hasattr(os, "posix_fallocate"):
+            os.posix_fallocate(fd, 0, length)
+            return
+        for offset in range(self.size(fd), length, ZERO_FILL_BYTES):
+            self.write(fd, bytes(min(ZERO_FILL_BYTES, length - offset)), offset)
 
     def sync(self, fd: int) -> None:
-        os.fsync(fd)
+        sync_to_disk(fd)
 
     def sync_directory(self, directory: Path) -> None:
         fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(fd)
+            sync_to_disk(fd)
         finally:
             os.close(fd)
 

@@ -4,7 +4,7 @@ The hot path is in Rust: `crates/engine/src/wal/writer.rs` batches records into 
 `node/crates/bindings/src/log_writer.rs` exposes `write` and `poll`. This module creates and removes
 segments and handles
 failures. It runs on the event loop and never blocks; the disk and files threads wake the loop
-through an eventfd.
+through a `WakeupChannel`.
 
 A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in
 advance, so if that
@@ -35,7 +35,7 @@ _STOP = "The node is stopping because the state on disk is unknown. Check the di
 
 
 class Wakeup(Protocol):
-    """Wakes the event loop from another thread. Implemented by the engine's `EventFdWakeup`."""
+    """Wakes the event loop from another thread. Implemented by the engine's `FdWakeup`."""
 
     def notify(self) -> None: ...
     def drain(self) -> None: ...

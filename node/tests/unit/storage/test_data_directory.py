@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.storage import DataDirectory, Identity, SnapshotMeta, StorageError, StorageOptions
+from raftkeeper.storage.wakeup import WakeupChannel
 
 IDENTITY = Identity(b"cluster-of-tests", 1, b"first-life-of-it")
 OPTIONS = StorageOptions(segment_bytes=64 * 1024, record_bytes_max=16 * 1024)
@@ -20,7 +21,7 @@ def write_something(path: Path) -> None:
         data.create(IDENTITY)
     data.recover()
     fd = os.eventfd(0, os.EFD_CLOEXEC)
-    writer = data.start_writer(fd)
+    writer = data.start_writer(WakeupChannel(fd, fd))
     writer.write(1, (1, 1), [(1, 1, 3, b"config"), (2, 1, 2, b"a"), (3, 1, 2, b"b")])
     writer.close()
     job = data.snapshots.begin(SnapshotMeta(2, 1, 5, b"config", IDENTITY.cluster_id))
@@ -91,7 +92,7 @@ def test_purged_log_without_snapshot_fails_startup(tmp_path: Path) -> None:
     data.create(IDENTITY)
     data.recover()
     fd = os.eventfd(0, os.EFD_CLOEXEC)
-    writer = data.start_writer(fd)
+    writer = data.start_writer(WakeupChannel(fd, fd))
     for index in range(1, 20):
         writer.write(index, (1, 1) if index == 1 else None, [(index, 1, 2, bytes(8000))])
     while not writer.idle:
@@ -117,7 +118,7 @@ def test_out_of_order_calls_are_rejected(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="belongs to"):
         data.create(IDENTITY)
     with pytest.raises(ValueError, match="exactly once after recover"):
-        data.start_writer(0)
+        data.start_writer()
     data.close()
 
 

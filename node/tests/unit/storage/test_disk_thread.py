@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper._engine import DiskThread, EventFdWakeup
+from raftkeeper._engine import DiskThread, FdWakeup
+from raftkeeper.storage.wakeup import WakeupChannel
 
 SCHED_GETATTR = {"x86_64": 315, "aarch64": 275}.get(os.uname().machine, 0)
 KERNEL = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
@@ -25,7 +26,7 @@ def notify_fd() -> Iterator[int]:
 
 def wait_for(thread: DiskThread, notify_fd: int, job: int) -> tuple[int, str, int]:
     """Wait until the job is done or the thread has failed."""
-    wakeup = EventFdWakeup(notify_fd)
+    wakeup = FdWakeup(notify_fd, notify_fd)
     while True:
         done = thread.done()
         if done[0] >= job or done[1]:
@@ -86,13 +87,21 @@ def test_invalid_descriptor_fails_with_ebadf(notify_fd: int) -> None:
     thread.close()
 
 
-def test_draining_an_empty_eventfd_does_not_block(notify_fd: int) -> None:
-    wakeup = EventFdWakeup(notify_fd)
+@pytest.mark.parametrize("has_eventfd", [True, False])
+def test_wakeups_never_block_and_one_drain_discards_all(
+    monkeypatch: pytest.MonkeyPatch, has_eventfd: bool
+) -> None:
+    if not has_eventfd:
+        monkeypatch.delattr(os, "eventfd")
+    channel = WakeupChannel.open()
+    wakeup = channel.wakeup()
     wakeup.drain()
-    wakeup.notify()
-    assert select.select([notify_fd], [], [], 0)[0]
+    for _ in range(10_000):  # more than a pipe holds
+        wakeup.notify()
+    assert select.select([channel.read_fd], [], [], 0)[0]
     wakeup.drain()
-    assert not select.select([notify_fd], [], [], 0)[0]
+    assert not select.select([channel.read_fd], [], [], 0)[0]
+    channel.close()
 
 
 @pytest.mark.skipif(

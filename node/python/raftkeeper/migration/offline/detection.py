@@ -2,6 +2,7 @@
 
 import glob
 import os
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -80,6 +81,13 @@ def check_stopped(source: Source) -> None:
 
     Only root can see other users' processes.
     """
+    if not Path("/proc/self/fd").exists():
+        print(
+            "raftkeeper: warning: cannot check that the source server is stopped, because this "
+            "system has no /proc",
+            file=sys.stderr,
+        )
+        return
     directories = [directory.resolve() for directory in source.directories]
     # Path.glob raises if a process exits during the scan.
     for link in map(Path, glob.iglob("/proc/[0-9]*/fd/*")):  # noqa: PTH207

@@ -12,7 +12,7 @@ from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity, StorageError
 from raftkeeper.storage.directory_swap import is_swapping
-from raftkeeper.storage.files import RealFiles
+from raftkeeper.storage.files import RealFiles, sync_to_disk
 from raftkeeper.storage.layout import (
     HARD_STATE,
     LOCK,
@@ -102,7 +102,7 @@ def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int]:
             for chunk in snapshot:
                 file.write(chunk)
             file.flush()
-            os.fsync(file.fileno())
+            sync_to_disk(file.fileno())
         files.make_directory(path.parent)
         files.rename(unfinished, path)
         for changed in (path.parent, directory):

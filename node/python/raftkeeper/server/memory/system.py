@@ -1,4 +1,4 @@
-"""Reads the memory limit and usage from Linux, and returns free memory to it. Makes no decisions."""
+"""Reads the memory limit and usage from the operating system, and returns free memory to it. Makes no decisions."""
 
 import ctypes
 import os
@@ -65,8 +65,8 @@ def read_limit(configured_bytes: int, limit_files: list[Path]) -> MemoryLimit:
 
 
 def read_process_bytes() -> int:
-    """Return the anonymous resident memory of this process."""
-    _, resident, shared, *_ = Path("/proc/self/statm").read_bytes().split()
+    """Return the anonymous resident memory of this process, or 0 on a system without /proc."""
+    _, resident, shared, *_ = _read(ROOT / "proc/self/statm").split() or (0, 0, 0)
     return (int(resident) - int(shared)) * _PAGE_BYTES
 
 

@@ -18,7 +18,6 @@ Secrets must never be logged.
 
 import hashlib
 import hmac
-import os
 import secrets
 from collections.abc import Callable
 from contextlib import suppress
@@ -42,6 +41,7 @@ from raftkeeper.server.peers.peer_connection import PeerConnection
 from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 from raftkeeper.server.sasl.mechanism import AuthenticationFailed
 from raftkeeper.server.tls import PeerTls
+from raftkeeper.storage.files import sync_to_disk
 
 LENGTH_MIN: Final = 32
 """Minimum length of a secret. Any host that a member dials receives a proof and could brute-force a short secret."""
@@ -88,7 +88,7 @@ def make_secret_file(path: Path) -> None:
         with temporary.open("w", encoding="ascii") as file:
             file.write(f"{secrets.token_urlsafe(NEW_BYTES)}\n")
             file.flush()
-            os.fsync(file.fileno())  # otherwise a power loss could leave an empty file
+            sync_to_disk(file.fileno())  # otherwise a power loss could leave an empty file
         path.hardlink_to(temporary)
     finally:
         temporary.unlink(missing_ok=True)

@@ -146,11 +146,16 @@ def prepare(sock: socket.socket) -> None:
     """Set the socket options used for all peer connections."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, link_limits.STALL_TIMEOUT_MS)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, link_limits.KEEPALIVE_IDLE_S)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, link_limits.KEEPALIVE_INTERVAL_S)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, link_limits.KEEPALIVE_PROBES)
+    for name, value in (
+        ("TCP_USER_TIMEOUT", link_limits.STALL_TIMEOUT_MS),  # Linux only
+        ("TCP_KEEPIDLE", link_limits.KEEPALIVE_IDLE_S),
+        ("TCP_KEEPALIVE", link_limits.KEEPALIVE_IDLE_S),  # the name of TCP_KEEPIDLE on macOS
+        ("TCP_KEEPINTVL", link_limits.KEEPALIVE_INTERVAL_S),
+        ("TCP_KEEPCNT", link_limits.KEEPALIVE_PROBES),
+    ):
+        if hasattr(socket, name):
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
 class DialFailed(Exception):

@@ -36,7 +36,7 @@ def exec_with(config: "Config", verb: str, arguments: Sequence[str]) -> NoReturn
         verb: The internal command that the new program runs.
         arguments: The original arguments. They are passed only so that `ps` shows them.
     """
-    fd = os.memfd_create("raftkeeper-config", 0)
+    fd = _create_anonymous_file()
     os.write(fd, config.model_dump_json().encode())
     os.lseek(fd, 0, os.SEEK_SET)
     os.set_inheritable(fd, True)
@@ -67,3 +67,13 @@ def parse_config(text: bytes) -> "Config":
     plain.peer.kerberos_members = tuple(plain.peer.kerberos_members)
     plain.open_addresses = vars(plain.open_addresses)
     return cast("Config", plain)
+
+
+def _create_anonymous_file() -> int:
+    """Return the descriptor of a file without a name. A memfd needs no writable directory."""
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create("raftkeeper-config", 0)
+    import tempfile
+
+    with tempfile.TemporaryFile() as file:
+        return os.dup(file.fileno())

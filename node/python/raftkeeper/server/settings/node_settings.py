@@ -1,6 +1,7 @@
 """Component settings derived from the configuration and the process's resource limits."""
 
 import resource
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -22,6 +23,9 @@ if TYPE_CHECKING:
     from raftkeeper.server.settings.ensemble_sections import Peer
 
 log = get_logger(__name__)
+
+MACOS_OPEN_FILES_MAX = 10_240
+"""OPEN_MAX on macOS, which may reject a higher soft limit even if the hard limit is infinite."""
 
 
 def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
@@ -106,6 +110,8 @@ def raise_open_files(connections_max: int) -> int:
     wanted = connections_max + limits.SPARE_DESCRIPTORS
     if soft < wanted:
         allowed = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+        if sys.platform == "darwin":
+            allowed = max(soft, min(allowed, MACOS_OPEN_FILES_MAX))
         resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
         soft = allowed
     fitting = min(connections_max, soft - limits.SPARE_DESCRIPTORS)

@@ -1,0 +1,55 @@
+import errno
+import fcntl
+import os
+from pathlib import Path
+
+import pytest
+
+from raftkeeper.storage.files import ZERO_FILL_BYTES, RealFiles, opened, sync_to_disk
+
+F_FULLFSYNC = 51
+
+
+def test_preallocation_without_fallocate_keeps_the_contents(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr(os, "posix_fallocate", raising=False)
+    files, length = RealFiles(), 2 * ZERO_FILL_BYTES + 5
+    with opened(files, files.create(tmp_path / "file")) as fd:
+        files.write(fd, b"kept", 0)
+        files.preallocate(fd, length)
+    assert (tmp_path / "file").read_bytes() == b"kept".ljust(length, b"\0")
+
+
+def fake_macos(monkeypatch: pytest.MonkeyPatch, error: int) -> list[str]:
+    """Add an F_FULLFSYNC that fails with `error` unless it is 0, and return the calls made."""
+    calls: list[str] = []
+
+    def control(fd: int, command: int) -> None:
+        assert command == F_FULLFSYNC
+        calls.append("F_FULLFSYNC")
+        if error:
+            raise OSError(error, os.strerror(error))
+
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", F_FULLFSYNC, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", control)
+    monkeypatch.setattr(os, "fsync", lambda fd: calls.append("fsync"))
+    return calls
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"), [(0, ["F_FULLFSYNC"]), (errno.ENOTSUP, ["F_FULLFSYNC", "fsync"])]
+)
+def test_full_sync_is_used_where_supported(
+    monkeypatch: pytest.MonkeyPatch, error: int, expected: list[str]
+) -> None:
+    calls = fake_macos(monkeypatch, error)
+    sync_to_disk(0)
+    assert calls == expected
+
+
+def test_failed_full_sync_is_not_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    calls = fake_macos(monkeypatch, errno.EIO)
+    with pytest.raises(OSError, match="Input/output error"):
+        sync_to_disk(0)
+    assert calls == ["F_FULLFSYNC"]
