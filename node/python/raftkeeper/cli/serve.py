@@ -5,15 +5,30 @@ module stays in memory.
 """
 
 import sys
+from typing import TYPE_CHECKING
 
+from raftkeeper.__main__ import DEV
 from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.server.app import Surfaces, run
 from raftkeeper.server.settings.handover import read_config
+
+if TYPE_CHECKING:
+    from raftkeeper.server.settings.config import Config
 
 
 def main() -> int:
     """Run a node and return its exit code."""
     config = read_config(int(sys.argv[2]))
+    try:
+        return _serve(config)
+    finally:
+        if sys.argv[3:4] == [DEV]:
+            import shutil
+
+            shutil.rmtree(config.storage.data_dir, ignore_errors=True)
+
+
+def _serve(config: "Config") -> int:
     http = admin = reconfig = None
     if config.http.enabled:
         from raftkeeper.admin.http_api import HttpApi

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from raftkeeper.__main__ import SERVES
+from raftkeeper.__main__ import DEV, SERVES
 from raftkeeper.cli.settings_help import build_help
 from raftkeeper.server.node_error import EXIT_OK, EXIT_USAGE
 from raftkeeper.server.settings.handover import exec_with
@@ -27,7 +27,13 @@ def run_server(arguments: Sequence[str]) -> int:
             print(build_help(), flush=True)
         return EXIT_OK
     try:
-        file, flags = parse_flags(arguments)
+        others = [argument for argument in arguments if argument != DEV]
+        file, flags = parse_flags(others)
+        if DEV in arguments:
+            from raftkeeper.cli.dev_mode import dev_flags
+
+            with dev_flags(flags) as flags:
+                exec_with(load_config(file, os.environ, flags), SERVES, [DEV, *others])
         config = load_config(file, os.environ, flags)
     except ConfigError as error:
         for problem in error.problems:

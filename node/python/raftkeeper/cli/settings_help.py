@@ -18,12 +18,13 @@ HELP_WIDTH = 80
 HELP_INDENT = " " * 6
 
 USAGE = """\
-Usage: raftkeeper server [--config FILE] [--<section>-<key> VALUE ...]
+Usage: raftkeeper server [--dev] [--config FILE] [--<section>-<key> VALUE ...]
 
   Run a node. Flags override environment variables (RAFTKEEPER__SECTION__KEY),
   which override the configuration file.
 
 Examples:
+  raftkeeper server --dev
   raftkeeper server --config node.toml
   raftkeeper server --storage-data-dir /var/lib/raftkeeper --client-port 2182
 """
@@ -46,6 +47,8 @@ def build_help() -> str:
         USAGE,
         "General:",
         "  --config FILE\n      A TOML file; see docs/reference/configuration.md.",
+        "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With\n"
+        "      --client-port 0, it uses a free port and logs it in node.serving.",
         "  --help\n      Show this message and exit.",
     ]
     for section, model in section_models().items():

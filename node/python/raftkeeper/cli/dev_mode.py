@@ -1,0 +1,51 @@
+"""The settings of `raftkeeper server --dev`: a disposable node for application development."""
+
+import socket
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+
+from raftkeeper.server.settings.sources import ConfigError
+
+DATA_FLAG = "--storage-data-dir"
+PORT_FLAG = "--client-port"
+
+
+@contextmanager
+def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
+    """Create a temporary data directory, and yield the user's flags with those that --dev implies.
+
+    The directory is removed if the block exits. After an exec, the new program must remove it.
+    """
+    if DATA_FLAG in flags:
+        raise ConfigError(
+            [f"--dev deletes its data on exit, so it cannot be combined with {DATA_FLAG}; remove one of them"]
+        )
+    implied = {
+        # The HTTP port would collide with other development nodes.
+        "--http-enabled": str("--http-port" in flags).lower(),
+        "--four-letter-whitelist": "*",
+        "--snapshot-on-exit": "false",
+    }
+    try:
+        temporary = tempfile.TemporaryDirectory(prefix="raftkeeper-dev-")
+    except OSError as error:
+        raise ConfigError([f"--dev cannot create a temporary directory: {error}; set TMPDIR"]) from error
+    with temporary as directory:
+        merged = {**implied, **flags, DATA_FLAG: str(Path(directory).absolute())}
+        if merged.get(PORT_FLAG) == "0":
+            merged[PORT_FLAG] = str(reserve_port())
+        yield merged
+
+
+def reserve_port() -> int:
+    """Return a free port that the kernel will not assign to another process for about a minute.
+
+    The port is left in the TIME_WAIT state, in which only an explicit bind with SO_REUSEADDR gets it.
+    """
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = listener.getsockname()
+        with socket.create_connection(address, timeout=10):
+            listener.accept()[0].close()
+    return int(address[1])
