@@ -3,10 +3,10 @@
 # The only prerequisite is Python with the venv module. Rust and a C linker are installed into
 # .toolchain if they are missing. Everything else is installed into .venv.
 
-# Run each candidate, newest first, because version managers leave broken shims in PATH.
+# Prefer the newest tested version. Run each candidate, because version managers leave broken shims in PATH.
 ifndef PYTHON
 PYTHON := $(shell for python in python3.14 python3.13 python3.12 python3.11 python3; do \
-  $$python -c 'import ensurepip, sys, venv; sys.exit(not (3, 11) <= sys.version_info < (3, 15))' 2>/dev/null \
+  $$python -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
     && echo $$python && break; done)
 endif
 PORT   ?= 2181
@@ -23,6 +23,9 @@ REGISTRY ?= raftkeeper
 BASE   ?=
 # The Python version of the image's base, which may differ from the one in .venv.
 WHEELS_PYTHON ?= 3.11
+ARCHES ?= amd64 arm64
+STEPS  ?=
+PYTHONS ?= $(PYTHON)
 SEEDS  ?= 10000
 K      ?=
 KEEP   ?=
@@ -97,10 +100,13 @@ help: ## Show this help
 	  'MINUTES=' 'duration of `make faults` (20) and `make soak` (30)' \
 	  'FUZZ=' 'targets for `make fuzz` (default: all)' \
 	  'FUZZ_SECONDS=$(FUZZ_SECONDS)' 'duration of each fuzz target' \
-	  'REGISTRY=$(REGISTRY)' 'image name prefix for `make images`' \
-	  'BASE=' 'Debian-based base image with Python $(WHEELS_PYTHON)' \
+	  'REGISTRY=$(REGISTRY)' 'image name prefix for `make images` and `make release`' \
+	  'BASE=' 'Debian-based image whose python3 package is $(WHEELS_PYTHON)' \
+	  'ARCHES=$(ARCHES)' 'architectures for `make release`' \
+	  'STEPS=' 'steps for `make release` (default: all)' \
+	  'PYTHONS=' 'interpreters for `make test-wheel` (default: PYTHON)' \
 	  'WHEELS_PYTHON=$(WHEELS_PYTHON)' 'Python version of the wheels and images' \
-	  'PYTHON=$(notdir $(PYTHON))' 'interpreter for .venv, 3.11 to 3.14'
+	  'PYTHON=$(notdir $(PYTHON))' 'interpreter for .venv, 3.11 or later'
 
 .PHONY: run
 run: $(NEEDS) $(ENGINE_READY) ## Build and start a node on 127.0.0.1:2181 (NODES=3 for three)
@@ -153,6 +159,11 @@ images: need-docker wheels ## Build the node and operator images with Docker
 	$(DOCKER) build $(IMAGE_ARGS) --target node --tag $(REGISTRY)/raftkeeper:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target operator --tag $(REGISTRY)/raftkeeper-operator:$(VERSION) .
 
+.PHONY: release
+release: $(NEEDS) $(VENV_READY) ## Build the release artifacts in dist (docs/internals/releasing.md)
+	$(IN_VENV) VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' BASE='$(BASE)' ARCHES='$(ARCHES)' \
+	  WHEELS_PYTHON='$(WHEELS_PYTHON)' HELM='$(HELM)' tools/release.sh $(STEPS)
+
 # Prerequisites that need root are not installed automatically; the error shows the command.
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo )
 APT := $(SUDO)apt-get update && $(SUDO)apt-get install -y
@@ -173,7 +184,7 @@ endif
 .PHONY: need-python need-cargo need-rust-checks need-nightly need-cc need-java need-docker
 need-python:
 	@$(or $(PYTHON),false) -c 'import ensurepip, venv' 2>/dev/null || { \
-	  echo "make: Python 3.11 to 3.14 with venv not found. Install it with: $(APT) python3-venv" >&2; exit 1; }
+	  echo "make: Python 3.11 or later with venv not found. Install it with: $(APT) python3-venv" >&2; exit 1; }
 need-cargo: $(if $(HAS_CARGO),,$(TOOLCHAIN)/cargo/bin/cargo)
 need-cc: $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
 
@@ -259,6 +270,10 @@ test-harness: $(ENGINE_READY) ## Test the e2e framework itself, without a cluste
 .PHONY: test-images
 test-images: $(ENGINE_READY) ## Test the images with Docker (T=file for a subset)
 	cd tests/images && $(PYTEST) $(T)
+
+.PHONY: test-wheel
+test-wheel: need-python ## Install the release's wheel without a compiler, and test it
+	for python in $(PYTHONS); do tests/wheel/run "$$python" dist; done
 
 .PHONY: test-repository
 test-repository: $(VENV_READY) ## Check documentation links, dependency pins and versions

@@ -13,6 +13,16 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  images:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - name: Build the image from a fresh clone
+        run: docker build .
+      - uses: ./.github/actions/setup
+      - run: make test-images
+
   kind:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

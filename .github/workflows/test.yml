@@ -31,3 +31,16 @@ jobs:
           python-version: ${{ matrix.python }}
           programs: rclone kubernetes-helm
       - run: make --keep-going ${{ matrix.target }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    # macOS is untested. Once this job has passed, remove this line and update docs/getting-started/install.md.
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.14"
+      - run: python -m pip wheel --no-deps --wheel-dir dist ./node
+      - run: tests/wheel/run python dist

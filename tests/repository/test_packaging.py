@@ -48,16 +48,23 @@ def test_pins_satisfy_the_declared_dependencies(member: str, name: str) -> None:
         )
 
 
-@pytest.mark.parametrize("name", ["runtime.txt", "operator.txt"])
+@pytest.mark.parametrize("name", ["runtime.txt", "operator.txt", "build.txt"])
 def test_shipped_versions_are_the_tested_versions(name: str) -> None:
     assert read_pins(name) <= read_pins("dev.txt")
 
 
-def test_crates_and_operator_have_the_same_version() -> None:
+def test_crates_charts_and_operator_have_the_same_version() -> None:
     manifests = [name_of(path) for path in files(".toml") if path.match("crates/*/Cargo.toml")]
     versions = {read_toml(name)["package"]["version"] for name in manifests}
+    for chart in ROOT.glob("charts/*/Chart.yaml"):
+        versions |= set(re.findall(r"^(?:appV|v)ersion: (.+)$", chart.read_text("utf-8"), re.MULTILINE))
     operator = (ROOT / "operator/src/raftkeeper_operator/__init__.py").read_text(encoding="utf-8")
     assert versions == set(re.findall(r'^__version__ = "(.+)"$', operator, re.MULTILINE))
+
+
+@pytest.mark.parametrize("member", ["node", "operator"])
+def test_packages_include_the_license(member: str) -> None:
+    assert (ROOT / member / "LICENSE").read_bytes() == (ROOT / "LICENSE").read_bytes()
 
 
 def test_operator_directory_does_not_shadow_the_standard_library() -> None:
