@@ -57,7 +57,9 @@ def test_crates_charts_and_operator_have_the_same_version() -> None:
     manifests = [name_of(path) for path in files(".toml") if path.match("crates/*/Cargo.toml")]
     versions = {read_toml(name)["package"]["version"] for name in manifests}
     for chart in ROOT.glob("charts/*/Chart.yaml"):
-        versions |= set(re.findall(r"^(?:appV|v)ersion: (.+)$", chart.read_text("utf-8"), re.MULTILINE))
+        versions |= set(
+            re.findall(r"^(?:appV|v)ersion: (.+)$", chart.read_text("utf-8"), re.MULTILINE)
+        )
     operator = (ROOT / "operator/src/raftkeeper_operator/__init__.py").read_text(encoding="utf-8")
     assert versions == set(re.findall(r'^__version__ = "(.+)"$', operator, re.MULTILINE))
 

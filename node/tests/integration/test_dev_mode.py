@@ -72,7 +72,9 @@ def test_deletes_its_own_data_and_leaves_a_configured_directory_alone(
     [("--storage-data-dir=kept", "cannot be combined"), ("--log-level=loud", "--log-level")],
 )
 def test_invalid_flags_leave_no_directory(temporary: Path, flag: str, message: str) -> None:
-    done = subprocess.run([*DEV, flag], capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    done = subprocess.run(
+        [*DEV, flag], capture_output=True, text=True, timeout=TIMEOUT_S, check=False
+    )
     assert done.returncode == 2
     assert message in done.stderr
     assert list(temporary.iterdir()) == []

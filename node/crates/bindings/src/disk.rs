@@ -224,7 +224,8 @@ impl FdWakeup {
         let mut buffer = [0u8; 256];
         loop {
             // SAFETY: `buffer` has the given length and outlives the call.
-            let count = unsafe { libc::read(self.read_fd, buffer.as_mut_ptr().cast(), buffer.len()) };
+            let count =
+                unsafe { libc::read(self.read_fd, buffer.as_mut_ptr().cast(), buffer.len()) };
             if count < buffer.len() as isize {
                 return;
             }

@@ -236,7 +236,10 @@ def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
 def read_proc_metrics() -> dict[str, int]:
     """Return the metrics that come from /proc, or none on a system without it."""
     try:
-        return {"open_file_descriptor_count": open_files(), "resident_memory_bytes": resident_bytes()}
+        return {
+            "open_file_descriptor_count": open_files(),
+            "resident_memory_bytes": resident_bytes(),
+        }
     except FileNotFoundError:
         return {}
 

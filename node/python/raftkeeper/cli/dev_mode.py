@@ -20,7 +20,9 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
     """
     if DATA_FLAG in flags:
         raise ConfigError(
-            [f"--dev deletes its data on exit, so it cannot be combined with {DATA_FLAG}; remove one of them"]
+            [
+                f"--dev deletes its data on exit, so it cannot be combined with {DATA_FLAG}; remove one of them"
+            ]
         )
     implied = {
         # The HTTP port would collide with other development nodes.
@@ -31,7 +33,9 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
     try:
         temporary = tempfile.TemporaryDirectory(prefix="raftkeeper-dev-")
     except OSError as error:
-        raise ConfigError([f"--dev cannot create a temporary directory: {error}; set TMPDIR"]) from error
+        raise ConfigError(
+            [f"--dev cannot create a temporary directory: {error}; set TMPDIR"]
+        ) from error
     with temporary as directory:
         merged = {**implied, **flags, DATA_FLAG: str(Path(directory).absolute())}
         if merged.get(PORT_FLAG) == "0":
