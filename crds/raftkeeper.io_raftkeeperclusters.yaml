@@ -802,8 +802,10 @@ spec:
                       loadBalancerSourceRanges: []
                   members:
                     type: object
-                    description: Create a Service for each member, named after its pod. In annotation
-                      values, `{pod}` is replaced with that name.
+                    description: 'Create a Service for each member, named after its pod.
+
+
+                      In annotation values, `{pod}` is replaced with that name.'
                     properties:
                       type:
                         type: string
@@ -1435,6 +1437,150 @@ spec:
                     x-kubernetes-validations:
                     - rule: has(self.backupName) != has(self.source)
                       message: exactly one of backupName and source must be set
+                  import:
+                    type: object
+                    description: Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another
+                      RaftKeeper.
+                    properties:
+                      ensemble:
+                        type: object
+                        description: A running ensemble. It is read as a client, and its changes are followed
+                          until the cut-over.
+                        required:
+                        - servers
+                        properties:
+                          servers:
+                            type: array
+                            minItems: 1
+                            maxItems: 9
+                            description: Client addresses, as host:port.
+                            x-kubernetes-list-type: atomic
+                            items:
+                              type: string
+                              pattern: ^([a-zA-Z0-9][-.a-zA-Z0-9]*|\[[0-9a-fA-F:]+\]):[0-9]+$
+                              maxLength: 300
+                          credentials:
+                            type: object
+                            description: 'Secret key with an identity that can read every znode, such
+                              as `digest:super:PASSWORD`.
+
+
+                              Separate several identities with whitespace.'
+                            required:
+                            - key
+                            - name
+                            properties:
+                              name:
+                                type: string
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                minLength: 1
+                                maxLength: 253
+                              key:
+                                type: string
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                minLength: 1
+                                maxLength: 253
+                          tls:
+                            type: object
+                            description: TLS for connections to the source.
+                            required:
+                            - secretName
+                            properties:
+                              secretName:
+                                type: string
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret whose ca.crt verifies the source's certificates.
+                              clientCertificate:
+                                type: boolean
+                                description: Authenticate with tls.crt and tls.key from the same Secret.
+                                default: false
+                          skipSourceCheck:
+                            type: boolean
+                            description: Read from a RaftKeeper 2.x (C++) member even if it has clients,
+                              which can then no longer fail over.
+                            default: false
+                      volumes:
+                        type: object
+                        description: The volumes of a stopped ensemble. The most recent member is imported.
+                        required:
+                        - members
+                        properties:
+                          members:
+                            type: array
+                            minItems: 1
+                            maxItems: 9
+                            description: All voters of the ensemble. With fewer than a majority, committed
+                              writes may be missing.
+                            x-kubernetes-list-type: atomic
+                            items:
+                              type: object
+                              description: The files of one stopped member.
+                              required:
+                              - data
+                              properties:
+                                data:
+                                  type: object
+                                  description: ZooKeeper's dataDir, or the snapshot directory of ClickHouse
+                                    Keeper or RaftKeeper 2.x.
+                                  required:
+                                  - claimName
+                                  properties:
+                                    claimName:
+                                      type: string
+                                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                      minLength: 1
+                                      maxLength: 253
+                                      description: Name of a PersistentVolumeClaim in the same namespace.
+                                    path:
+                                      type: string
+                                      pattern: ^([a-zA-Z0-9_-][-._a-zA-Z0-9]*(/[a-zA-Z0-9_-][-._a-zA-Z0-9]*)*)?$
+                                      maxLength: 512
+                                      description: Directory, relative to the root of the volume.
+                                      default: ''
+                                log:
+                                  type: object
+                                  description: The log directory, if it is separate (ZooKeeper's dataLogDir).
+                                  required:
+                                  - claimName
+                                  properties:
+                                    claimName:
+                                      type: string
+                                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                      minLength: 1
+                                      maxLength: 253
+                                      description: Name of a PersistentVolumeClaim in the same namespace.
+                                    path:
+                                      type: string
+                                      pattern: ^([a-zA-Z0-9_-][-._a-zA-Z0-9]*(/[a-zA-Z0-9_-][-._a-zA-Z0-9]*)*)?$
+                                      maxLength: 512
+                                      description: Directory, relative to the root of the volume.
+                                      default: ''
+                          ignoreDigest:
+                            type: boolean
+                            description: Accept data that does not match the digest that ZooKeeper recorded.
+                            default: false
+                      path:
+                        type: string
+                        pattern: ^(/|(/[^/]+)+)$
+                        maxLength: 512
+                        description: Import only the subtree at this znode. It cannot be changed once
+                          the copy has started.
+                        default: /
+                      cutOver:
+                        type: boolean
+                        description: Finish the import and admit clients. Set it only after all writers
+                          of the source have stopped. Volumes are not read before it is set, and not while
+                          another pod uses them. Setting it back to false cancels a cut-over that has
+                          not completed.
+                        default: false
+                    x-kubernetes-validations:
+                    - rule: has(self.ensemble) != has(self.volumes)
+                      message: exactly one of ensemble and volumes must be set
+                x-kubernetes-validations:
+                - rule: '!(has(self.restore) && has(self.__import__))'
+                  message: only one of restore and import may be set
                 default: {}
               recovery:
                 type: object
@@ -1603,6 +1749,7 @@ spec:
                 enum:
                 - Pending
                 - Bootstrapping
+                - Importing
                 - Running
                 - Scaling
                 - Upgrading
@@ -1811,6 +1958,27 @@ spec:
                     type: string
                   index:
                     type: integer
+              import:
+                type: object
+                description: Progress of spec.bootstrap.import.
+                required:
+                - phase
+                properties:
+                  phase:
+                    type: string
+                    enum:
+                    - Pending
+                    - Copying
+                    - ReadyForCutOver
+                    - CuttingOver
+                    - Failed
+                    - Completed
+                    description: Clients are admitted only in the phase Completed, which is final.
+                  znodes:
+                    type: integer
+                    description: Number of znodes copied.
+                  message:
+                    type: string
               recovery:
                 type: object
                 description: 'State of forced recovery: the last recovery and the current candidates for
@@ -1959,6 +2127,17 @@ spec:
             == oldSelf.spec.bootstrap.restore))'
           message: cannot be changed after bootstrap, because a backup is restored only when a cluster
             is created. To restore a backup, create a new RaftKeeperCluster
+          fieldPath: .spec.bootstrap
+        - rule: '!has(self.status) || !has(self.status.clusterId) || (!has(self.spec.bootstrap.__import__)
+            || has(oldSelf.spec.bootstrap.__import__))'
+          message: import cannot be added after bootstrap, because it replaces the cluster's data. To
+            import, create a new RaftKeeperCluster
+          fieldPath: .spec.bootstrap
+        - rule: '!has(self.status) || !has(self.status.clusterId) || (has(self.spec.bootstrap.__import__)
+            || !has(oldSelf.spec.bootstrap.__import__) || (has(self.status.__import__) && self.status.__import__.phase
+            == ''Completed''))'
+          message: import cannot be removed before it has completed, because clients would see partial
+            data. To abandon it, delete the cluster and its volume claims
           fieldPath: .spec.bootstrap
         - rule: '!has(self.status) || !has(self.status.clusterId) || (!has(self.spec.version) || !has(oldSelf.spec.version)
             || ((int(self.spec.version.split(''.'')[0]) == int(oldSelf.spec.version.split(''.'')[0]) &&

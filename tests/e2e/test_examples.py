@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from e2e.apps.kerberos import Kdc
+from e2e.apps import zookeeper
 from e2e.framework.api import Api, Object
 from e2e.framework.authority import Authority, make_tls_secret
 from e2e.framework.backups import make_claim, wait_for_backup
@@ -69,9 +70,16 @@ def prepare_tls(site: Site) -> None:
     site.secret("zoo-super", digest="super:D/InIHSb7yEEbrWz8b9l71RjZJU=")
 
 
+def prepare_import(site: Site) -> None:
+    site.provider.load_image(zookeeper.image())
+    zookeeper.ZooKeeper(site.api, site.namespace).start()
+
+
 PREREQUISITES: dict[str, Callable[[Site], None]] = {
     "backup.yaml": prepare_backup,
     "kerberos.yaml": prepare_kerberos,
+    "import.yaml": prepare_import,
+    "import-from-volumes.yaml": prepare_import,
     "tls.yaml": prepare_tls,
 }
 """Functions that create what an example's comments ask for."""
@@ -97,6 +105,11 @@ def test_example_works(
 
 
 def check_cluster(ensemble: Ensemble, spec: Object) -> None:
+    if source := spec.get("bootstrap", {}).get("import"):
+        ensemble.wait_for_import("ReadyForCutOver")
+        if "volumes" in source:
+            zookeeper.ZooKeeper(ensemble.api, ensemble.namespace).scale(0)
+        ensemble.change(bootstrap={"import": {"cutOver": True}})
     observers = spec.get("observers", {}).get("replicas", 0)
     ensemble.wait_settled(spec["replicas"], SETTLE_TIMEOUT_S, observers=observers)
     accepted = ensemble.condition("SpecAccepted")

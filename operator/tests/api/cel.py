@@ -1,5 +1,6 @@
 """Evaluation of the CRDs' CEL validation rules without an API server."""
 
+import json
 from collections.abc import Iterable
 from functools import cache
 from typing import Any
@@ -34,7 +35,8 @@ def violations(
 
 def _with_defaults(model: type[ApiModel], given: dict[str, Any]) -> Any:
     dumped = model.model_validate(given).model_dump(mode="json", by_alias=True, exclude_none=True)
-    return celpy.json_to_cel(dumped)
+    # The API server escapes property names that are reserved words.
+    return celpy.json_to_cel(json.loads(json.dumps(dumped).replace('"import":', '"__import__":')))
 
 
 @cache

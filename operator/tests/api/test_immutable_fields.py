@@ -33,6 +33,8 @@ def restore(name: str) -> dict[str, Any]:
     return {"bootstrap": {"restore": {"backupName": name}}}
 
 
+IMPORT = {"bootstrap": {"import": {"ensemble": {"servers": ["zookeeper:2181"]}}}}
+
 CHANGES: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
     (SMALLER, data(size="100Ti"), data(size="100Gi")),
     (SMALLER, log(size="2Gi"), log(size="1Gi")),
@@ -41,6 +43,8 @@ CHANGES: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
     (OTHER_RESTORE, restore("nigthly"), restore("nightly")),
     (OTHER_RESTORE, {}, restore("nightly")),
     (OTHER_RESTORE, restore("nightly"), {}),
+    ("import cannot be added", {}, IMPORT),
+    ("import cannot be removed", IMPORT, {}),
     (TOO_FAR, {"version": "10.2.0"}, {"version": "1.2.0"}),
     (TOO_FAR, {"version": "1.20.0"}, {"version": "1.2.0"}),
     ("set hibernate to false first", {"hibernate": True}, {"hibernate": True, "replicas": 5}),
@@ -55,7 +59,7 @@ CHANGES: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
 ]
 
 
-def errors_for(before: dict[str, Any], after: dict[str, Any], **status: str) -> list[str]:
+def errors_for(before: dict[str, Any], after: dict[str, Any], **status: object) -> list[str]:
     bodies = ({"spec": spec, "status": status} for spec in (after, before))
     return violations(IMMUTABLE_FIELDS, RaftKeeperCluster, *bodies)
 
@@ -92,3 +96,8 @@ def test_storage_class_can_change_after_bootstrap() -> None:
     for volume in (data, log):
         mistyped, right = volume(storageClassName="fst"), volume(storageClassName="fast")
         assert errors_for(mistyped, right, clusterId="c") == []
+
+
+@pytest.mark.parametrize(("phase", "errors"), [("Completed", 0), ("CuttingOver", 1)])
+def test_only_a_completed_import_can_be_removed(phase: str, errors: int) -> None:
+    assert len(errors_for(IMPORT, {}, clusterId="c", **{"import": {"phase": phase}})) == errors

@@ -176,7 +176,7 @@ class Controllers:
 
     async def _run_pods(self) -> None:
         config = self.of("configmaps")
-        for name, pod in self.of("pods").items():
+        for name, pod in self._members().items():
             if name in self.servers.keepers.nodes or not self._has_storage(name, pod):
                 continue
             image = pod["spec"]["containers"][0]["image"]
@@ -209,6 +209,14 @@ class Controllers:
             }
             self.api.objects.touch(("pods", SPACE, name))
 
+    def _members(self) -> dict[str, Object]:
+        """Return the pods that the kubelets run. Tests set the status of other pods themselves."""
+        return {
+            name: pod
+            for name, pod in self.of("pods").items()
+            if pod["metadata"].get("labels", {}).get(labels.COMPONENT) == "member"
+        }
+
     def _has_storage(self, name: str, pod: Object) -> bool:
         """Return whether the pod's claim is bound. If not, mark the pod as unschedulable."""
         claim = self.of("persistentvolumeclaims").get(f"data-{name}", {})
@@ -222,7 +230,7 @@ class Controllers:
         return False
 
     def _probe(self) -> None:
-        for name, pod in self.of("pods").items():
+        for name, pod in self._members().items():
             ready = "True" if self.servers.keepers.serves(name) else "False"
             before = (pod["status"].get("conditions") or [{}])[0]
             if before.get("status") != ready:

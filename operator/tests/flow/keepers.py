@@ -141,6 +141,8 @@ class Keepers:
 
     # ---- requests --------------------------------------------------------------------------------
 
+    import_record: dict[str, Any] | None = None
+
     def status(self, node: Node) -> dict[str, Any]:
         row = next((r for r in self.rows if r.incarnation == node.disk.incarnation), None)
         leads = row is not None and row.id == self.leader_id
@@ -164,6 +166,7 @@ class Keepers:
             "config_index": self.config_index,
             "config": self._config() if row is not None else [],
             "transferring_to": 0,
+            "import": self.import_record,
             "disk": {"writes_rejected": "", "free_bytes": 1 << 30},
         }
 

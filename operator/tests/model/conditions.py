@@ -25,6 +25,8 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
         # Another ensemble may serve clients, although Ready is False.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:
             continue
+        if reason in {Reason.IMPORTING, Reason.IMPORT_FAILED}:  # checked in tests/model/imports.py
+            continue
         predicate, true_only = known
         actual = predicate(world)
         if actual != (status == "True") and (status == "True" or not true_only):

@@ -74,6 +74,7 @@ class Resources:
         }
         self.responses = responses or []
         self.annotated: dict[str, str] = {}
+        self.changed: Object = {}
         self.created: list[tuple[str, Object]] = []
         self.backup_status: Object = {}
 
@@ -82,7 +83,7 @@ class Resources:
             return {"spec": {"destination": {"s3": {"bucket": "b"}}}, "status": self.backup_status}
         if name not in self.clusters:
             raise RequestFailed(f"{name} not found")
-        if self.annotated and self.responses:
+        if (self.annotated or self.changed) and self.responses:
             self.clusters[name]["status"] = self.responses.pop(0)
         return self.clusters[name]
 
@@ -93,6 +94,11 @@ class Resources:
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None:
         assert (plural, name) == (CLUSTERS, "zoo")
         self.annotated |= annotations
+
+    def change_spec(self, plural: str, name: str, spec: Object) -> Object:
+        assert (plural, name) == (CLUSTERS, "zoo")
+        self.changed = spec
+        return {"metadata": {"generation": 4}}
 
     def create(self, plural: str, body: Object) -> Object:
         self.created.append((plural, body))
@@ -310,3 +316,35 @@ def test_piped_output_is_not_wrapped() -> None:
     table.add_row(text)
     open_console(file).print(table)
     assert text.strip() in file.getvalue()
+
+
+def importing(phase: str, *then: str) -> Resources:
+    """Return a cluster whose import is in `phase`, and goes through `then` after a spec change."""
+    stale = {"observedGeneration": 3, "import": {"phase": "Failed", "message": "an old error"}}
+    later = [{"observedGeneration": 4, "import": {"phase": p, "message": "why"}} for p in then]
+    api = Resources({"observedGeneration": 3, "import": {"phase": phase}}, [stale, *later])
+    api.clusters["zoo"]["spec"]["bootstrap"] = {"import": {"cutOver": False}}
+    return api
+
+
+def test_cutover_waits_for_the_result_of_its_own_request() -> None:
+    api = importing("ReadyForCutOver", "CuttingOver", "Completed")
+    assert "import Completed: why" in output_of(api, "cutover", "zoo")
+    assert api.changed == {"bootstrap": {"import": {"cutOver": True}}}
+    with pytest.raises(RequestFailed, match="why"):
+        output_of(importing("ReadyForCutOver", "Failed"), "cutover", "zoo")
+
+
+def test_cutover_is_not_requested_during_the_initial_copy() -> None:
+    api = importing("Copying")
+    with pytest.raises(RequestFailed, match="is Copying, expected ReadyForCutOver"):
+        output_of(api, "cutover", "zoo")
+    assert not api.changed
+
+
+def test_canceling_a_cutover_fails_if_it_has_completed() -> None:
+    api = importing("Failed", "Pending", "ReadyForCutOver")
+    assert "ReadyForCutOver" in output_of(api, "cutover", "zoo", "--cancel")
+    assert api.changed == {"bootstrap": {"import": {"cutOver": False}}}
+    with pytest.raises(RequestFailed, match="already completed"):
+        output_of(importing("CuttingOver", "Completed"), "cutover", "zoo", "--cancel")

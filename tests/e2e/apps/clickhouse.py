@@ -60,12 +60,10 @@ class ClickHouse:
         """Start ClickHouse with `host` as its ZooKeeper, and create both tables."""
         files = _configuration(host)
         self._api.create("configmaps", self._namespace, {"metadata": {"name": POD}, "data": files})
-        self._api.create("pods", self._namespace, _pod())
-
-        def responds() -> bool:
-            return self.query("SELECT 1") == "1"
-
-        self._retry("ClickHouse to start", responds, START_TIMEOUT_S)
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        body = {"metadata": {"name": POD}, "spec": claim}
+        self._api.create("persistentvolumeclaims", self._namespace, body)
+        self._run()
         for replica in REPLICAS:
             create = (
                 f"CREATE TABLE IF NOT EXISTS {replica} (day Date, number UInt64) ENGINE = "
@@ -73,6 +71,25 @@ class ClickHouse:
             )
             done = functools.partial(self._done, create)
             self._retry(f"table {replica} to be created", done, START_TIMEOUT_S)
+
+    def stop(self) -> None:
+        """Stop the server, keeping its data."""
+        self._api.delete("pods", self._namespace, POD)
+        self._retry(
+            "ClickHouse to stop",
+            lambda: self._api.find("pods", self._namespace, POD) is None,
+            START_TIMEOUT_S,
+        )
+
+    def resume(self, host: str) -> None:
+        """Start the stopped server with `host` as its ZooKeeper."""
+        self._api.patch("configmaps", self._namespace, POD, {"data": _configuration(host)})
+        self._run()
+
+    def zone(self) -> str:
+        node = self._api.get("pods", self._namespace, POD)["spec"]["nodeName"]
+        labels = self._api.get("nodes", None, node)["metadata"]["labels"]
+        return str(labels["topology.kubernetes.io/zone"])
 
     def insert(self, batch: int) -> None:
         """Insert ROWS numbers into one replica. ClickHouse deduplicates a repeated batch."""
@@ -114,6 +131,10 @@ class ClickHouse:
         except (ApiError, OSError) as error:
             raise QueryFailed(str(error)) from error
 
+    def _run(self) -> None:
+        self._api.create("pods", self._namespace, _pod())
+        self._retry("ClickHouse to start", lambda: self.query("SELECT 1") == "1", START_TIMEOUT_S)
+
     def _done(self, text: str) -> bool:
         self.query(text)
         return True
@@ -131,13 +152,14 @@ class ClickHouse:
 class Inserter:
     """Inserts batches in a background thread, retrying each until it is accepted."""
 
-    def __init__(self, server: ClickHouse, api: Api) -> None:
+    def __init__(self, server: ClickHouse, api: Api, *, batches: int = 0) -> None:
+        """`batches` is the number of batches that were inserted earlier."""
         self._server = server
         self._api = api
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._failure: BaseException | None = None
-        self.batches = 0
+        self.batches = batches
         self.longest_s = 0.0
         """The duration of the slowest batch, including retries."""
 
@@ -233,7 +255,7 @@ def _pod() -> Object:
             ],
             "volumes": [
                 {"name": "config", "configMap": {"name": POD}},
-                {"name": "data", "emptyDir": {}},
+                {"name": "data", "persistentVolumeClaim": {"claimName": POD}},
             ],
         },
     }

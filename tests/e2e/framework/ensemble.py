@@ -19,6 +19,7 @@ KIND = "raftkeeperclusters"
 READY_TIMEOUT_S = 180
 # Timeout for adding or restarting one member, including the operator's delays.
 STEP_TIMEOUT_S = 180
+IMPORT_TIMEOUT_S = 420
 WATCH_INTERVAL_S = 0.3
 # Small resource requests and short delays, to keep the tests fast.
 DEFAULTS: Object = {
@@ -182,6 +183,16 @@ class Ensemble:
         self.wait(
             f"{replicas} healthy voters", lambda: self.check_settled(replicas, observers), timeout_s
         )
+
+    def wait_for_import(self, phase: str) -> Object:
+        """Wait until status.import is in this phase, and return it."""
+
+        def reached() -> Object:
+            found: Object = self.status().get("import", {})
+            assert found.get("phase") == phase, found
+            return found
+
+        return self.wait(f"the import to be {phase}", reached, IMPORT_TIMEOUT_S)
 
     def check_settled(self, replicas: int, observers: int = 0) -> bool:
         """Return True if the cluster has converged, or raise an AssertionError that explains why not."""

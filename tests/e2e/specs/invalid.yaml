@@ -266,7 +266,32 @@
   kind: RaftKeeperBackup
   spec: {destination: {volume: {claimName: backups}}}
   message: Required value
+- case: import added
+  kind: RaftKeeperCluster
+  bootstrapped: true
+  from: {replicas: 3}
+  spec: {bootstrap: {import: {ensemble: {servers: ["zookeeper:2181"]}}}}
+  message: import cannot be added after bootstrap
+- case: unfinished import removed
+  kind: RaftKeeperCluster
+  bootstrapped: true
+  from: {bootstrap: {import: {ensemble: {servers: ["zookeeper:2181"]}}}}
+  spec: {bootstrap: {import: null}}
+  message: import cannot be removed before it has completed
+- case: import without a source
+  kind: RaftKeeperCluster
+  spec: {bootstrap: {import: {cutOver: true}}}
+  message: exactly one of ensemble and volumes must be set
+- case: import and restore
+  kind: RaftKeeperCluster
+  spec: {bootstrap: {restore: {backupName: nightly}, import: {ensemble: {servers: ["zookeeper:2181"]}}}}
+  message: only one of restore and import may be set
+- case: import from an address without a port
+  kind: RaftKeeperCluster
+  spec: {bootstrap: {import: {ensemble: {servers: [zookeeper]}}}}
+  message: should match
 - case: annotations for an existing ServiceAccount
+  kind: RaftKeeperCluster
   spec: {serviceAccount: {name: cloud, annotations: {role: backups}}}
   message: cannot be combined with name; annotate the existing ServiceAccount instead
 - case: backup with two destinations

@@ -12,6 +12,7 @@ import structlog
 
 from raftkeeper_operator.act import (
     bootstrap_actions,
+    import_actions,
     member_actions,
     object_actions,
     pod_actions,
@@ -88,6 +89,10 @@ EFFECTS: dict[type, Effect] = {
     plans.AdoptVolume: pod_actions.adopt_volume,
     plans.RemoveVolumeOwner: pod_actions.remove_volume_owner,
     plans.ExpandVolume: pod_actions.expand_volume,
+    plans.InspectSource: import_actions.inspect_source,
+    plans.StartImport: import_actions.start_import,
+    plans.RequestCutOver: import_actions.request_cut_over,
+    plans.DeleteImportJob: import_actions.delete_import_job,
     plans.AddLearner: member_actions.add_learner,
     plans.PromoteLearner: member_actions.promote,
     plans.ReplaceMember: member_actions.replace,

@@ -44,6 +44,10 @@ class Reason(StrEnum):
     """A leader is elected and a majority of voters is following it."""
     BOOTSTRAPPING = "Bootstrapping"
     """The ensemble is being created."""
+    IMPORTING = "Importing"
+    """Clients are not admitted until spec.bootstrap.import has completed. See status.import."""
+    IMPORT_FAILED = "ImportFailed"
+    """A Job of spec.bootstrap.import has failed, and clients are not admitted."""
     NO_LEADER = "NoLeader"
     """No leader is elected, but enough voters are available to elect one."""
     QUORUM_LOST = "QuorumLost"
@@ -231,6 +235,8 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
     C.READY: (
         R.QUORUM_AVAILABLE,
         R.BOOTSTRAPPING,
+        R.IMPORTING,
+        R.IMPORT_FAILED,
         R.NO_LEADER,
         R.QUORUM_LOST,
         R.MEMBERS_UNREACHABLE,

@@ -65,6 +65,19 @@ IMMUTABLE_FIELDS: Final = (
         "is created. To restore a backup, create a new RaftKeeperCluster",
     ),
     _once_bootstrapped(
+        "bootstrap",
+        "!has(self.spec.bootstrap.__import__) || has(oldSelf.spec.bootstrap.__import__)",
+        "import cannot be added after bootstrap, because it replaces the cluster's data. To "
+        "import, create a new RaftKeeperCluster",
+    ),
+    _once_bootstrapped(
+        "bootstrap",
+        "has(self.spec.bootstrap.__import__) || !has(oldSelf.spec.bootstrap.__import__) || "
+        "(has(self.status.__import__) && self.status.__import__.phase == 'Completed')",
+        "import cannot be removed before it has completed, because clients would see partial "
+        "data. To abandon it, delete the cluster and its volume claims",
+    ),
+    _once_bootstrapped(
         "version",
         _if_present(
             "version",

@@ -5,6 +5,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.backup import BackupSource
+from raftkeeper_operator.api.imports import ImportSpec
 from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import DurationMs, DurationMsOrNever, ObjectName
 
@@ -78,8 +79,18 @@ class RestoreSpec(ApiModel):
 class BootstrapSpec(ApiModel):
     """Initialization of a new ensemble. Used only during bootstrap."""
 
+    rules: ClassVar[tuple[Rule, ...]] = (
+        # `import` is a reserved word in CEL.
+        Rule(
+            "!(has(self.restore) && has(self.__import__))",
+            "only one of restore and import may be set",
+        ),
+    )
+
     restore: RestoreSpec | None = None
     """Initialize the ensemble from a backup."""
+    import_: Annotated[ImportSpec | None, Field(alias="import")] = None
+    """Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another RaftKeeper."""
 
 
 class ForceQuorumSpec(ApiModel):

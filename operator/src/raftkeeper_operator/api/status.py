@@ -5,11 +5,13 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.conditions import Conditions
+from raftkeeper_operator.api.imports import ImportStatus
 from raftkeeper_operator.api.model import ApiModel
 
 Phase = Literal[
     "Pending",
     "Bootstrapping",
+    "Importing",
     "Running",
     "Scaling",
     "Upgrading",
@@ -226,6 +228,7 @@ class ClusterStatus(ApiModel):
         ),
     ] = ()
     last_backup: BackupReference | None = None
+    import_: Annotated[ImportStatus | None, Field(alias="import")] = None
     recovery: RecoveryStatus | None = None
     endpoints: Endpoints | None = None
     requests: Annotated[

@@ -247,6 +247,41 @@ class ExpandVolume:
     bytes: int
 
 
+@dataclass(frozen=True, slots=True)
+class InspectSource:
+    """Create the Job that reports how recent a source member's volumes are."""
+
+    member: int
+
+
+@dataclass(frozen=True, slots=True)
+class StartImport:
+    """Create the Job that copies the source into the cluster. Never overwrites an existing one."""
+
+    pods: tuple[str, ...] = field(compare=False)
+    """The members to write to."""
+    member: int = 0
+    """For source volumes, the most recent member."""
+    position: tuple[int, ...] = ()
+    """The inspected position of `member`. The Job fails if the data has changed since."""
+
+
+@dataclass(frozen=True, slots=True)
+class RequestCutOver:
+    """Tell the importer in a pod that the source's writers have stopped."""
+
+    pod: str
+    uid: str
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteImportJob:
+    """Delete an import Job and its pod."""
+
+    job: str
+    uid: str
+
+
 # ---- the ensemble ----------------------------------------------------------------------------------
 
 
@@ -377,6 +412,10 @@ KubernetesAction: TypeAlias = (
     | AdoptVolume
     | RemoveVolumeOwner
     | ExpandVolume
+    | InspectSource
+    | StartImport
+    | RequestCutOver
+    | DeleteImportJob
     | FinishDeletion
 )
 MembershipAction: TypeAlias = (

@@ -50,6 +50,7 @@ from raftkeeper_operator.decide.deletion import delete_cluster, retain_volumes
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.hibernation import hibernate, wake
+from raftkeeper_operator.decide.imports import import_data
 from raftkeeper_operator.decide.leadership import (
     handle_transfer_request,
     move_leader,
@@ -148,8 +149,10 @@ RULES: tuple[Rule, ...] = (
     move_leader,
     explain_rollback,
     advertise_client_addresses,
-    # Last, because any other change may move the clients again.
+    # After all other changes, because they may move the clients again.
     rebalance_clients,
+    # An import can wait for days, and must not hide what other rules are waiting for.
+    import_data,
 )
 """Non-exclusive rules, in priority order. The first action wins, or else the first waiting plan."""
 

@@ -67,6 +67,8 @@ class ClusterContext:
     """Value of the restart annotation. It is part of the pod template, so changing it creates a new revision."""
     restore: BackupSource | None = None
     """The backup to restore, or None after bootstrap."""
+    importing: bool = False
+    """Whether an import is incomplete, so that clients must be kept out."""
     served: frozenset[int] = frozenset()
     """Client ports of the existing pods and the target template. If empty, the spec is used."""
     existing_pods: frozenset[str] = frozenset()
@@ -164,6 +166,10 @@ class ClusterContext:
         """Whether any certificate comes from the operator's own CA."""
         own = self.names.tls_secret
         return self.peer_tls_secret == own or (self.serves_tls and self.client_tls_secret == own)
+
+    def for_clients(self, selector: dict[str, str]) -> dict[str, str]:
+        """Return the selector for a Service that clients use. It matches no pod during an import."""
+        return selector | ({labels.AWAITING_IMPORT: "true"} if self.importing else {})
 
     def owned(self, **more: str) -> dict[str, str]:
         """Return the labels for an object owned by the cluster."""

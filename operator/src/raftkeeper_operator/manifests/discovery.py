@@ -17,6 +17,8 @@ HBASE_TLS = {
 def build_discovery_config(cluster: ClusterContext) -> Object:
     """Build the ConfigMap `<cluster>-discovery`."""
     names, port = cluster.names, cluster.published_port
+    # Pod names bypass the Services, which keep clients out during an import.
+    pods = () if cluster.importing else cluster.wanted_pods
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -25,7 +27,7 @@ def build_discovery_config(cluster: ClusterContext) -> Object:
             "connectString": names.connection_string(port),
             "host": names.client_host,
             "port": str(port),
-            "members": ",".join(f"{names.pod_host(pod)}:{port}" for pod in cluster.wanted_pods),
+            "members": ",".join(f"{names.pod_host(pod)}:{port}" for pod in pods),
             "clickhouse.xml": _clickhouse(names.client_host, port),
             "hbase-site.xml": _hbase(names.client_host, port),
         },

@@ -20,6 +20,7 @@ from raftkeeper_operator.manifests.credentials import (
     has_peer_certificate,
 )
 from raftkeeper_operator.manifests.discovery import build_discovery_config
+from raftkeeper_operator.manifests.import_job import import_selector
 from raftkeeper_operator.manifests.monitoring import build_prometheus_rule, build_service_monitor
 from raftkeeper_operator.manifests.node_config import build_node_config
 from raftkeeper_operator.manifests.pod_template import CLIENT_PORT_NAMES
@@ -63,6 +64,10 @@ def build_network_policy(cluster: ClusterContext) -> Object:
             }
         }
     }
+    clients = _rule(list(cluster.client_ports), list(spec.clients))
+    if cluster.importing:
+        importers = {"podSelector": {"matchLabels": import_selector(cluster.name)}}
+        clients = _rule([*cluster.client_ports, ADMIN_PORT], [importers])
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -75,7 +80,7 @@ def build_network_policy(cluster: ClusterContext) -> Object:
                 _rule([PEER_PORT, ADMIN_PORT], [members]),
                 _rule([ADMIN_PORT, HTTP_PORT], [operator]),
                 _rule([ADMIN_PORT], [backups]),
-                _rule(list(cluster.client_ports), list(spec.clients)),
+                clients,
                 _rule([HTTP_PORT], list(spec.monitoring)),
             ],
         },
@@ -133,7 +138,7 @@ def _client_facing_service(
     cluster: ClusterContext, service: ServiceSpec, metadata: Object, pods: dict[str, str]
 ) -> Object:
     ports = [_port(CLIENT_PORT_NAMES[number], number) for number in cluster.client_ports]
-    spec: Object = {"type": service.type, "selector": pods, "ports": ports}
+    spec: Object = {"type": service.type, "selector": cluster.for_clients(pods), "ports": ports}
     if service.external_traffic_policy:
         spec["externalTrafficPolicy"] = service.external_traffic_policy
     if service.load_balancer_source_ranges and service.type == "LoadBalancer":

@@ -73,6 +73,8 @@ def _blocked_reason(observation: Observation) -> str:
         return "the cluster is being deleted"
     if observation.state.desired.hibernate:
         return "the cluster is hibernated"
+    if observation.state.importing:
+        return "the cluster's import has not completed"
     return "" if observation.state.ensemble is not None else "the cluster has no leader"
 
 

@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
+from raftkeeper_operator.observe.observed_import import ImportRequest
+
 
 class WhenScaled(StrEnum):
     """Retention policy for the volumes of a removed member."""
@@ -81,4 +83,5 @@ class DesiredState:
     """How long a disk may be unavailable before its member is replaced. None disables replacement."""
     restore: bool = False
     """Whether the cluster is restored from a backup, in which case a single pod bootstraps it."""
+    import_request: ImportRequest | None = None
     force_quorum: ForceQuorum | None = None

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from raftkeeper_operator.observe.observed_import import ImportRecord
+
 VOTING = frozenset({"voter", "leader"})
 """Roles in /v1/members that have a vote."""
 
@@ -57,6 +59,8 @@ class Ensemble:
     """Best known time of this leader's election."""
     recovery_epoch: int = 0
     """Epoch of the last forced recovery applied to this ensemble."""
+    import_record: ImportRecord | None = None
+    """The import into this ensemble as the leader has applied it, or None if none has started."""
 
     @property
     def settled(self) -> bool:

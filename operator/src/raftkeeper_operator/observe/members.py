@@ -12,6 +12,7 @@ from typing import Any
 from raftkeeper_operator.clients.keeper import KeeperAccess, KeeperClient, KeeperError
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, ShedRound
 from raftkeeper_operator.observe.fields import get_field
+from raftkeeper_operator.observe.observed_import import ImportRecord
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +108,7 @@ def read_ensemble(response: Mapping[str, Any], status: Mapping[str, Any]) -> Ens
         transferring=bool(status.get("transferring_to")),
         members=tuple(_read_member(row, leader_id) for row in response.get("members") or []),
         recovery_epoch=int(get_field(status, "identity", "recovery_epoch") or 0),
+        import_record=_read_import_record(status.get("import")),
     )
 
 
@@ -115,6 +117,15 @@ def _read_shed_rounds(rows: list[Mapping[str, Any]] | None) -> tuple[ShedRound, 
         return None
     keys = ("number", "age_ms", "shed", "imbalance")
     return tuple(ShedRound(*(int(row.get(key) or 0) for key in keys)) for row in rows)
+
+
+def _read_import_record(record: Mapping[str, Any] | None) -> ImportRecord | None:
+    if not record:
+        return None
+    number, text = _reader(record)
+    # The importer's name starts with its host name, which is its pod's name.
+    pod = text("importer").partition("/")[0]
+    return ImportRecord(pod, text("phase"), number("znodes"), text("message"))
 
 
 def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
+from raftkeeper_operator.observe.observed_import import ImportRecord, ObservedImport
 
 BOOTSTRAP_SUFFIX = "-bootstrap"
 """Suffix of a pod's revision while it mounts claims that were needed only for bootstrap."""
@@ -286,6 +287,15 @@ class PreviousStatus:
     plan_since_ms: int = 0
     feature_level: int = 0
     """The highest feature level that has been active."""
+    completed_import: ImportRecord | None = None
+    """The import, once it has completed. It keeps the Services open while no leader can confirm that."""
+
+
+def is_import_complete(ensemble: Ensemble | None, previous: PreviousStatus) -> bool:
+    """Return whether the leader reports a complete import, or has done so before."""
+    ours = ensemble is not None and previous.cluster_id in {"", ensemble.cluster_id}
+    record = ensemble.import_record if ensemble is not None and ours else None
+    return previous.completed_import is not None or (record is not None and record.complete)
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,11 +356,18 @@ class ObservedState:
     upgrade_queue: UpgradeQueue | None = None
     """Set if the operator has changed since this cluster's last rollout, and no user has changed the cluster."""
     previous: PreviousStatus = field(default_factory=PreviousStatus)
+    imports: ObservedImport = field(default_factory=ObservedImport)
     backed_off: tuple[Backoff, ...] = ()
     """Actions in backoff, which are skipped so that they do not block other work."""
     client_addresses: tuple[ClientAddress, ...] = ()
     unusable_credentials: tuple[str, ...] = ()
     """Problems with the Secrets in spec.auth. A pod that is restarted now would fail to start."""
+
+    @property
+    def importing(self) -> bool:
+        """Whether the spec has an import that is not known to be complete."""
+        requested = self.desired.import_request is not None
+        return requested and not is_import_complete(self.ensemble, self.previous)
 
     def stateful_set(self, name: str) -> StatefulSet | None:
         return next(

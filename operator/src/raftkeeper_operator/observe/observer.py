@@ -41,6 +41,7 @@ from raftkeeper_operator.observe.fields import (
     uid_of,
     version_of,
 )
+from raftkeeper_operator.observe.imports import read_import
 from raftkeeper_operator.observe.infrastructure import Infrastructure, KubernetesNodes
 from raftkeeper_operator.observe.members import MemberResponses, query_members
 from raftkeeper_operator.observe.objects import Objects, read_objects
@@ -52,6 +53,7 @@ from raftkeeper_operator.observe.observed_state import (
     Revisions,
     StatefulSet,
     Volume,
+    is_import_complete,
 )
 from raftkeeper_operator.observe.pending_upgrades import PendingUpgrades
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
@@ -179,6 +181,10 @@ class Observer:
         responses = MemberResponses({}, dict.fromkeys(endpoints, problem))
         if access is not None and endpoints:
             responses = await query_members(self._keeper, access, endpoints)
+        if cluster.spec.bootstrap.import_ is not None:
+            previous = read_previous_status(body, cluster.names)
+            complete = is_import_complete(responses.ensemble, previous)
+            cluster = replace(cluster, importing=not complete)
         observation = Observation(
             ObservedState(0, "", "", "", 0, read_desired_of(cluster, "")),
             body,
@@ -276,6 +282,7 @@ class Observer:
             ),
             previous=read_previous_status(body, names),
             client_addresses=read_client_addresses(cluster, objects),
+            imports=await read_import(self._kube, cluster, observation.working_template, objects),
         )
 
     async def _stateful_sets(

@@ -5,6 +5,7 @@ from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
+from raftkeeper_operator.api.imports import ImportSpec
 from raftkeeper_operator.api.names import LOG_CLAIM, Names
 from raftkeeper_operator.api.scalars import parse_quantity
 from raftkeeper_operator.api.storage import LogVolume
@@ -25,6 +26,7 @@ from raftkeeper_operator.observe.fields import (
     milliseconds,
     name_of,
 )
+from raftkeeper_operator.observe.observed_import import ImportRecord, ImportRequest
 from raftkeeper_operator.observe.observed_state import (
     PreviousStatus,
     RecoveryOrder,
@@ -68,6 +70,7 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         rebalance_clients=disruption.rebalance_clients,
         replace_after_ms=disruption.replace_after_ms,
         restore=spec.bootstrap.restore is not None,
+        import_request=_read_import_request(spec.bootstrap.import_),
         force_quorum=ForceQuorum(
             force.epoch,
             "" if force.survivor == "Auto" else force.survivor,
@@ -76,6 +79,12 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         if force.epoch
         else None,
     )
+
+
+def _read_import_request(spec: ImportSpec | None) -> ImportRequest | None:
+    if spec is None:
+        return None
+    return ImportRequest(spec.cut_over, len(spec.volumes.members) if spec.volumes else 0)
 
 
 def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object]) -> ClusterSpec:
@@ -110,7 +119,14 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         plan_reason=str(get_field(status, "plan", "reason") or ""),
         plan_since_ms=milliseconds(get_field(status, "plan", "since")),
         feature_level=int(status.get("featureLevel") or 0),
+        completed_import=_read_completed_import(status.get("import") or {}),
     )
+
+
+def _read_completed_import(status: Object) -> ImportRecord | None:
+    if status.get("phase") != "Completed":
+        return None
+    return ImportRecord("", "complete", int(status.get("znodes") or 0), status.get("message") or "")
 
 
 def _read_member(row: Object, names: Names) -> Member:

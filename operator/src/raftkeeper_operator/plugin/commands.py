@@ -9,6 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
+from raftkeeper_operator.api.imports import ImportStatus
 from raftkeeper_operator.api.labels import API_VERSION, RESTART, TRANSFER_LEADER
 from raftkeeper_operator.plugin import views
 from raftkeeper_operator.plugin.resources_api import (
@@ -109,6 +110,38 @@ def restart(context: CommandContext, name: str) -> None:
     context.console.print(
         f"rolling restart of {name} requested; follow it with `kubectl raftkeeper plan {name} --watch`"
     )
+
+
+def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: float) -> None:
+    """Request or cancel the cut-over of an import, and wait for the result."""
+    cluster = context.api.get(CLUSTERS, name)
+    spec = ((cluster.get("spec") or {}).get("bootstrap") or {}).get("import")
+    if spec is None:
+        raise RequestFailed(f"{name} has no spec.bootstrap.import")
+    before = views.read_status(cluster).import_ or ImportStatus(phase="Pending")
+    if not (cancel or spec.get("cutOver") or before.phase in {"ReadyForCutOver", "Completed"}):
+        raise RequestFailed(
+            f"the import into {name} is {before.phase}, expected ReadyForCutOver; keep using the "
+            f"source, and see `kubectl raftkeeper status {name}`"
+        )
+    change = {"bootstrap": {"import": {"cutOver": not cancel}}}
+    generation = context.api.change_spec(CLUSTERS, name, change)["metadata"]["generation"]
+    final = {"Completed", "ReadyForCutOver" if cancel else "Failed"}
+
+    def poll() -> ImportStatus | None:
+        found = views.read_status(context.api.get(CLUSTERS, name))
+        is_current = (found.observed_generation or 0) >= generation
+        return (
+            found.import_ if is_current and found.import_ and found.import_.phase in final else None
+        )
+
+    what = "was not canceled" if cancel else "did not finish"
+    result = context.wait(poll, timeout_s, f"the cut-over {what}")
+    if result.phase == "Failed":
+        raise RequestFailed(str(result.message))
+    if cancel and result.phase == "Completed":
+        raise RequestFailed(f"the cut-over has already completed, and {name} admits clients")
+    context.console.print(views.show_import(result))
 
 
 def backup(

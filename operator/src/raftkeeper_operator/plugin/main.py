@@ -17,6 +17,7 @@ PIPE_WIDTH = 100_000
 TRANSFER_TIMEOUT_S = 60.0
 PLAN_TIMEOUT_S = 1_800.0
 BACKUP_TIMEOUT_S = 3_600.0
+CUT_OVER_TIMEOUT_S = 1_800.0
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -79,6 +80,13 @@ def build_parser() -> argparse.ArgumentParser:
 
     restart = add("restart", "restart all members, one at a time")
     restart.add_argument("name", help="cluster name")
+
+    cutover = add("cutover", "finish an import and admit clients; stop the source's writers first")
+    cutover.add_argument("name", help="cluster name")
+    cutover.add_argument(
+        "--cancel", action="store_true", help="cancel a cut-over that has not completed"
+    )
+    _add_timeout(cutover, CUT_OVER_TIMEOUT_S)
 
     _add_backup(add("backup", "create an on-demand backup"))
     return parser
@@ -149,6 +157,8 @@ def run(parsed: argparse.Namespace, context: CommandContext) -> None:
             commands.transfer(context, parsed.name, parsed.to, parsed.timeout)
         case "restart":
             commands.restart(context, parsed.name)
+        case "cutover":
+            commands.cut_over(context, parsed.name, cancel=parsed.cancel, timeout_s=parsed.timeout)
         case "backup":
             destination = _destination(parsed, context)
             commands.backup(

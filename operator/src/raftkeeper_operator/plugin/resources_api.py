@@ -29,6 +29,8 @@ class ResourcesApi(Protocol):
 
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None: ...
 
+    def change_spec(self, plural: str, name: str, spec: Object) -> Object: ...
+
     def create(self, plural: str, body: Object) -> Object: ...
 
 
@@ -67,6 +69,9 @@ class KubeconfigApi:
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None:
         body = {"metadata": {"annotations": annotations}}
         self._call("patch_namespaced_custom_object", plural, name, body)
+
+    def change_spec(self, plural: str, name: str, spec: Object) -> Object:
+        return self._call("patch_namespaced_custom_object", plural, name, {"spec": spec})
 
     def create(self, plural: str, body: Object) -> Object:
         return self._call("create_namespaced_custom_object", plural, body)

@@ -9,6 +9,7 @@ from rich.table import Table
 from rich.text import Text
 
 from raftkeeper_operator.api.conditions import Condition, ConditionType, runbook_page
+from raftkeeper_operator.api.imports import ImportStatus
 from raftkeeper_operator.api.status import (
     ClusterStatus,
     MemberStatus,
@@ -83,6 +84,8 @@ def show_status(body: Object, now: datetime) -> RenderableType:
         parts.append(observed)
     if status.endpoints and status.endpoints.client:
         parts.append(Text(f"clients connect to {status.endpoints.client}", DIM))
+    if status.import_ is not None:
+        parts.append(show_import(status.import_))
     parts += ["", show_members(body)]
     if status.zones:
         parts += ["", _zones(status)]
@@ -93,6 +96,13 @@ def show_status(body: Object, now: datetime) -> RenderableType:
         parts += ["", _recovery(status.recovery)]
     parts += ["", show_plan(status.plan, now)]
     return Group(*parts)
+
+
+def show_import(status: ImportStatus) -> Text:
+    """Render the progress of an import in one line."""
+    style = {"Completed": GOOD, "Failed": BAD}.get(status.phase, WARNING)
+    count = f", {status.znodes:,} znodes" if status.znodes and status.phase != "Completed" else ""
+    return Text.assemble("import ", (status.phase, style), f"{count}: {status.message or NONE}")
 
 
 def _staleness_warning(body: Object, status: ClusterStatus) -> Text | None:

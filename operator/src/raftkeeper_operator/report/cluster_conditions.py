@@ -35,6 +35,7 @@ from raftkeeper_operator.decide.upgrade_queue import is_rolled_out, wait_in_upgr
 from raftkeeper_operator.decide.version_skew import reject_incompatible_version
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
+from raftkeeper_operator.report.import_status import import_status
 from raftkeeper_operator.report.storage_condition import storage_condition
 from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, yes
 
@@ -78,6 +79,8 @@ def phase_of(facts: Facts) -> str:
         return "Blocked"
     if state.ensemble is None:
         return _phase_without_leader(facts)
+    if (progress := import_status(facts)) is not None and progress.phase != "Completed":
+        return "Importing"
     if set(facts.members_by_slot(state.ensemble)) != set(facts.all_wanted_slots):
         return "Scaling"
     if not all(facts.healthy(member) for member in state.ensemble.members) and not _rolling(facts):
@@ -114,6 +117,10 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
         return no(C.READY, R.HIBERNATED, "spec.hibernate is set; volumes are retained")
     if (foreign := explain_cluster_id_mismatch(facts)) is not None:
         return no(C.READY, R.CLUSTER_ID_MISMATCH, foreign.message)
+    progress = import_status(facts)
+    if ensemble is not None and progress is not None and progress.phase != "Completed":
+        reason = R.IMPORT_FAILED if progress.phase == "Failed" else R.IMPORTING
+        return no(C.READY, reason, f"clients are not admitted yet: {progress.message}")
     if ensemble is not None:
         leader = ensemble.member(ensemble.leader_id)
         where = f"{leader.pod} is the leader" if leader is not None else "a leader is elected"

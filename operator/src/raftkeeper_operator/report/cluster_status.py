@@ -21,6 +21,7 @@ from raftkeeper_operator.observe.fields import Object, get_field
 from raftkeeper_operator.observe.observed_state import ObservedState, Pod
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.spec import TRANSFER_REQUEST
+from raftkeeper_operator.report.import_status import import_status
 
 LAG_ENTRIES = 1_000
 """Number of entries behind the commit index above which a member is reported as lagging."""
@@ -70,6 +71,8 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "requests": _requests(state, result, before),
         "recovery": _recovery(state),
     }
+    if (progress := import_status(facts)) is not None:
+        status["import"] = progress.model_dump(by_alias=True, exclude_none=True)
     status |= _ensemble(state, ensemble, before)
     return {key: value for key, value in status.items() if value not in (None, "", [], {})}
 

@@ -37,6 +37,7 @@ WARNINGS = frozenset(
     {
         "ActionBackOff",
         "ClusterIdMismatch",
+        "ImportFailed",
         "PermanentQuorumLoss",
         "QuorumLost",
         "Recovered",

@@ -15,6 +15,7 @@ from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS, STATEFUL_SETS
+from raftkeeper_operator.decide.imports import AWAITING_CUT_OVER, COPYING
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.target_template import ROLLOUT_RESTART_IGNORED
 from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
@@ -29,6 +30,11 @@ from raftkeeper_operator.report.verdict import merge_conditions
 
 log = structlog.get_logger(__name__)
 
+NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUT_OVER, COPYING})
+"""Reasons of waiting plans that may last for hours by design, and must not raise an alert.
+
+A stuck upgrade queue is reported by the cluster at its front.
+"""
 VOLATILE_S = 30.0
 """Minimum interval between status writes that change only `VOLATILE` fields."""
 VOLATILE = frozenset({"matchIndex", "lag", "clients"})
@@ -177,9 +183,7 @@ class Reporter:
             {"namespace": state.namespace, "cluster": state.name}
         )
         uid = uid_of(observation.body)
-        # Hibernation is requested by the user, and a stuck queue is reported by the cluster at its front.
-        expected = plan.reason in {Reason.HIBERNATED, Reason.UPGRADE_QUEUED}
-        if plan.action is None and plan.blocked_by and not expected:
+        if plan.action is None and plan.blocked_by and plan.reason not in NOT_BLOCKED:
             blocked_s = self._blocked_for(uid, plan.reason)
             metrics.blocked_seconds.labels(*cluster, plan.reason).set(blocked_s)
         else:

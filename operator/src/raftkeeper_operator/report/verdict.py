@@ -11,6 +11,8 @@ Verdict: TypeAlias = tuple[str, str, str, str]
 """Type, status, reason and message of a condition."""
 Evaluator: TypeAlias = Callable[[Facts], Verdict]
 
+PLANNED_DOWNTIME = frozenset({Reason.HIBERNATED, Reason.IMPORTING, Reason.IMPORT_FAILED})
+
 
 def yes(kind: ConditionType, reason: Reason, message: str) -> Verdict:
     """Return a condition with status True."""
@@ -37,14 +39,14 @@ def merge_conditions(
 ) -> list[dict[str, Any]]:
     """Build `status.conditions`, updating lastTransitionTime only when a condition's status changes.
 
-    Waking from hibernation also counts as a transition. Otherwise the cluster would appear to have
-    been leaderless since it was stopped.
+    Leaving hibernation or an import also counts as a transition. Otherwise a cluster without a
+    leader would appear to have had none since it stopped being ready.
     """
     old = {item.get("type"): item for item in before}
     found = []
     for kind, status, reason, message in verdicts:
         last = old.get(kind, {})
-        woken = last.get("reason") == Reason.HIBERNATED and reason != Reason.HIBERNATED
+        woken = last.get("reason") in PLANNED_DOWNTIME and reason not in PLANNED_DOWNTIME
         same = last.get("status") == status and not woken
         since = last.get("lastTransitionTime") if same else None
         found.append(

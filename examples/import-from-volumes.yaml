@@ -1,0 +1,24 @@
+# Moves the data on a stopped ZooKeeper ensemble's volumes into a new cluster. See docs/migrating/kubernetes.md.
+#
+#   kubectl apply -f import-from-volumes.yaml
+#   ... stop all writers of ZooKeeper ...
+#   kubectl scale statefulset zookeeper --replicas=0
+#   kubectl raftkeeper cutover keeper     # or set cutOver to true
+#   ... start the writers again with keeper:2181 ...
+apiVersion: raftkeeper.io/v1
+kind: RaftKeeperCluster
+metadata:
+  name: keeper
+spec:
+  replicas: 3
+  bootstrap:
+    import:
+      volumes:
+        # List every voter. `path` is ZooKeeper's dataDir, relative to the root of the volume.
+        # If dataLogDir is separate, add `log: {claimName: ..., path: ...}` to each member.
+        members:
+        - data: {claimName: data-zookeeper-0, path: zookeeper}
+        - data: {claimName: data-zookeeper-1, path: zookeeper}
+        - data: {claimName: data-zookeeper-2, path: zookeeper}
+      # The volumes are not read, and the Service `keeper` routes no clients, until this is true.
+      cutOver: false

@@ -1,0 +1,63 @@
+"""Handlers for the actions of an import. A stale one is harmless, because the ensemble fences importers."""
+
+from raftkeeper_operator.act.action_context import ActionContext, NameConflict
+from raftkeeper_operator.api import labels
+from raftkeeper_operator.clients.errors import Conflict
+from raftkeeper_operator.clients.resources import JOBS, PODS
+from raftkeeper_operator.decide.plan import (
+    DeleteImportJob,
+    InspectSource,
+    RequestCutOver,
+    StartImport,
+)
+from raftkeeper_operator.manifests.import_job import build_copy_job, build_inspection_job
+from raftkeeper_operator.observe.fields import Object, label, name_of
+
+
+async def inspect_source(context: ActionContext, action: InspectSource) -> None:
+    """Create the Job that inspects one source member."""
+    observation = context.observation
+    await _create(
+        context,
+        build_inspection_job(observation.cluster, observation.working_template, action.member),
+    )
+
+
+async def start_import(context: ActionContext, action: StartImport) -> None:
+    """Create the Job that writes to the cluster."""
+    observation = context.observation
+    job = build_copy_job(
+        observation.cluster,
+        observation.working_template,
+        pods=action.pods,
+        member=action.member,
+        position=action.position,
+    )
+    await _create(context, job)
+
+
+async def request_cut_over(context: ActionContext, action: RequestCutOver) -> None:
+    """Annotate the importer's pod, which reads the annotation through a downward API volume."""
+    patch = {"metadata": {"uid": action.uid, "annotations": {labels.CUT_OVER: "true"}}}
+    await context.clients.kube.patch(PODS, context.namespace, action.pod, patch)
+
+
+async def delete_import_job(context: ActionContext, action: DeleteImportJob) -> None:
+    """Delete a Job and its pod."""
+    await context.clients.kube.delete(JOBS, context.namespace, action.job, uid=action.uid)
+
+
+async def _create(context: ActionContext, job: Object) -> None:
+    """Create a Job. Raise NameConflict if an unrelated one has its name."""
+    kube, name = context.clients.kube, name_of(job)
+    try:
+        await kube.create(job)
+    except Conflict:
+        for other in await kube.list_objects(JOBS, context.namespace):
+            if name_of(other) == name and label(other, labels.CLUSTER) != label(
+                job, labels.CLUSTER
+            ):
+                raise NameConflict(
+                    f"Job {name} exists and does not belong to this cluster; delete it"
+                ) from None
+        raise

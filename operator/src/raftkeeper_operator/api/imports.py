@@ -1,0 +1,118 @@
+"""Spec and status of an import from ZooKeeper, ClickHouse Keeper or RaftKeeper."""
+
+from typing import Annotated, ClassVar, Literal
+
+from pydantic import Field
+
+from raftkeeper_operator.api.backup import RelativePath
+from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.scalars import ObjectName
+from raftkeeper_operator.api.security import SecretReference
+
+SOURCES_MAX = 9
+
+Address = Annotated[
+    str, Field(max_length=300, pattern=r"^([a-zA-Z0-9][-.a-zA-Z0-9]*|\[[0-9a-fA-F:]+\]):[0-9]+$")
+]
+ImportPhase = Literal["Pending", "Copying", "ReadyForCutOver", "CuttingOver", "Failed", "Completed"]
+
+
+class SourceTls(ApiModel):
+    """TLS for connections to the source."""
+
+    secret_name: ObjectName
+    """Name of a Secret whose ca.crt verifies the source's certificates."""
+    client_certificate: bool = False
+    """Authenticate with tls.crt and tls.key from the same Secret."""
+
+
+class SourceEnsemble(ApiModel):
+    """A running ensemble. It is read as a client, and its changes are followed until the cut-over."""
+
+    servers: Annotated[
+        tuple[Address, ...],
+        Field(
+            min_length=1,
+            max_length=SOURCES_MAX,
+            json_schema_extra={"x-kubernetes-list-type": "atomic"},
+        ),
+    ]
+    """Client addresses, as host:port."""
+    credentials: SecretReference | None = None
+    """Secret key with an identity that can read every znode, such as `digest:super:PASSWORD`.
+
+    Separate several identities with whitespace.
+    """
+    tls: SourceTls | None = None
+    skip_source_check: bool = False
+    """Read from a RaftKeeper 2.x (C++) member even if it has clients, which can then no longer fail over."""
+
+
+class SourceDirectory(ApiModel):
+    """A directory on a persistent volume, which is mounted read-only."""
+
+    claim_name: ObjectName
+    """Name of a PersistentVolumeClaim in the same namespace."""
+    path: RelativePath = ""
+    """Directory, relative to the root of the volume."""
+
+
+class SourceMember(ApiModel):
+    """The files of one stopped member."""
+
+    data: SourceDirectory
+    """ZooKeeper's dataDir, or the snapshot directory of ClickHouse Keeper or RaftKeeper 2.x."""
+    log: SourceDirectory | None = None
+    """The log directory, if it is separate (ZooKeeper's dataLogDir)."""
+
+
+class SourceVolumes(ApiModel):
+    """The volumes of a stopped ensemble. The most recent member is imported."""
+
+    members: Annotated[
+        tuple[SourceMember, ...],
+        Field(
+            min_length=1,
+            max_length=SOURCES_MAX,
+            json_schema_extra={"x-kubernetes-list-type": "atomic"},
+        ),
+    ]
+    """All voters of the ensemble. With fewer than a majority, committed writes may be missing."""
+    ignore_digest: bool = False
+    """Accept data that does not match the digest that ZooKeeper recorded."""
+
+
+class ImportSpec(ApiModel):
+    """The source from which to initialize a new cluster. The source is never modified.
+
+    The cluster's Services route no clients until the cut-over has been verified. See
+    docs/migrating/kubernetes.md.
+    """
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "has(self.ensemble) != has(self.volumes)",
+            "exactly one of ensemble and volumes must be set",
+        ),
+    )
+
+    ensemble: SourceEnsemble | None = None
+    volumes: SourceVolumes | None = None
+    path: Annotated[str, Field(max_length=512, pattern=r"^(/|(/[^/]+)+)$")] = "/"
+    """Import only the subtree at this znode. It cannot be changed once the copy has started."""
+    cut_over: bool = False
+    """Finish the import and admit clients. Set it only after all writers of the source have stopped.
+
+    Volumes are not read before it is set, and not while another pod uses them. Setting it back to
+    false cancels a cut-over that has not completed.
+    """
+
+
+class ImportStatus(ApiModel):
+    """Progress of spec.bootstrap.import."""
+
+    phase: ImportPhase
+    """Clients are admitted only in the phase Completed, which is final."""
+    znodes: int | None = None
+    """Number of znodes copied."""
+    message: str | None = None

@@ -1,0 +1,171 @@
+"""The rule that imports another ensemble's data into a new cluster, which admits no clients until that is complete.
+
+An import overwrites the cluster, so repeating it after clients have written would lose their writes. A note in
+Kubernetes that it is done is not enough to prevent that:
+
+-   The note is lost if the cluster is deleted and applied again on its retained volumes.
+-   A paused operator can create a Job after its successor has finished the import.
+-   A pod on a partitioned node can outlive its Job.
+
+Instead, the importer records its completion in the ensemble's own replicated state, and that record fences every other
+importer. The operator reads it from the leader. Creating or deleting a Job is therefore safe at any time:
+
+    live     copy Job: copying ──► following ── cutOver ──► verifying ──► record complete ──► Services open
+    volumes  cutOver ──► one inspection Job per member ──► copy Job ──┘
+
+A Job that fails is replaced after a delay, except after a failed cut-over. That usually means that the source still has
+a writer, and a retry could succeed between two of its writes.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import (
+    DeleteImportJob,
+    InspectSource,
+    Plan,
+    RequestCutOver,
+    StartImport,
+    act,
+    wait,
+)
+from raftkeeper_operator.observe.ensemble import Ensemble
+from raftkeeper_operator.observe.observed_import import COPY, ImportJob, ImportRequest
+
+STARTING: Final = "StartingImport"
+COPYING: Final = "Importing"
+AWAITING_CUT_OVER: Final = "AwaitingCutOver"
+CUTTING_OVER: Final = "CuttingOver"
+FAILED: Final = "ImportFailed"
+COMPLETED: Final = "ImportCompleted"
+
+RETRY_MS: Final = 30_000
+"""Time for which a failed Job is kept before it is replaced."""
+AWAITING_RECHECK_MS: Final = 10_000
+"""Reconcile interval while waiting for the cut-over, which may take days."""
+GATES: Final = frozenset({"Service", "NetworkPolicy"})
+"""Kinds that keep clients out until the import is complete."""
+HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutOver to true"
+
+
+def import_data(facts: Facts) -> Plan | None:
+    """Run the import's Jobs, and delete them once it is complete."""
+    state, request = facts.state, facts.desired.import_request
+    if request is None or not state.importing:
+        return _delete(facts, state.imports.jobs, COMPLETED, "the import is complete")
+    if plan := _discard_jobs(facts, request):
+        return plan
+    if state.ensemble is None:
+        return wait(STARTING, "the import is waiting for a leader")
+    if (job := state.imports.job(COPY)) is not None:
+        return _follow(state.ensemble, request, job)
+    if any(drifted.kind in GATES for drifted in state.drifted):
+        return wait(STARTING, "the import is waiting for the Services to be closed to clients")
+    if request.members:
+        return _inspect_volumes(facts, state.ensemble, request)
+    return act(StartImport(_targets(facts, state.ensemble)), STARTING, "starting the import Job")
+
+
+def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
+    """Delete Jobs that have failed or whose inputs no longer hold, and report failures until then."""
+    observed = facts.state.imports
+    jobs, copy = observed.jobs, observed.job(COPY)
+    if not request.cut_over:
+        begun = (job for job in jobs if request.members or job.cut_over or job.cut_over_failed)
+        if plan := _delete(facts, begun, STARTING, "the cut-over was canceled"):
+            return plan
+    if copy is not None and copy.cut_over_failed:
+        return wait(
+            FAILED,
+            f"the cut-over failed: {copy.problem}. To resume following the source, set "
+            "spec.bootstrap.import.cutOver to false",
+            target=copy.name,
+        )
+    if observed.volume_users:
+        why = f"the source volumes are in use by {', '.join(observed.volume_users)}"
+        return _delete(facts, jobs, STARTING, why) or wait(STARTING, f"{why}; stop these pods")
+    outdated = (job for job in jobs if not job.current)
+    if plan := _delete(facts, outdated, STARTING, "the spec has changed"):
+        return plan
+    for job in jobs:
+        if not job.finished_ms or (job.succeeded and job is not copy):
+            continue
+        is_due = facts.state.now_ms - job.finished_ms >= RETRY_MS
+        if job.succeeded and not is_due:
+            continue  # the leader was read before the Job ended
+        why = f"Job {job.name} failed: {job.problem or 'it left no result'}"
+        if not is_due:
+            return wait(FAILED, f"{why}; retrying shortly", target=job.name)
+        # A failed copy may mean that the inspections are out of date. It goes last, so that a crash keeps the evidence.
+        stale = sorted(jobs, key=lambda other: other is copy) if job is copy else [job]
+        return _delete(facts, stale, FAILED, why)
+    return None
+
+
+def _delete(facts: Facts, jobs: Iterable[ImportJob], reason: str, why: str) -> Plan | None:
+    return facts.first_possible(
+        act(DeleteImportJob(job.name, job.uid), reason, f"{why}; deleting Job {job.name}", job.name)
+        for job in jobs
+    )
+
+
+def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
+    """Report the progress of the copy Job, and pass the cut-over request on to its pod."""
+    if request.cut_over and not request.members and job.pod and not job.cut_over:
+        return act(
+            RequestCutOver(job.pod, job.pod_uid), CUTTING_OVER, "starting the cut-over", job.pod
+        )
+    record = ensemble.import_record
+    if job.problem or record is None or record.pod != job.pod:
+        why = f"is not running: {job.problem}" if job.problem else "is starting"
+        return wait(STARTING, f"Job {job.name} {why}", target=job.name)
+    if request.cut_over:
+        return wait(CUTTING_OVER, record.message or "cutting over", target=job.name)
+    if record.phase != "following":
+        return wait(COPYING, record.message or "copying", target=job.name)
+    return wait(
+        AWAITING_CUT_OVER,
+        f"{record.message}. Stop all writers of the source, {HOW_TO_CUT_OVER}",
+        target=job.name,
+        recheck_ms=AWAITING_RECHECK_MS,
+    )
+
+
+def _inspect_volumes(facts: Facts, ensemble: Ensemble, request: ImportRequest) -> Plan:
+    """Inspect every source member, then copy the most recent one."""
+    if not request.cut_over:
+        return wait(
+            AWAITING_CUT_OVER,
+            f"stop all members of the source, {HOW_TO_CUT_OVER}",
+            recheck_ms=AWAITING_RECHECK_MS,
+        )
+    observed = facts.state.imports
+    if plan := facts.first_possible(
+        act(
+            InspectSource(member), CUTTING_OVER, f"inspecting the volumes of source member {member}"
+        )
+        for member in range(request.members)
+        if observed.job(member) is None
+    ):
+        return plan
+    if running := [job for job in observed.jobs if not job.succeeded]:
+        waits = [f"{job.name} ({job.problem})" if job.problem else job.name for job in running]
+        return wait(
+            CUTTING_OVER, f"waiting for Jobs to read the source volumes: {', '.join(waits)}"
+        )
+    if len(servers := {job.server for job in observed.jobs}) > 1:
+        found = " and ".join(sorted(servers))
+        return wait(FAILED, f"expected the volumes of one ensemble, but found data of {found}")
+    newest = max(observed.jobs, key=lambda job: job.position)
+    return act(
+        StartImport(_targets(facts, ensemble), newest.member, newest.position),
+        CUTTING_OVER,
+        f"importing source member {newest.member}, which has the most recent data",
+    )
+
+
+def _targets(facts: Facts, ensemble: Ensemble) -> tuple[str, ...]:
+    """Return the pods to write to, healthy ones first. The importer tries them in order."""
+    voters = sorted(ensemble.voters, key=lambda voter: not facts.healthy(voter))
+    return tuple(voter.pod for voter in voters if facts.is_ours(voter))

@@ -1,0 +1,191 @@
+"""The Jobs that run `raftkeeper import`. The operator, not the Job controller, decides when to retry one.
+
+Source volumes are usually bound to different zones, so each member is inspected by its own Job. The claims are marked
+read-only, which also keeps the kubelet from changing their ownership to the pod's fsGroup.
+"""
+
+from dataclasses import dataclass, field
+from typing import Final
+
+from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.imports import ImportSpec, SourceEnsemble, SourceMember, SourceVolumes
+from raftkeeper_operator.api.names import ADMIN_PORT, CLIENT_PORT, CLIENT_TLS_PORT
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.job_pod import (
+    RESULT_FILE,
+    admin_mounts,
+    admin_volumes,
+    build_job_pod,
+)
+from raftkeeper_operator.manifests.node_config import (
+    CLIENT_TLS_DIR,
+    PEER_TLS_DIR,
+    TOKEN_DIR,
+    TOKEN_FILE,
+    digest,
+)
+from raftkeeper_operator.manifests.pod_security import SECRET_MODE
+
+IMPORT_COMPONENT: Final = "import"
+CONTAINER: Final = "import"
+SOURCE_DIR: Final = "/source"
+SOURCE_TLS_DIR: Final = "/etc/raftkeeper/source-tls"
+REQUEST_DIR: Final = "/etc/raftkeeper/request"
+CUT_OVER_FILE: Final = "cut-over"
+
+
+@dataclass(slots=True)
+class _Command:
+    """The arguments of a container, and the variables and volumes that they refer to."""
+
+    arguments: list[str]
+    environment: list[Object] = field(default_factory=list)
+    mounts: list[Object] = field(default_factory=list)
+    volumes: list[Object] = field(default_factory=list)
+
+    def mount(self, name: str, path: str, source: Object) -> None:
+        self.volumes.append({"name": name, **source})
+        self.mounts.append({"name": name, "mountPath": path, "readOnly": True})
+
+    def mount_tls(self, secret: str, path: str, prefix: str, *, certificate: bool) -> None:
+        """Mount a CA and optionally a client certificate, and pass them as the flags with this prefix."""
+        files = {"ca": "ca.crt"}
+        if certificate:
+            files |= {"certificate": "tls.crt", "key": "tls.key"}
+        items = [{"key": name, "path": name} for name in files.values()]
+        source = {"secretName": secret, "defaultMode": SECRET_MODE, "items": items}
+        self.mount(path.rpartition("/")[2], path, {"secret": source})
+        self.arguments += [f"--{prefix}{flag}={path}/{name}" for flag, name in files.items()]
+
+
+def import_selector(cluster: str) -> dict[str, str]:
+    """Return the label selector for a cluster's import Jobs and their pods."""
+    return {labels.CLUSTER: cluster, labels.COMPONENT: IMPORT_COMPONENT}
+
+
+def source_claims(member: SourceMember) -> list[str]:
+    """Return the distinct claims that hold a member's files."""
+    return list(dict.fromkeys(part.claim_name for part in (member.data, member.log) if part))
+
+
+def import_digest(cluster: ClusterContext, template: Object) -> str:
+    """Return a digest that changes with every input of the Jobs, except the cut-over request and the members."""
+    command = _Command([])
+    _add_target(command, cluster, ())
+    source = _spec(cluster).model_dump(mode="json", exclude={"cut_over"})
+    return digest([source, _pod(cluster, template, command)])
+
+
+def build_inspection_job(cluster: ClusterContext, template: Object, member: int) -> Object:
+    """Build the Job that verifies one source member's files and reports how recent they are."""
+    volumes = _spec(cluster).volumes
+    assert volumes is not None
+    name, command = f"{cluster.name}-import-{member}", _read_files("position", volumes, member)
+    return _job(cluster, template, name, command, {labels.SOURCE_MEMBER: str(member)})
+
+
+def build_copy_job(
+    cluster: ClusterContext,
+    template: Object,
+    *,
+    pods: tuple[str, ...],
+    member: int,
+    position: tuple[int, ...],
+) -> Object:
+    """Build the Job that writes to the members in `pods`. `member` and `position` select among source volumes."""
+    spec = _spec(cluster)
+    if spec.volumes is not None:
+        command = _read_files("directory", spec.volumes, member)
+        command.arguments.append(f"--expect-position={','.join(map(str, position))}")
+    else:
+        assert spec.ensemble is not None
+        command = _read_ensemble(spec.ensemble)
+    # Kubernetes would expand $(NAME) in an argument, which could put a credential into an error message.
+    command.arguments.append(f"--path={spec.path.replace('$', '$$')}")
+    _add_target(command, cluster, pods)
+    return _job(cluster, template, f"{cluster.name}-import", command, {})
+
+
+def _spec(cluster: ClusterContext) -> ImportSpec:
+    assert cluster.spec.bootstrap.import_ is not None
+    return cluster.spec.bootstrap.import_
+
+
+def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command:
+    member = volumes.members[index]
+    command = _Command(
+        ["import", subcommand, f"{SOURCE_DIR}/{member.data.claim_name}/{member.data.path}"]
+    )
+    if member.log is not None:
+        directory = f"{SOURCE_DIR}/{member.log.claim_name}/{member.log.path}"
+        command.arguments.append(f"--log-dir={directory}")
+    if volumes.ignore_digest:
+        command.arguments.append("--ignore-digest")
+    for number, claim in enumerate(source_claims(member)):
+        source = {"persistentVolumeClaim": {"claimName": claim, "readOnly": True}}
+        command.mount(f"source-{number}", f"{SOURCE_DIR}/{claim}", source)
+    return command
+
+
+def _read_ensemble(source: SourceEnsemble) -> _Command:
+    command = _Command(["import", "ensemble", ",".join(source.servers)])
+    command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
+    # The kubelet refreshes this file as soon as the pod's annotation changes.
+    request = {"fieldPath": f"metadata.annotations['{labels.CUT_OVER}']"}
+    items = [{"path": CUT_OVER_FILE, "fieldRef": request}]
+    command.mount("request", REQUEST_DIR, {"downwardAPI": {"items": items}})
+    if source.skip_source_check:
+        command.arguments.append("--skip-source-check")
+    if source.credentials is not None:
+        reference = {"name": source.credentials.name, "key": source.credentials.key}
+        variable = {"name": "RAFTKEEPER_AUTH", "valueFrom": {"secretKeyRef": reference}}
+        command.environment.append(variable)
+    if source.tls is not None:
+        tls = source.tls
+        command.mount_tls(tls.secret_name, SOURCE_TLS_DIR, "", certificate=tls.client_certificate)
+    return command
+
+
+def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...]) -> None:
+    """Address the members directly, because the client Service has no endpoints yet."""
+    port = CLIENT_PORT if cluster.serves_plain else CLIENT_TLS_PORT
+    command.arguments += [
+        f"--into={','.join(f'{cluster.names.pod_host(pod)}:{port}' for pod in pods)}",
+        f"--admin-port={ADMIN_PORT}",
+        f"--token-file={TOKEN_DIR}/{TOKEN_FILE}",
+        f"--admin-ca={PEER_TLS_DIR}/ca.crt",
+    ]
+    command.mounts += admin_mounts()
+    command.volumes += admin_volumes(cluster)
+    if not cluster.serves_plain:
+        needed = cluster.spec.tls.client.client_auth == "Need"
+        command.mount_tls(cluster.client_tls_secret, CLIENT_TLS_DIR, "target-", certificate=needed)
+
+
+def _pod(cluster: ClusterContext, template: Object, command: _Command) -> Object:
+    container = {
+        "name": CONTAINER,
+        "args": [*command.arguments, f"--result-file={RESULT_FILE}"],
+        "env": command.environment,
+        "volumeMounts": command.mounts,
+    }
+    pod_labels = cluster.owned() | import_selector(cluster.name)
+    return build_job_pod(
+        cluster, template, container, pod_labels=pod_labels, volumes=command.volumes
+    )
+
+
+def _job(
+    cluster: ClusterContext,
+    template: Object,
+    name: str,
+    command: _Command,
+    annotations: dict[str, str],
+) -> Object:
+    annotations = {**annotations, labels.IMPORT_DIGEST: import_digest(cluster, template)}
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": cluster.metadata(name, component=IMPORT_COMPONENT, annotations=annotations),
+        "spec": {"backoffLimit": 0, "template": _pod(cluster, template, command)},
+    }

@@ -1,0 +1,115 @@
+"""Observation of an import's Jobs, and of the pods that use its source volumes."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.imports import SourceVolumes
+from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.clients.resources import JOBS, PODS
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.import_job import (
+    CONTAINER,
+    import_digest,
+    import_selector,
+    source_claims,
+)
+from raftkeeper_operator.observe.fields import (
+    Object,
+    annotation,
+    condition,
+    get_field,
+    is_deleting,
+    is_owned,
+    milliseconds,
+    name_of,
+    uid_of,
+)
+from raftkeeper_operator.observe.jobs import read_job
+from raftkeeper_operator.observe.objects import Objects
+from raftkeeper_operator.observe.observed_import import COPY, ImportJob, ObservedImport
+
+
+async def read_import(
+    kube: Kube, cluster: ClusterContext, template: Object, objects: Objects
+) -> ObservedImport:
+    """Observe the import. `template` is the members' template from which its Jobs are built."""
+    spec = cluster.spec.bootstrap.import_
+    if spec is None:
+        return ObservedImport()
+    selector = ",".join(f"{key}={value}" for key, value in import_selector(cluster.name).items())
+    listed = await kube.list_objects(JOBS, cluster.namespace, labels=selector)
+    bodies = sorted((body for body in listed if is_owned(body, cluster.uid)), key=name_of)
+    wanted = import_digest(cluster, template) if bodies else ""
+    jobs = tuple([await _read_job(kube, body, objects, wanted) for body in bodies])
+    if spec.volumes is None or not (spec.cut_over and cluster.importing):
+        return ObservedImport(jobs)
+    own = {job.uid for job in jobs}
+    return ObservedImport(jobs, await _volume_users(kube, cluster.namespace, spec.volumes, own))
+
+
+async def _read_job(kube: Kube, body: Object, objects: Objects, wanted: str) -> ImportJob:
+    job = await read_job(kube, body, CONTAINER)
+    pods = (pod for pod in objects.of(PODS).values() if job.uid in _owners(pod))
+    pod = next((pod for pod in pods if not is_deleting(pod)), {})
+    result = _parse_result(job.termination_message)
+    member = annotation(body, labels.SOURCE_MEMBER)
+    position = tuple(result.get("position") or ())
+    return ImportJob(
+        job.name,
+        job.uid,
+        member=int(member) if member.isdecimal() else COPY,
+        current=annotation(body, labels.IMPORT_DIGEST) == wanted,
+        pod=name_of(pod),
+        pod_uid=uid_of(pod),
+        cut_over=bool(annotation(pod, labels.CUT_OVER)),
+        problem=str(result.get("error") or job.problem),
+        finished_ms=_finished_ms(body, pod) if job.done else 0,
+        # An inspection whose pod is gone has lost its result.
+        succeeded=job.succeeded and (bool(position) or not member),
+        cut_over_failed=bool(result.get("cutover_failed")),
+        position=position,
+        server=str(result.get("server") or ""),
+    )
+
+
+def _parse_result(message: str) -> Mapping[str, Any]:
+    try:
+        result = json.loads(message)
+    except ValueError:
+        return {}
+    return result if isinstance(result, dict) else {}
+
+
+def _finished_ms(job: Object, pod: Object) -> int:
+    """Return when the container ended, or else when the Job failed or was created."""
+    statuses = get_field(pod, "status", "containerStatuses") or []
+    main = next((item for item in statuses if item.get("name") == CONTAINER), {})
+    return (
+        milliseconds(get_field(main, "state", "terminated", "finishedAt"))
+        or milliseconds(condition(job, "Failed").get("lastTransitionTime"))
+        or milliseconds(get_field(job, "metadata", "creationTimestamp"))
+    )
+
+
+async def _volume_users(
+    kube: Kube, namespace: str, volumes: SourceVolumes, jobs: set[str]
+) -> tuple[str, ...]:
+    """Return the unfinished pods that mount a source claim, other than those of these Jobs."""
+    claims = {claim for member in volumes.members for claim in source_claims(member)}
+    users = []
+    async for page in kube.pages(PODS, namespace):
+        for pod in page:
+            mounted = {
+                get_field(volume, "persistentVolumeClaim", "claimName")
+                for volume in get_field(pod, "spec", "volumes") or []
+            }
+            finished = get_field(pod, "status", "phase") in {"Succeeded", "Failed"}
+            if mounted & claims and not finished and not _owners(pod) & jobs:
+                users.append(name_of(pod))
+    return tuple(sorted(users))
+
+
+def _owners(pod: Object) -> set[str]:
+    return {str(owner.get("uid")) for owner in get_field(pod, "metadata", "ownerReferences") or []}

@@ -1,0 +1,43 @@
+"""Construction of `status.import`."""
+
+from typing import Final
+
+from raftkeeper_operator.api.imports import ImportPhase, ImportStatus
+from raftkeeper_operator.decide import imports
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import Plan
+
+PHASES: Final[dict[str, ImportPhase]] = {
+    imports.STARTING: "Pending",
+    imports.COPYING: "Copying",
+    imports.AWAITING_CUT_OVER: "ReadyForCutOver",
+    imports.CUTTING_OVER: "CuttingOver",
+    imports.FAILED: "Failed",
+}
+"""The phase for each reason of the import rule."""
+
+
+def import_status(facts: Facts) -> ImportStatus | None:
+    """Return the progress of the import, or None if the spec has none.
+
+    Completed is reported only once the client Service has been opened, and is then kept.
+    """
+    state = facts.state
+    if facts.desired.import_request is None:
+        return None
+    if state.previous.completed_import is not None:
+        done = state.previous.completed_import
+        return ImportStatus(phase="Completed", znodes=done.znodes, message=done.message)
+    record = state.ensemble.import_record if state.ensemble is not None else None
+    znodes = record.znodes if record is not None else None
+    if record is not None and not state.importing:
+        if any(drifted.kind in imports.GATES for drifted in state.drifted):
+            message = "the copy is verified; opening the Services"
+            return ImportStatus(phase="CuttingOver", znodes=znodes, message=message)
+        return ImportStatus(phase="Completed", znodes=znodes, message=record.message)
+    plan = imports.import_data(facts)
+    assert isinstance(plan, Plan)
+    backoff = facts.backoff(plan)
+    if backoff is not None:
+        return ImportStatus(phase="Failed", znodes=znodes, message=backoff.message)
+    return ImportStatus(phase=PHASES[plan.reason], znodes=znodes, message=plan.message)

@@ -1,0 +1,130 @@
+"""Imports against the fake Kubernetes, with an operator that crashes after every action."""
+
+import contextlib
+import json
+
+import pytest
+from tests.fake_api.objects import Object
+from tests.flow.controllers import SPACE
+from tests.flow.test_flow import KEY, STEPS_MAX, Crashed, World, world
+
+from raftkeeper_operator.api import labels
+
+pytestmark = pytest.mark.slow
+
+__all__ = ["world"]
+
+LIVE = {"ensemble": {"servers": ["zookeeper:2181"]}}
+VOLUMES = {"volumes": {"members": [{"data": {"claimName": f"zk-{n}"}} for n in range(3)]}}
+
+
+async def reach(world: World, phase: str, text: str = "") -> None:
+    """Reconcile until the operator waits in this phase, with `text` in its message."""
+    for _ in range(STEPS_MAX):
+        with contextlib.suppress(Crashed):
+            await world._start("after:*")(KEY)
+            found = world.cluster()["status"]["import"]
+            if found["phase"] == phase and text in found["message"]:
+                return
+            await world.controllers.tick(seconds=2)
+    raise AssertionError(f"expected {phase}, got {world.cluster()['status']['import']}")
+
+
+def admits_clients(world: World) -> bool:
+    selector = world.controllers.of("services")["zoo"]["spec"]["selector"].items()
+    pods = world.controllers.of("pods").values()
+    return any(selector <= pod["metadata"]["labels"].items() for pod in pods)
+
+
+def start_pod(world: World, name: str) -> Object:
+    """Create the pod of a Job, as the Job controller would."""
+    job = world.controllers.of("jobs")[name]
+    uid, template = job["metadata"]["uid"], job["spec"]["template"]
+    metadata = {
+        "namespace": SPACE,
+        "name": f"{name}-{uid}",
+        "labels": template["metadata"]["labels"] | {"batch.kubernetes.io/controller-uid": uid},
+        "ownerReferences": [{"kind": "Job", "uid": uid}],
+    }
+    body = {"kind": "Pod", "metadata": metadata, "spec": template["spec"]}
+    return world.api.put(body, status={"phase": "Running"})
+
+
+def finish(world: World, pod: Object, code: int, result: Object) -> None:
+    ended = {"exitCode": code, "message": json.dumps(result)}
+    ended["finishedAt"] = world.controllers.timestamp()
+    pod["status"] = {
+        "phase": "Failed" if code else "Succeeded",
+        "containerStatuses": [{"name": "import", "state": {"terminated": ended}}],
+    }
+    owner = pod["metadata"]["ownerReferences"][0]["uid"]
+    job = next(
+        job for job in world.controllers.of("jobs").values() if job["metadata"]["uid"] == owner
+    )
+    job["status"] = {"conditions": [{"type": "Failed" if code else "Complete", "status": "True"}]}
+
+
+def record(world: World, pod: Object, phase: str) -> None:
+    importer = f"{pod['metadata']['name']}/1234"
+    world.keepers.import_record = {
+        "importer": importer,
+        "phase": phase,
+        "znodes": 7,
+        "message": phase,
+    }
+
+
+async def test_live_import_admits_clients_only_after_a_verified_cut_over(world: World) -> None:
+    world.want(bootstrap={"import": LIVE})
+    await reach(world, "Pending", "Job zoo-import is starting")
+    pod = start_pod(world, "zoo-import")
+    record(world, pod, "following")
+    await reach(world, "ReadyForCutOver")
+    assert "annotations" not in pod["metadata"]
+
+    world.want(bootstrap={"import": LIVE | {"cutOver": True}})
+    await reach(world, "CuttingOver")
+    pod = world.controllers.of("pods")[pod["metadata"]["name"]]
+    assert pod["metadata"]["annotations"] == {labels.CUT_OVER: "true"}
+    finish(world, pod, 4, {"error": "/lock is still changing", "cutover_failed": True})
+    await world.controllers.tick(seconds=600)
+    await reach(world, "Failed", "/lock is still changing")
+
+    world.want(bootstrap={"import": LIVE})
+    await reach(world, "Pending", "Job zoo-import is starting")
+    pod = start_pod(world, "zoo-import")
+    world.want(bootstrap={"import": LIVE | {"cutOver": True}})
+    record(world, pod, "cutting over")
+    await reach(world, "CuttingOver")
+    assert not admits_clients(world)
+    assert world.cluster()["status"]["phase"] == "Importing"
+
+    record(world, pod, "complete")
+    await reach(world, "Completed")
+    assert admits_clients(world)
+    assert not world.controllers.of("jobs")
+    assert world.cluster()["status"]["import"]["znodes"] == 7
+
+
+async def test_most_recent_volume_is_imported_once_no_pod_uses_it(world: World) -> None:
+    mounts = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "zk-2"}}]}
+    body = {"kind": "Pod", "metadata": {"namespace": SPACE, "name": "old-2"}, "spec": mounts}
+    world.api.put(body, status={"phase": "Running"})
+    world.want(bootstrap={"import": VOLUMES | {"cutOver": True}})
+    await reach(world, "Pending", "in use by old-2")
+    await world.controllers.kill("old-2")
+    await reach(world, "CuttingOver", "waiting for Jobs")
+    for member, position in enumerate([[1, 900], [2, 5], [2, 4]]):
+        result = {"server": "ZooKeeper", "position": position}
+        finish(world, start_pod(world, f"zoo-import-{member}"), 0, result)
+    await reach(world, "Pending", "Job zoo-import is starting")
+
+    spec = world.controllers.of("jobs")["zoo-import"]["spec"]["template"]["spec"]
+    claims = [v["persistentVolumeClaim"] for v in spec["volumes"] if "persistentVolumeClaim" in v]
+    assert claims == [{"claimName": "zk-1", "readOnly": True}]
+    assert "--expect-position=2,5" in spec["containers"][0]["args"]
+
+    finish(world, start_pod(world, "zoo-import"), 1, {"error": "its server has run since"})
+    await reach(world, "Failed", "its server has run since")
+    await reach(world, "CuttingOver", "zoo-import-0, zoo-import-1, zoo-import-2")
+    assert not admits_clients(world)

@@ -1,0 +1,78 @@
+"""Tests of the import's Jobs, and of the objects that keep clients out until it is complete."""
+
+from dataclasses import replace
+from typing import Any
+
+from tests.manifests.clusters import OPERATOR
+
+from raftkeeper_operator.api.cluster import ClusterSpec
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.discovery import build_discovery_config
+from raftkeeper_operator.manifests.import_job import build_copy_job, import_digest, import_selector
+from raftkeeper_operator.manifests.pod_template import build_pod_template
+from raftkeeper_operator.manifests.supporting_objects import build_network_policy, wanted_objects
+
+LIVE = {"servers": ["zookeeper:2281"]}
+
+
+def importing(source: dict[str, Any], **spec: Any) -> ClusterContext:
+    parsed = ClusterSpec.model_validate({"bootstrap": {"import": source}, **spec})
+    return ClusterContext("zoo", "ns", "uid", parsed, OPERATOR, importing=True)
+
+
+def digest_of(cluster: ClusterContext) -> str:
+    return import_digest(cluster, build_pod_template(cluster).template)
+
+
+def test_every_file_in_the_arguments_is_mounted() -> None:
+    tls = {"secretName": "old", "clientCertificate": True}
+    cluster = importing(
+        {"ensemble": LIVE | {"tls": tls, "credentials": {"name": "super", "key": "auth"}}},
+        tls={"client": {"mode": "Required", "clientAuth": "Need"}},
+    )
+    template = build_pod_template(cluster).template
+    job = build_copy_job(cluster, template, pods=("zoo-0",), member=0, position=())
+    pod = job["spec"]["template"]["spec"]
+    (container,) = pod["containers"]
+    sources = {v["name"]: v.get("secret") or v.get("downwardAPI") or {} for v in pod["volumes"]}
+    mounted = {
+        f"{mount['mountPath']}/{item['path']}"
+        for mount in container["volumeMounts"]
+        for item in sources[mount["name"]].get("items", ())
+    }
+    flags = dict(argument.split("=") for argument in container["args"] if "=" in argument)
+    assert {path for path in flags.values() if path.startswith("/etc/")} == mounted
+    assert {"--ca", "--key", "--target-ca", "--target-key"} <= flags.keys()
+    assert flags["--into"] == "zoo-0.zoo-members.ns.svc.cluster.local:2281"
+    assert [variable["name"] for variable in container["env"]] == ["RAFTKEEPER_AUTH"]
+
+
+def test_digest_ignores_the_cut_over_but_not_corrections() -> None:
+    before = digest_of(importing({"ensemble": LIVE}))
+    assert digest_of(importing({"ensemble": LIVE, "cutOver": True}, replicas=5)) == before
+    assert digest_of(importing({"ensemble": {"servers": ["other:2181"]}})) != before
+    overrides = {"spec": {"nodeSelector": {"pool": "tools"}}}
+    assert digest_of(importing({"ensemble": LIVE}, jobPodTemplate=overrides)) != before
+
+
+def test_only_the_importer_can_reach_the_client_port() -> None:
+    cluster = importing({"ensemble": LIVE}, networkPolicy={"enabled": True})
+    rules = build_network_policy(cluster)["spec"]["ingress"]
+    (rule,) = (rule for rule in rules if any(port["port"] == 2181 for port in rule["ports"]))
+    assert rule["from"] == [{"podSelector": {"matchLabels": import_selector("zoo")}}]
+
+
+def test_no_client_service_selects_a_member() -> None:
+    cluster = importing({"ensemble": LIVE}, services={"members": {}})
+    pod = build_pod_template(cluster).template["metadata"]["labels"]
+    pod |= {"statefulset.kubernetes.io/pod-name": "zoo-0"}
+
+    def routing(cluster: ClusterContext) -> set[str]:
+        services = (body for body in wanted_objects(cluster) if body["kind"] == "Service")
+        return {
+            s["metadata"]["name"] for s in services if s["spec"]["selector"].items() <= pod.items()
+        }
+
+    assert routing(cluster) == {"zoo-members"}
+    assert routing(replace(cluster, importing=False)) == {"zoo-members", "zoo", "zoo-0"}
+    assert not build_discovery_config(cluster)["data"]["members"]

@@ -1,0 +1,264 @@
+"""The model world with an import: a source, the import's Jobs, the ensemble's record and the client Service.
+
+The importer is modeled as the node implements it: only the pod that the record names can write, and a complete record
+is final. Everything else is the operator's responsibility, and is checked here.
+"""
+
+from dataclasses import dataclass, replace
+
+from tests.model.ensemble import InvariantViolation, Rejected
+from tests.model.run import Run
+from tests.model.world import World, want
+
+from raftkeeper_operator.decide import plan as acts
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.observe.desired_state import DesiredState
+from raftkeeper_operator.observe.observed_import import (
+    COPY,
+    ImportJob,
+    ImportRecord,
+    ImportRequest,
+    ObservedImport,
+)
+from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedState
+from raftkeeper_operator.report.import_status import import_status
+
+EVENTS = ("cut over", "cut over", "source", "kill importer", "edit source", "lose status")
+ZOMBIE_TICKS = 3
+"""The number of ticks for which the pod of a deleted Job keeps running."""
+
+
+@dataclass
+class Importer:
+    """A Job and the process in its pod."""
+
+    job: ImportJob
+    spec: int
+    """The revision of the source's description that the Job was built from."""
+    selected: int = 0
+    expected: tuple[int, ...] = ()
+    started: bool = False
+    zombie_ticks: int = ZOMBIE_TICKS
+
+
+class ImportWorld(World):
+    """A world whose cluster is created with an import from a live ensemble, or from the volumes of `members`."""
+
+    def __init__(self, desired: DesiredState, members: int) -> None:
+        super().__init__(replace(desired, import_request=ImportRequest(members=members)))
+        self.members = members
+        self.source_running = True
+        """Whether the live source has writers, or the members of the source are running."""
+        self.positions = [0] * max(members, 1)
+        """The last write that each source member has."""
+        self.spec = 0
+        self.importers: dict[int, Importer] = {}
+        self.zombies: list[Importer] = []
+        self.record: ImportRecord | None = None
+        self.service_open: bool | None = None
+        """Whether the client Service has endpoints, or None if it does not exist."""
+        self.must_cancel = False
+        """A cut-over has failed, and the user has not canceled it since."""
+
+    @property
+    def request(self) -> ImportRequest:
+        assert self.desired.import_request is not None
+        return self.desired.import_request
+
+    @property
+    def complete(self) -> bool:
+        return self.record is not None and self.record.complete
+
+    def set_cut_over(self, *, requested: bool) -> None:
+        self.must_cancel &= requested
+        want(self, import_request=replace(self.request, cut_over=requested))
+
+    # ---- time ------------------------------------------------------------------------------------
+
+    def tick(self) -> None:
+        super().tick()
+        if self.source_running:  # one member always lags
+            lagging = self.now_ms // 10_000 % 3 if self.members > 1 else -1
+            newest = max(self.positions) + 1
+            self.positions = [p if at == lagging else newest for at, p in enumerate(self.positions)]
+        for importer in (*self.zombies, *self.importers.values()):
+            if not importer.job.finished_ms:
+                self._advance(importer)
+        for zombie in self.zombies:
+            zombie.zombie_ticks -= 1
+        self.zombies = [zombie for zombie in self.zombies if zombie.zombie_ticks]
+
+    def _advance(self, importer: Importer) -> None:
+        job, record = importer.job, self.record
+        if not job.pod:
+            importer.job = replace(job, pod=f"pod-{job.uid}", pod_uid=job.uid)
+        elif job.member != COPY:
+            self.finish(importer, succeeded=True, position=(self.positions[job.member],))
+        elif not self.ensemble.leader_id:
+            return
+        elif self.complete:
+            self.finish(importer, succeeded=True)
+        elif not importer.started:
+            importer.started, self.record = True, ImportRecord(job.pod, "copying")
+        elif record is None or record.pod != job.pod:
+            self.finish(importer, problem="taken over")
+        elif self.members and importer.expected != (self.positions[importer.selected],):
+            self.finish(importer, problem="the source has run since")
+        elif not self.members and (record.phase == "copying" or not job.cut_over):
+            self.record = replace(record, phase="following")
+        elif not self.members and self.source_running:
+            self.finish(importer, problem="still changing", cut_over_failed=True)
+            self.must_cancel = self.request.cut_over and importer in self.importers.values()
+        else:
+            self.record = replace(record, phase="complete")
+
+    def finish(self, importer: Importer, **result: object) -> None:
+        importer.job = replace(importer.job, finished_ms=self.now_ms, **result)  # type: ignore[arg-type]
+
+    def delete_cluster_and_apply_again(self) -> None:
+        super().delete_cluster_and_apply_again()
+        self.zombies += self.importers.values()
+        self.importers, self.service_open, self.must_cancel = {}, None, False
+
+    # ---- what the operator sees ------------------------------------------------------------------
+
+    def observe(self) -> ObservedState:
+        state = super().observe()
+        ensemble = state.ensemble and replace(state.ensemble, import_record=self.record)
+        jobs = (replace(i.job, current=i.spec == self.spec) for i in self.importers.values())
+        in_use = self.members and self.source_running and self.request.cut_over
+        imports = ObservedImport(tuple(jobs), ("zookeeper-0",) if in_use else ())
+        state = replace(state, ensemble=ensemble, imports=imports)
+        if self.service_open is (not state.importing):
+            return state
+        service = DriftedObject("Service", "x", missing=self.service_open is None)
+        return replace(state, drifted=(service, *state.drifted))
+
+    def report(self, state: ObservedState, decided: acts.Plan) -> None:
+        super().report(state, decided)
+        status = import_status(Facts(state))
+        assert status is not None
+        if status.phase == "Completed":
+            if not self.service_open:
+                raise InvariantViolation("the import is Completed, but the Service is closed")
+            self.previous = replace(self.previous, completed_import=self.record)
+        elif state.previous.completed_import is not None:
+            raise InvariantViolation(f"a completed import became {status.phase}")
+        following = self.record is not None and self.record.phase == "following"
+        if status.phase == "ReadyForCutOver" and not (self.members or following):
+            raise InvariantViolation("ReadyForCutOver is reported before the copy has finished")
+
+    # ---- what the operator does ------------------------------------------------------------------
+
+    def apply_service(self, state: ObservedState) -> None:
+        """Apply the Service as it is built from `state`."""
+        self.service_open = not state.importing
+        if self.service_open and not self.complete:
+            raise InvariantViolation("the Service is opened before the import is complete")
+
+    def _change_kubernetes(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
+        match action:
+            case acts.ApplyObject("Service"):
+                self.apply_service(self.observe())
+            case acts.InspectSource(member):
+                self._check_volumes_are_free(fresh=fresh)
+                self._create(member)
+            case acts.StartImport(_, member, position):
+                if fresh:
+                    self._check_start(position)
+                importer = self._create(COPY)
+                importer.selected, importer.expected = member, position
+            case acts.RequestCutOver(_, uid):
+                if fresh and not self.request.cut_over:
+                    raise InvariantViolation("the cut-over is started without a request")
+                if fresh and self.must_cancel:
+                    raise InvariantViolation("a failed cut-over is retried")
+                importer = self._with_uid(uid)
+                importer.job = replace(importer.job, cut_over=True)
+            case acts.DeleteImportJob(_, uid):
+                self.must_cancel &= fresh
+                self.zombies.append(self.importers.pop(self._with_uid(uid).job.member))
+            case _:
+                super()._change_kubernetes(action, late=late, fresh=fresh)
+
+    def _check_volumes_are_free(self, *, fresh: bool) -> None:
+        if fresh and (self.source_running or not self.request.cut_over):
+            raise InvariantViolation("the volumes are read before the source has been stopped")
+
+    def _check_start(self, position: tuple[int, ...]) -> None:
+        if self.service_open is not False or self.complete:
+            raise InvariantViolation("an import is started although clients are admitted")
+        if self.members:
+            self._check_volumes_are_free(fresh=True)
+            inspected = [self.importers.get(member) for member in range(self.members)]
+            if not all(
+                one and one.job.position and one.job.position <= position for one in inspected
+            ):
+                raise InvariantViolation("the imported member is not known to be the most recent")
+
+    def _create(self, member: int) -> Importer:
+        if member in self.importers:
+            raise Rejected("AlreadyExists: Job")
+        job = ImportJob(f"x-import{member}", self.kube.fresh("job"), member)
+        self.importers[member] = Importer(job, self.spec)
+        return self.importers[member]
+
+    def _with_uid(self, uid: str) -> Importer:
+        for importer in self.importers.values():
+            if importer.job.uid == uid:
+                return importer
+        raise Rejected("NotFound or Conflict: Job")
+
+
+class ImportRun(Run):
+    """A run with the events in `EVENTS`, which converges to a complete import."""
+
+    world: ImportWorld
+
+    def move(self, kind: str, number: int) -> None:
+        super().move(kind, number)
+        world = self.world
+        running = [one for one in world.importers.values() if not one.job.finished_ms]
+        match kind:
+            case "cut over":
+                world.set_cut_over(requested=number % 3 > 0)
+            case "source":
+                world.source_running = number % 3 == 0
+            case "kill importer" if running:
+                world.finish(running[number % len(running)], problem="exit code 137")
+            case "edit source":
+                world.spec += 1
+                want(world)
+            case "lose status":
+                world.previous = replace(world.previous, completed_import=None)
+            case _:
+                pass
+
+    def converge(self) -> int:
+        """Stop the source, cancel any failed cut-over, and request a new one."""
+        world = self.world
+        world.source_running = False
+        copy = world.importers.get(COPY)
+        if copy is not None and copy.job.cut_over_failed:
+            world.set_cut_over(requested=False)
+            self._cancelling = True
+        else:
+            world.set_cut_over(requested=True)
+        return super().converge()
+
+    _cancelling = False
+
+    def step(self, *, dies: bool = False) -> acts.Plan:
+        plan = super().step(dies=dies)
+        if self._cancelling and plan.reason == "AwaitingCutOver":
+            self._cancelling = False
+            self.world.set_cut_over(requested=True)
+        return plan
+
+    def check_converged(self) -> None:
+        super().check_converged()
+        world = self.world
+        if not (world.complete and world.service_open) or world.importers:
+            raise InvariantViolation(
+                f"record {world.record}, Service open: {world.service_open}, Jobs {world.importers}"
+            )

@@ -1,0 +1,135 @@
+"""Model-based tests of spec.bootstrap.import."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from tests.model.ensemble import InvariantViolation
+from tests.model.imports import EVENTS, ImportRun, ImportWorld
+from tests.model.run import Decide, Move
+from tests.model.world import first_desired
+
+from raftkeeper_operator.decide.plan import Plan
+from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.observe.observed_state import ObservedState
+
+KINDS = (
+    *("step", "die", "tick") * 5,
+    *EVENTS,
+    *("stale", "late", "late", "crash", "delete pod", "lose volume", "spec", "unreachable"),
+    "apply again",
+)
+MOVES = st.lists(st.tuples(st.sampled_from(KINDS), st.integers(0, 59)), min_size=30, max_size=120)
+SOURCES = pytest.mark.parametrize("members", [0, 3], ids=["live", "volumes"])
+
+
+def run_until(run: ImportRun, reason: str) -> None:
+    """Reconcile with an operator that crashes after every action, before it has written the status."""
+    for _ in range(200):
+        plan = run.step(dies=run.decide(run.world.observe()).action is not None)
+        if plan.reason == reason:
+            return
+        if not run.acted:
+            run.world.tick()
+    raise InvariantViolation(f"expected {reason}, got {plan.reason}: {plan.message}")
+
+
+def migrate(members: int, decide: Decide = decide) -> ImportRun:
+    """Cut over too early, cancel, stop the source and cut over again."""
+    run = ImportRun(ImportWorld(first_desired(3, ()), members), decide)
+    world = run.world
+    run_until(run, "AwaitingCutOver")
+    world.set_cut_over(requested=True)
+    for _ in range(30):
+        run.step(dies=True)
+        world.tick()
+    assert not world.complete
+    world.set_cut_over(requested=False)
+    run_until(run, "AwaitingCutOver")
+    world.source_running = False
+    world.set_cut_over(requested=True)
+    run_until(run, "Reconciled")
+    run.check_converged()
+    return run
+
+
+@SOURCES
+def test_import_completes_with_a_crash_after_every_action(members: int) -> None:
+    assert migrate(members).world.previous.completed_import is not None
+
+
+@SOURCES
+def test_recreated_cluster_starts_no_job(members: int) -> None:
+    run = migrate(members)
+    run.delete_and_apply_again()
+    run.history.clear()
+    run_until(run, "Reconciled")
+    assert run.world.service_open
+    assert not [line for line in run.history if "StartImport" in line or "InspectSource" in line]
+
+
+@SOURCES
+def test_service_stays_open_without_a_leader(members: int) -> None:
+    run = migrate(members)
+    run.world.unreachable_ticks = 10
+    for _ in range(5):
+        run.step()
+        assert run.world.service_open
+
+
+def with_jobs(state: ObservedState, **changes: object) -> ObservedState:
+    jobs = tuple(replace(job, **changes) for job in state.imports.jobs)  # type: ignore[arg-type]
+    return replace(state, imports=replace(state.imports, jobs=jobs))
+
+
+def ignore_volume_users(state: ObservedState) -> ObservedState:
+    return replace(state, imports=replace(state.imports, volume_users=()))
+
+
+def assume_cut_over(state: ObservedState) -> ObservedState:
+    assert state.desired.import_request is not None
+    request = replace(state.desired.import_request, cut_over=True)
+    return replace(state, desired=replace(state.desired, import_request=request))
+
+
+@pytest.mark.parametrize(
+    ("members", "distort", "error"),
+    [
+        (0, assume_cut_over, "without a request"),
+        (0, lambda state: with_jobs(state, cut_over_failed=False), "failed cut-over is retried"),
+        (3, ignore_volume_users, "before the source has been stopped"),
+        (3, lambda state: with_jobs(state, position=()), "not known to be the most recent"),
+    ],
+)
+def test_model_detects_a_wrong_decision(
+    members: int, distort: Callable[[ObservedState], ObservedState], error: str
+) -> None:
+    def wrong(state: ObservedState) -> Plan:
+        return decide(distort(state))
+
+    with pytest.raises(InvariantViolation, match=error):
+        migrate(members, wrong)
+
+
+@pytest.mark.slow
+@settings(max_examples=60, suppress_health_check=list(HealthCheck))
+@given(
+    size=st.sampled_from([1, 3]),
+    members=st.sampled_from([0, 1, 3]),
+    is_running=st.booleans(),
+    moves=MOVES,
+)
+def test_import_converges_after_random_events(
+    size: int, members: int, moves: list[Move], *, is_running: bool
+) -> None:
+    run = ImportRun(ImportWorld(first_desired(size, ()), members), decide)
+    try:
+        if is_running:
+            run_until(run, "AwaitingCutOver")
+        for kind, number in moves:
+            run.move(kind, number)
+        run.converge()
+    except InvariantViolation as violation:
+        raise InvariantViolation("\n".join([str(violation), *run.history[-60:]])) from violation

@@ -1,0 +1,125 @@
+"""Apache ZooKeeper as a three-pod StatefulSet, the source for import tests."""
+
+from pathlib import Path
+
+from e2e.apps import hbase
+from e2e.framework import archive, debian
+from e2e.framework.api import Api, Object
+from e2e.framework.cache import built_once
+from e2e.framework.ensemble import is_ready
+from harness.cluster.zookeeper import jars
+from harness.polling import wait_until
+
+IMAGE = "localhost/zookeeper:3.9"
+NAME = "zookeeper"
+REPLICAS = 3
+USER = 1000
+"""The user of the official image. It differs from RaftKeeper's, as it would in a real migration."""
+TIMEOUT_S = 240
+
+START = (
+    "mkdir -p /data/zookeeper && echo $((${HOSTNAME##*-} + 1)) > /data/zookeeper/myid && "
+    "exec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '/zookeeper/*' "
+    "org.apache.zookeeper.server.quorum.QuorumPeerMain /config/zoo.cfg"
+)
+SERVING = "exec 3<>/dev/tcp/127.0.0.1/2181 && echo srvr >&3 && grep -q Mode <&3"
+
+
+def image() -> Path:
+    """Return the image archive: Debian with Java, plus ZooKeeper's jars."""
+    root, directory = debian.root("java", hbase.PACKAGES), jars()
+
+    def write(target: Path) -> None:
+        files = {f"/zookeeper/{path.name}": path for path in directory.glob("*.jar")}
+        layers = [root, archive.layer_of(target, files)]
+        archive.write_layers(target, IMAGE, layers, ["tini", "--"], user=str(USER))
+
+    return built_once("images", "zookeeper.tar", f"{root.name} {directory.name}".encode(), write)
+
+
+class ZooKeeper:
+    """The ensemble, with one member in each zone."""
+
+    def __init__(self, api: Api, namespace: str) -> None:
+        self._api = api
+        self._namespace = namespace
+        self.host = f"{NAME}.{namespace}.svc"
+        self.hosts = [f"{NAME}-{number}.{self.host}" for number in range(REPLICAS)]
+
+    def start(self) -> None:
+        """Create the ensemble and wait until every member serves."""
+        settings = [
+            *("tickTime=2000", "initLimit=20", "syncLimit=10", "clientPort=2181"),
+            *("dataDir=/data/zookeeper", "admin.enableServer=false", "quorumListenOnAllIPs=true"),
+            *(f"server.{number}={host}:2888:3888" for number, host in enumerate(self.hosts, 1)),
+        ]
+        service = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": {"app": NAME}}
+        for kind, body in (
+            ("configmaps", {"data": {"zoo.cfg": "\n".join(settings)}}),
+            ("services", {"spec": service}),
+            ("statefulsets", {"spec": _stateful_set()}),
+        ):
+            self._api.create(kind, self._namespace, {"metadata": {"name": NAME}, **body})
+        self._wait_for(REPLICAS)
+
+    def scale(self, replicas: int) -> None:
+        """Stop the members with the highest ordinals, keeping their volumes."""
+        self._api.patch("statefulsets", self._namespace, NAME, {"spec": {"replicas": replicas}})
+        self._wait_for(replicas)
+
+    def _wait_for(self, replicas: int) -> None:
+        def is_reached() -> bool:
+            pods = self._api.list("pods", self._namespace, f"app={NAME}")
+            return len(pods) == replicas and all(map(is_ready, pods))
+
+        wait_until(is_reached, f"{replicas} ZooKeeper pods", timeout_s=TIMEOUT_S, interval_s=0.5)
+
+
+def _stateful_set() -> Object:
+    selector = {"matchLabels": {"app": NAME}}
+    container = {
+        "name": NAME,
+        "image": IMAGE,
+        "imagePullPolicy": "Never",
+        "args": ["bash", "-c", START],
+        "readinessProbe": {
+            "exec": {"command": ["bash", "-c", SERVING]},
+            "periodSeconds": 5,
+            "timeoutSeconds": 10,
+        },
+        "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+        "volumeMounts": [
+            {"name": "config", "mountPath": "/config"},
+            {"name": "data", "mountPath": "/data"},
+        ],
+    }
+    pod = {
+        "terminationGracePeriodSeconds": 5,
+        "automountServiceAccountToken": False,
+        "securityContext": {
+            "runAsNonRoot": True,
+            "runAsUser": USER,
+            "fsGroup": USER,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "topologySpreadConstraints": [
+            {
+                "maxSkew": 1,
+                "topologyKey": "topology.kubernetes.io/zone",
+                "whenUnsatisfiable": "DoNotSchedule",
+                "labelSelector": selector,
+            }
+        ],
+        "containers": [container],
+        "volumes": [{"name": "config", "configMap": {"name": NAME}}],
+    }
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    return {
+        "replicas": REPLICAS,
+        "serviceName": NAME,
+        "podManagementPolicy": "Parallel",
+        "selector": selector,
+        "template": {"metadata": {"labels": {"app": NAME}}, "spec": pod},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+    }
