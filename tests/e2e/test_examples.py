@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from e2e.apps.kerberos import Kdc
 from e2e.apps import zookeeper
+from e2e.apps.kerberos import Kdc
 from e2e.framework.api import Api, Object
 from e2e.framework.authority import Authority, make_tls_secret
 from e2e.framework.backups import make_claim, wait_for_backup
