@@ -7,12 +7,13 @@ import yaml
 
 from e2e.apps import clickhouse, zookeeper
 from e2e.apps.clickhouse import ClickHouse, Inserter
+from e2e.apps.pods import execute
 from e2e.apps.zookeeper import ZooKeeper
 from e2e.framework.api import Api, Object
 from e2e.framework.cache import REPOSITORY
 from e2e.framework.ensemble import SHARED_NODES, Ensemble, image_of, is_ready, name_of
 from e2e.framework.provider import Provider
-from e2e.framework.shell import CommandFailed, run
+from e2e.framework.shell import CommandFailed
 
 ROLLOUT_TIMEOUT_S = 600
 
@@ -99,9 +100,9 @@ def test_most_recent_of_three_zonal_volumes_is_imported(
     ensemble.wait_for_import("ReadyForCutOver")
 
     def cli(host: str, *arguments: str) -> str:
-        kubectl = [*provider.kubectl, f"--kubeconfig={provider.kubeconfig}"]
-        pod = ["-n", ensemble.namespace, "exec", f"{ensemble.name}-0", "--"]
-        return run(*kubectl, *pod, "raftkeeper", *arguments, f"--server={host}:2181").strip()
+        command = ("raftkeeper", *arguments, f"--server={host}:2181")
+        pod = f"{ensemble.name}-0"
+        return execute(provider, ensemble.namespace, pod, *command, container="raftkeeper").strip()
 
     cli(source.hosts[0], "create", "/early", "on all members")
     source.scale(2)

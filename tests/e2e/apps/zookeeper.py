@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from e2e.apps import hbase
+from e2e.apps import java
+from e2e.apps.pods import USER, restricted_container, restricted_pod
 from e2e.framework import archive, debian
 from e2e.framework.api import Api, Object
 from e2e.framework.cache import built_once
@@ -13,13 +14,11 @@ from harness.polling import wait_until
 IMAGE = "localhost/zookeeper:3.9"
 NAME = "zookeeper"
 REPLICAS = 3
-USER = 1000
-"""The user of the official image. It differs from RaftKeeper's, as it would in a real migration."""
 TIMEOUT_S = 240
 
 START = (
     "mkdir -p /data/zookeeper && echo $((${HOSTNAME##*-} + 1)) > /data/zookeeper/myid && "
-    "exec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '/zookeeper/*' "
+    f"exec java -Xmx128m {' '.join(java.QUICK)} -cp '/zookeeper/*' "
     "org.apache.zookeeper.server.quorum.QuorumPeerMain /config/zoo.cfg"
 )
 SERVING = "exec 3<>/dev/tcp/127.0.0.1/2181 && echo srvr >&3 && grep -q Mode <&3"
@@ -27,7 +26,7 @@ SERVING = "exec 3<>/dev/tcp/127.0.0.1/2181 && echo srvr >&3 && grep -q Mode <&3"
 
 def image() -> Path:
     """Return the image archive: Debian with Java, plus ZooKeeper's jars."""
-    root, directory = debian.root("java", hbase.PACKAGES), jars()
+    root, directory = debian.root("java", java.PACKAGES), jars()
 
     def write(target: Path) -> None:
         files = {f"/zookeeper/{path.name}": path for path in directory.glob("*.jar")}
@@ -77,41 +76,18 @@ class ZooKeeper:
 
 def _stateful_set() -> Object:
     selector = {"matchLabels": {"app": NAME}}
-    container = {
-        "name": NAME,
-        "image": IMAGE,
-        "imagePullPolicy": "Never",
-        "args": ["bash", "-c", START],
-        "readinessProbe": {
-            "exec": {"command": ["bash", "-c", SERVING]},
-            "periodSeconds": 5,
-            "timeoutSeconds": 10,
-        },
-        "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
-        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
-        "volumeMounts": [
-            {"name": "config", "mountPath": "/config"},
-            {"name": "data", "mountPath": "/data"},
-        ],
+    container = restricted_container(NAME, IMAGE, ["bash", "-c", START], "384Mi")
+    container["volumeMounts"].append({"name": "config", "mountPath": "/config"})
+    probe = {"command": ["bash", "-c", SERVING]}
+    container["readinessProbe"] = {"exec": probe, "periodSeconds": 5, "timeoutSeconds": 10}
+    spread = {
+        "maxSkew": 1,
+        "topologyKey": "topology.kubernetes.io/zone",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": selector,
     }
-    pod = {
-        "terminationGracePeriodSeconds": 5,
-        "automountServiceAccountToken": False,
-        "securityContext": {
-            "runAsNonRoot": True,
-            "runAsUser": USER,
-            "fsGroup": USER,
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
-        "topologySpreadConstraints": [
-            {
-                "maxSkew": 1,
-                "topologyKey": "topology.kubernetes.io/zone",
-                "whenUnsatisfiable": "DoNotSchedule",
-                "labelSelector": selector,
-            }
-        ],
-        "containers": [container],
+    pod = restricted_pod(NAME, [container])["spec"] | {
+        "topologySpreadConstraints": [spread],
         "volumes": [{"name": "config", "configMap": {"name": NAME}}],
     }
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
