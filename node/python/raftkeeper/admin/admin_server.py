@@ -178,7 +178,7 @@ class Authenticator:
         raise AdminApiError(
             Code.UNAUTHENTICATED,
             "authentication required: provide an admin token or a client certificate",
-            "send `Authorization: Bearer <token>` with a token of the node's admin.token_file "
+            "send `Authorization: Bearer <token>` with one of the tokens in admin.token_file "
             "(--token-file on the command line), or a certificate signed by admin.tls_client_ca",
         )
 

@@ -36,7 +36,8 @@ SkipCheckOption = Annotated[
     bool,
     typer.Option(
         "--skip-source-check",
-        help="Read from a RaftKeeper 2.x member even if it has clients, which can then no longer fail over.",
+        help="Migrate from a RaftKeeper 2.x member even if clients are connected to it. Reading advances "
+        "the member's zxid, so those clients can no longer fail over to another member.",
     ),
 ]
 

@@ -166,7 +166,7 @@ def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
         raise PreconditionFailed(f"volume {name} holds member {member}")
     known = member.isdecimal() and label(claim, labels.ENSEMBLE) == ensemble.cluster_id
     if not known and ordinal_of(name) >= 0 and ensemble.at(name.partition("-")[2]):
-        raise PreconditionFailed(f"volume {name} is in the slot of a member")
+        raise PreconditionFailed(f"volume {name} belongs to the pod of a current member")
 
 
 async def _claim(context: ActionContext, name: str, uid: str) -> Object:

@@ -110,7 +110,9 @@ def _check_served(found: Sequence[bytes | int]) -> None:
     """Raise on errors that are unrelated to the znode. Ignoring them would skip it while the digests still match."""
     for error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
         if error in found:
-            raise CannotReach(f"a server is not serving reads: {wire.describe_error(error)}")
+            raise CannotReach(
+                f"a read failed with {wire.describe_error(error)}; check that the server has a quorum"
+            )
 
 
 def _readable(

@@ -91,7 +91,7 @@ class Content:
         """Double the buffered data, so that a long record is not copied once per chunk."""
         rest = self._buffer[self._pos :]
         if len(rest) > RECORD_BYTES_MAX:
-            raise self.corrupt("invalid record: longer than {RECORD_BYTES_MAX} bytes")
+            raise self.corrupt(f"invalid record: longer than {RECORD_BYTES_MAX} bytes")
         wanted, gathered = max(CHUNK_BYTES, len(rest)), [rest]
         while wanted > 0 and (chunk := next(self._chunks, None)) is not None:
             gathered.append(chunk)

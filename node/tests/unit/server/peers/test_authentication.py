@@ -33,7 +33,7 @@ def prove(
     return acceptor.is_proven(dialer.prove(Role.DIALER), Role.DIALER)
 
 
-def test_one_shared_secret_is_enough() -> None:
+def test_peers_authenticate_if_any_secret_matches() -> None:
     """This allows the secret to be rotated one member at a time."""
     assert prove(OLD)
     assert prove(OLD, NEW, to=(NEW,))

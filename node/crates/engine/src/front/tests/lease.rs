@@ -125,7 +125,7 @@ fn client_under_backpressure_keeps_its_lease() {
 }
 
 #[test]
-fn stopped_process_sends_neither_events_nor_responses_afterwards() {
+fn no_events_or_responses_after_pause_longer_than_lease() {
     let mut pair = Pair::new();
     let [watcher, writer] = [(); 2].map(|()| pair.client(1, 0, [0; 16]));
     pair.0[1].feed(watcher.conn, &request(1, ops::EXISTS, &[text("/a"), vec![1]].concat()));
