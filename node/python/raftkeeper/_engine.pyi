@@ -293,7 +293,7 @@ class Engine:
 
     # -- leadership and session leases
     def set_leader(self, leading: bool, now_us: int) -> None:
-        """Set whether this node is the leader. A new engine is.
+        """Set whether this node is the leader. A new engine starts as the leader.
 
         Becoming the leader restarts every session's timeout and queues this node's pending batches
         for the next entry. Stepping down drops queued work that is not in an entry yet.
@@ -309,10 +309,10 @@ class Engine:
         """Return the next report of client activity for the leader. A lost report is repeated in a later one."""
 
     has_urgent_touches: Final[bool]
-    """A lease is running out, so the next report should be sent immediately."""
+    """Whether a session lease is running out, so that the next activity report should be sent immediately."""
 
     def merge_touches(self, touches: bytes, now_us: int) -> bytes:
-        """Extend the sessions in an activity report, and return the lease grant for it.
+        """Extend the sessions in a member's activity report, and return the grant that renews its leases.
 
         The grant is valid only if every entry of earlier terms was applied before this call, and a
         quorum confirms the leadership after it.
@@ -322,20 +322,21 @@ class Engine:
         """
 
     def renew_leases(self, grant: bytes, now_us: int) -> bool:
-        """Apply a lease grant, and return whether it matches a report in flight.
+        """Renew session leases with the leader's grant, and return whether it matches a report in flight.
 
         Raises:
             ValueError: The grant is malformed.
         """
 
     def check_leases(self, now_us: int, grace_us: int) -> None:
-        """Close idle connections whose lease has lapsed.
+        """Close idle connections whose session lease has expired.
 
-        Without grants, a connection lasts at most `grace_us` plus a third of its session timeout.
+        If the leader stops renewing leases, a connection lasts at most `grace_us` plus a third of
+        its session timeout.
         """
 
     def suspend_leases(self, suspended: bool) -> None:
-        """Stop or resume serving sessions, regardless of grants."""
+        """Stop or resume serving sessions, even if the leader still renews their leases."""
 
     def extend_sessions(self, now_us: int) -> None:
         """Restart the timeout of every session."""
@@ -509,7 +510,7 @@ class Engine:
 
     # -- SASL authentication (with `sasl_enabled`)
     def take_sasl_events(self) -> list[tuple[int, str | None]]:
-        """Return (conn, remote address) for each new token, and (conn, None) for each abandoned exchange."""
+        """Return (conn, remote address) for each new SASL token, and (conn, None) for each abandoned exchange."""
 
     def take_sasl_token(self, conn: int) -> bytes | None:
         """Return the client's pending token, or None if the connection has closed.
@@ -526,7 +527,7 @@ class Engine:
         name: str | None = None,
         is_super: bool = False,
     ) -> None:
-        """Send a token to the client. If `name` is given, authenticate it with that `sasl` ID."""
+        """Send a SASL token to the client. If `name` is given, also authenticate the client with that `sasl` ID."""
 
     def fail_sasl(self, conn: int, now_us: int) -> None:
         """Send an authentication failure and close the connection."""
@@ -784,7 +785,7 @@ class LogWriter:
     """
 
     in_flight: Final[int | None]
-    """The highest write number in the current round, or None if no round is in flight."""
+    """The highest write number in the group of writes that is on its way to disk, or None if there is none."""
     idle: Final[bool]
     """True if no write is in flight or queued, which is the best time to propose the next batch."""
     available_bytes: Final[int]
@@ -792,7 +793,7 @@ class LogWriter:
     full: Final[str]
     """Why writes should be rejected, or empty if the log has space."""
     allocation_error: str
-    """Why the next segment could not be allocated, or empty. The log is not full until this segment is."""
+    """Why the next segment could not be allocated, or empty. Writes continue until the current segment is full."""
     needs_segment: Final[bool]
     """True if no empty segment follows the active one."""
     durable_segment: Final[int]
@@ -868,7 +869,7 @@ class LogWriter:
         """Append an empty segment for the log to grow into."""
 
     def sync_mark(self, closed: bool = False) -> None:
-        """Make the durability mark durable, if it has moved.
+        """Sync the record of where the durable log ends (the mark), if it has moved.
 
         With `closed`, first write the queued records that fit, and record a clean shutdown.
         """
@@ -986,7 +987,10 @@ class MessageStream:
     ended: bool
     """When true, nothing is sent and no further messages are delivered."""
     credit_bytes: int
-    """Bytes of `bulk_types` messages that `send` may still write directly. A longer one goes to `_enqueue(frame)`."""
+    """Flow control credit: bytes of `bulk_types` messages that `send` may still write directly.
+
+    A message that exceeds it is passed to the subclass's `_enqueue(frame)`.
+    """
     queued_bytes: int
     """Bytes in the subclass's queue, maintained by the subclass. Included in `unsent_bytes`."""
     unsent_bytes: Final[int]

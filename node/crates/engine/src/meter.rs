@@ -1,7 +1,7 @@
 //! Counts work in steps of about ten nanoseconds.
 //!
 //! The store and the ACL table charge their meters on every access, so operations are metered automatically. The count
-//! depends on memory layout and caches. It determines when a turn ends, but never the result of a request.
+//! depends on memory layout and caches. It determines when the engine yields, but never the result of a request.
 
 use core::cell::Cell;
 

@@ -28,7 +28,7 @@ UNSUPPORTED = frozenset(
 )
 """ZooKeeper and ClickHouse Keeper commands that do not apply here, such as those for trace masks and jemalloc.
 
-They get the whitelist message instead of being parsed as a frame length.
+They get the "not in the whitelist" response instead of being parsed as a frame length.
 """
 
 RECOVER = "rcvr"
@@ -48,7 +48,7 @@ EVENTS = {
 """Supported ClickHouse Keeper profile events, each with its `mntr` metric and description."""
 
 COMMAND_CONNECTIONS = 1
-"""ZooKeeper counts the connection that sent the command, which the engine does not track."""
+"""Added to connection counts: ZooKeeper includes the connection that sent the command, and the engine does not."""
 
 Report = Callable[[NodeView, NodeParts], str | Iterator[str]]
 

@@ -149,7 +149,7 @@ def _trace_mask(_view: NodeView, _parts: NodeParts) -> Fields:
 
 
 def _hash(_view: NodeView, _parts: NodeParts) -> Fields:
-    """Return no digests. Members compare their own digests, which differ from ZooKeeper's."""
+    """Return an empty digest list, because RaftKeeper's state digests are not comparable with ZooKeeper's."""
     return {"digests": []}
 
 

@@ -12,7 +12,10 @@ from raftkeeper.server.scheduler import Cancel
 
 
 class ScheduledTransport:
-    """Wraps the transport that aiohttp sees. The socket is not read while unparsed input is waiting."""
+    """A transport wrapper that passes input to aiohttp's parser in small scheduled steps.
+
+    The socket is not read while unparsed input is waiting.
+    """
 
     def __init__(
         self,
@@ -38,7 +41,7 @@ class ScheduledTransport:
         self._advance()
 
     def discard(self) -> None:
-        """Drop the waiting input and its step. Call this when the connection is lost."""
+        """Drop the waiting input and cancel its scheduled parsing step. Call this when the connection is lost."""
         self._input.clear()
         if self._cancel is not None:
             self._cancel()

@@ -143,7 +143,7 @@ class HttpPort:
         return timer
 
     def remove(self, connection: "_Connection") -> None:
-        """Stop counting the connection."""
+        """Remove the connection from the set that counts toward the connection limit."""
         timer = self._connections.pop(connection, None)
         if timer is not None:
             timer.cancel()
@@ -165,7 +165,7 @@ class _Connection(web.RequestHandler):
         self.task: asyncio.Task[object] | None = None
         """The task that is opening the connection or handling its current request."""
         self.is_protected = False
-        """An authenticated request is in progress. It runs to completion even if the client disconnects."""
+        """Whether an authenticated request is in progress. Such a request completes even if the client disconnects."""
         self.owes_response = False
         self._port = port
         self._scheduler = scheduler
@@ -203,7 +203,10 @@ class _Connection(web.RequestHandler):
             self._input.receive(data)
 
     def eof_received(self) -> bool:  # type: ignore[override]  # as in asyncio.Protocol
-        """Stay open for a queued request: clients such as `nc` half-close after sending it. TLS cannot."""
+        """Keep the connection open if a response is still due, because clients such as `nc` half-close early.
+
+        A TLS connection cannot be half-closed, so it is always closed.
+        """
         self._is_half_closed = True
         is_plain = self.transport is not None and not self.transport.get_extra_info("sslcontext")
         return self.owes_response and is_plain

@@ -186,7 +186,7 @@ class MembershipApi:
     async def _run(
         self, request: web.Request, body: Result, work: Callable[[], Awaitable[Result]]
     ) -> web.Response:
-        """Run `work` once per Op-Id. The timeout is not part of the request's fingerprint."""
+        """Run `work` at most once per Op-Id header. A retry with a different timeout counts as the same request."""
         arguments = {name: value for name, value in body.items() if name != "timeout_ms"}
         fingerprint = f"{request.method} {request.path} {sorted(arguments.items())}"
         operation_id = request.headers.get("Op-Id", "")

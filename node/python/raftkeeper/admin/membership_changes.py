@@ -41,7 +41,7 @@ from raftkeeper.server.ensemble.feature_level import why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX, is_address
 
 DISCOVERY_TIMEOUT_S = 3.0
-"""A running node responds within milliseconds, but name resolution can take a second."""
+"""Timeout for querying a new node's identity. A node responds in milliseconds, but DNS can take a second."""
 
 INCARNATION_BYTES = 16
 
@@ -234,7 +234,7 @@ class MembershipChanges:
         return {"operation": "transfer", "leader_id": leader_id, "changed": True}
 
     def _require_leader(self, *, settled: bool = True) -> Status:
-        """Return the status. Raise unless this member leads and, if `settled`, no change is pending."""
+        """Return this member's status. Raise if it is not the leader or, with `settled`, if a change is pending."""
         status = self._views.status()
         if status.leader_id != status.member_id or not status.member_id:
             raise not_leader(status.leader_id, self._address(status.leader_id))

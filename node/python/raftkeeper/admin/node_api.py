@@ -60,7 +60,11 @@ class NodeApi:
         return json_response(build_status(self._node))
 
     async def _superuser_token(self, _request: web.Request) -> web.Response:
-        """Return the token. It grants no new access: an administrator can already read the data and replace members."""
+        """Return the superuser token.
+
+        This grants no new access, because an administrator can already read the data and replace
+        members.
+        """
         config = self._node.view.config
         port = config.client.port if config.client.plaintext else config.client.tls_port
         token = read_token(config.storage.data_dir / SUPERUSER_TOKEN, port)
@@ -73,7 +77,7 @@ class NodeApi:
         return json_response({"token": token.hex()})
 
     async def _drain(self, request: web.Request) -> web.Response:
-        """Transfer leadership first, so that the node can be stopped once its clients have left."""
+        """Drain the node. Leadership moves first, so that the node can be stopped once its clients have left."""
         body = await read_body(request, {"leadership": (bool, True), **TIMEOUT_FIELD})
         timeout_s = body["timeout_ms"] / 1000
         operations = self._node.operations()

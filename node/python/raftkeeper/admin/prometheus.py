@@ -39,7 +39,7 @@ DURATIONS = {
     "readlatency": "request_read_latency_seconds",
     "updatelatency": "request_write_latency_seconds",
 }
-"""The name of our histogram for each ZooKeeper summary of the same durations."""
+"""For each ZooKeeper summary, the name of RaftKeeper's histogram of the same durations."""
 
 QUANTILES = (0.5, 0.9, 0.99)
 

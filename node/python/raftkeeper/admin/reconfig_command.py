@@ -139,10 +139,14 @@ def _member_id(text: str) -> int:
 
 
 TIMEOUT_S = 2.5
-"""Less than two thirds of the minimum session timeout, after which a client disconnects."""
+"""The time limit for a reconfig request.
+
+It is below two thirds of the minimum session timeout, after which a client that gets no response
+disconnects.
+"""
 
 CATCH_UP_POLL_S = 0.05
-"""Polling interval while a learner catches up. Replication progress raises no event."""
+"""Polling interval while a learner catches up. Polling is needed because replication progress raises no event."""
 
 OK = 0
 SYSTEM_ERROR = -1

@@ -104,9 +104,11 @@ def ensemble(
 ) -> None:
     """Import a live ensemble into a new one.
 
-    Unlike `migrate`, it is safe to restart at any time. The progress is recorded in the target. A
-    later run resumes an incomplete import, and does nothing after a complete one. Clients may
-    use the target once it is complete.
+    Unlike `migrate`, this command is safe to restart at any time, because its progress is recorded
+    in the target. A
+    later run resumes an incomplete import, and does nothing after a complete one.
+    Clients may
+    use the target once the import is complete.
 
     --auth, --ca, --certificate and --key apply to the source. Exits with 4 if the cutover could not
     be verified.
@@ -167,8 +169,8 @@ def directory(
 ) -> None:
     """Import a stopped member's data into a new, running ensemble.
 
-    It is safe to restart at any time. It reads the same formats as `data convert`, and does not modify
-    them. Sessions, ephemeral znodes and quotas are not copied. A later run does nothing
+    This command reads the same formats as `data convert`, and does not modify the source. Sessions,
+    ephemeral znodes and quotas are not copied. It is safe to restart at any time, and does nothing
     after a complete import.
     """
     check_path(path)

@@ -1,9 +1,8 @@
 """A pipelined ZooKeeper session for bulk reads and writes.
 
 kazoo needs an object, a lock and a thread switch for each request, which makes it ten times slower
-for millions of
-requests. A lost session is never resumed. Callers open a new one and compare the trees, so that
-they miss no change.
+for millions of requests. A lost session is never resumed. Callers open a new one and compare the
+source and target trees again, so that they miss no change.
 """
 
 import asyncio
@@ -77,7 +76,7 @@ class RequestSender(Protocol):
 
 
 class SingleSession(RequestSender, Protocol):
-    """An RequestSender that executes requests in order, on one server."""
+    """A `RequestSender` that executes requests in order, on one server."""
 
     @property
     def zxid(self) -> int:
@@ -122,11 +121,11 @@ class Session(asyncio.Protocol):
         self._silent_pings = 0
         self.is_lost = False
         self.has_dropped_request = False
-        """The server skipped a request without a response."""
+        """Whether the server skipped a request without sending a response."""
         self.endpoint = ("", 0)
         """Host and port of the server."""
         self.is_local = False
-        """The server is on this host."""
+        """Whether the server is on this host."""
         self.zxid = 0
         """The zxid of the latest completed batch."""
 

@@ -1,8 +1,7 @@
 """A codec for the ZooKeeper client protocol. It does no I/O.
 
 It is deliberately independent of the Rust engine's codec, so that tests and checkers that use it do
-not share the
-engine's bugs. ACLs stay encoded, because callers only compare and forward them.
+not share the engine's bugs. ACLs stay encoded, because callers only compare and forward them.
 
 A `*_body` function encodes a request body, `*_request` adds the opcode, and `*_frame` adds the
 length and xid.
@@ -82,7 +81,11 @@ class Stat(NamedTuple):
 
     @property
     def may_have_lost_children(self) -> bool:
-        """Whether a child may ever have been deleted. Each kind of server counts creations in the version."""
+        """Whether a child may ever have been deleted.
+
+        Every supported server counts child creations in the cversion, so it equals the number of
+        children only if none was deleted.
+        """
         return self.cversion != self.children
 
 

@@ -150,7 +150,8 @@ class RaftCore(Elections):
     def note_contact(self, member: MemberId) -> None:
         """Record that a large message to or from `member` is making progress.
 
-        This postpones elections and the quorum check. It carries no term, so it confirms no read.
+        This postpones elections and the quorum check. Such progress carries no term, so it does not
+        confirm leadership for a linearizable read.
         """
         if self.leader is None:
             if member == self.leader_id:

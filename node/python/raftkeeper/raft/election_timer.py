@@ -33,7 +33,7 @@ A member waits for at most two ranks, since a longer wait would cost more than a
 """
 
 BACKOFF_FREE_TERMS = 2
-"""Timed-out terms that cause no backoff: a failed leader followed by a split vote is normal on healthy machines."""
+"""Number of timed-out terms before backoff starts. A failed leader followed by a split vote is normal."""
 
 BACKOFF_FACTOR_MAX = 32
 """Limits every adaptive timeout, as a multiple of the configured election timeout: 8 seconds by default."""
@@ -91,11 +91,14 @@ class ElectionTimer:
         self._member_id = member_id
         self._backoff = backoff
         self._is_shortened = False
-        """`campaign_within` advanced the timer, so its expiry does not mean that the timeout is too short."""
+        """Whether `campaign_within` advanced the timer, so that its expiry does not count toward the backoff."""
         self.elapsed_ticks = 0
         self.timeout_ticks = timeout_ticks
         self.attempts = 0
-        """Campaigns since the last contact with a leader. Only the first is delayed for preferred members."""
+        """Campaigns since the last contact with a leader.
+
+        Only the first is delayed to let preferred members go first.
+        """
 
     def tick(self, role: Role, membership: Membership, priority_delay_ticks: int = 0) -> bool:
         """Advance the timer and return whether it is time to campaign.

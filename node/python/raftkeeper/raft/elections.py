@@ -91,7 +91,10 @@ every second for eight years, or 268 forced recoveries of a million terms each.
 """
 
 YIELDS_MAX = 3
-"""How often per term a pre-candidate yields to a preferred rival. The rival may be unable to receive responses."""
+"""How often per term a pre-candidate yields to a preferred rival.
+
+The limit is needed because the rival may be unable to receive replies, and would then never win.
+"""
 
 
 class Elections(RaftState):

@@ -41,7 +41,7 @@ class Follower:
         self.fetch_due = False
         """Whether the next Ready must include `fetch`."""
         self._acknowledged_commit: Index = 0
-        """The highest commit index from a heartbeat. Leaders cap it at what this member has acknowledged."""
+        """The highest commit index received in a heartbeat. Leaders cap it at what this member has acknowledged."""
 
     def on_append(self, append: Append) -> None:
         """Check that the log matches at `prev_index`, append any entries, and queue the reply."""

@@ -33,7 +33,7 @@ class EntryKind(IntEnum):
 
 
 NOOP, BATCH, CONFIG = EntryKind
-"""Aliases for the hot path. Up to Python 3.11, an enum member lookup costs as much as two calls."""
+"""Module-level aliases for the hot path. Up to Python 3.11, an enum member lookup costs as much as two calls."""
 
 
 class Entry(NamedTuple):
@@ -60,7 +60,7 @@ class Role(Enum):
     """A member's role in its current term."""
 
     FOLLOWER = "follower"
-    """Includes learners, and members that have not joined an ensemble yet."""
+    """A follower. This includes learners, and members that have not joined an ensemble yet."""
     PRE_CANDIDATE = "pre-candidate"
     """A member that is checking whether it could win an election, without changing any term."""
     CANDIDATE = "candidate"

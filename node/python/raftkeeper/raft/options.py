@@ -12,10 +12,10 @@ class RaftConfig:
 
     member_id: MemberId
     election_ticks: int = 10
-    """The minimum and initial election timeout.
+    """The minimum and initial election timeout, in ticks.
 
-    The driver draws later ones from between this and twice this. A leader that loses contact with
-    its quorum steps down after this long.
+    The driver draws later timeouts at random, up to `longest_timeout_ticks`. A leader that loses
+    contact with its quorum steps down after this long.
     """
     heartbeat_ticks: int = 1
     cache_bytes_max: int = 4 * 1024 * 1024

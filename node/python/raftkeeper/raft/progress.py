@@ -42,10 +42,13 @@ from raftkeeper.raft.messages import DiskRead, Entry, Index, MemberId
 from raftkeeper.raft.state import RaftState
 
 CAUGHT_UP_ROUNDS = 3
-"""The number of consecutive short rounds needed to count as caught up. A single one could be chance."""
+"""The number of consecutive short catch-up rounds after which a follower counts as caught up. One could be chance."""
 
 CATCH_UP_COMMITS = 3
-"""Commit latencies that a healthy follower may lag by. An entry can wait for two earlier fsyncs before its own."""
+"""How far a healthy follower may lag, in multiples of the commit latency.
+
+An entry can wait for two earlier fsyncs before its own.
+"""
 
 
 class FollowerState(Enum):
@@ -146,13 +149,13 @@ class Progress:
         self.paused = False
         """Whether sending is paused until a reply arrives or the next heartbeat is due."""
         self.probe_due = False
-        """REPLICATE: whether to send an empty append, because the messages in flight have had no reply."""
+        """In state REPLICATE, whether to send an empty append because the messages in flight have had no reply."""
         self.probe_sent = False
-        """PROBE: the probe at `next_index` has been sent at least once."""
+        """In state PROBE, whether the probe at `next_index` has been sent at least once."""
         self.disk_read: DiskRead | None = None
         """The disk read in progress for this follower. No more entries are sent until it completes."""
         self.pending_index: Index = 0
-        """SNAPSHOT: the minimum index that the snapshot covers."""
+        """In state SNAPSHOT, the minimum index that the snapshot covers."""
         self.ticks_silent = 0
         """Ticks since the follower's last message. A new follower is assumed to be active."""
         self.ineligible = ""
@@ -163,7 +166,10 @@ class Progress:
         """The last index and payload size of each message in flight."""
         self.free_count = window_count
         self.available_bytes = window_bytes
-        """The free space in the window. While both values are positive, one more message of any size may be sent."""
+        """The free space in the window.
+
+        While both bytes and message count remain, a message of any size may be sent.
+        """
         # A catch-up round ends when `match_index` reaches the target: the log's last index when the
         # round began.
         self._round_target = next_index - 1
@@ -233,7 +239,11 @@ class Progress:
             self._round_ticks = 0
 
     def is_caught_up(self, catch_up_ticks: int) -> bool:
-        """Return whether the follower has caught up. The current round counts if complete, and must not be overdue."""
+        """Return whether the follower has caught up.
+
+        The current catch-up round counts if it is complete, and must not have lasted longer than
+        `catch_up_ticks`.
+        """
         rounds = self._rounds + (self.match_index >= self._round_target)
         ticks = max(self._round_ticks, self.ticks_silent)
         return rounds >= CAUGHT_UP_ROUNDS and ticks <= catch_up_ticks

@@ -34,8 +34,11 @@ Read: TypeAlias = int | ReadRequest
 """A local read, identified by its token, or a follower's request."""
 
 WAITING_READS_MAX = 4096
-"""Waiting reads at which a leader drops followers' requests. Followers repeat them with every heartbeat, so they would
-accumulate for as long as hung disks keep a new leader from committing its first entry."""
+"""The number of waiting reads at which a leader drops followers' read requests.
+
+Followers repeat their requests with every heartbeat, so without a limit they would accumulate for
+as long as hung disks keep a new leader from committing its first entry.
+"""
 
 
 class ReadRound(NamedTuple):
@@ -165,7 +168,10 @@ class ForwardedReads:
         self._forwarded.clear()
 
     def _set_timeout(self, waited_ticks: int) -> None:
-        """Allow twice the latest wait. With a fixed timeout, no read would ever complete over a slow link."""
+        """Set the read timeout to twice the latest wait.
+
+        With a fixed timeout, reads over a slow link would never complete.
+        """
         shortest = self._state.config.election_ticks
         self._timeout_ticks = min(2 * max(shortest, waited_ticks), BACKOFF_FACTOR_MAX * shortest)
 

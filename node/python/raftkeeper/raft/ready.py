@@ -88,7 +88,7 @@ class Ready:
     """
 
     has_rare_parts: bool = False
-    """Whether any of the fields below is set. None is during steady-state replication."""
+    """Whether any of the fields below is set. This is False during steady-state replication."""
 
     reads: tuple[ReadGrant, ...] = ()
     """Granted reads. Each may be served once its index is applied, which may already be the case."""

@@ -32,13 +32,16 @@ HTTP_PARSE_BYTES: Final = 1024
 """HTTP input parsed in one step. A typical request fits, but only a few dozen pipelined ones do."""
 
 REMOTE_SLICE_US: Final = 2_000
-"""Time spent on remotely triggered steps before the scheduler pauses. A write needs several loop iterations; during the
-pause it completes them without waiting for a step in each."""
+"""Time spent on work triggered by remote requests, such as HTTP, before the scheduler pauses that work.
+
+A client write needs several event loop iterations, and during the pause it completes them without
+being delayed in each.
+"""
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
-"""Maximum time charged for one step.
+"""Maximum time that the scheduler charges to a lane for one step of work.
 
-A longer step means that the process was descheduled, which is not its lane's fault.
+A longer step means that the process was descheduled, which is not the lane's fault.
 """
 
 SPARE_DESCRIPTORS: Final = 256
@@ -51,19 +54,19 @@ SPARE_DESCRIPTORS: Final = 256
 # ---- log lines --------------------------------------------------------------------------------
 
 LOG_BURST_LINES: Final = 30
-"""Lines of one event that are written before the rate limit applies: more than a restart or an election produces."""
+"""Log lines of one event type before the rate limit applies: more than a restart or an election produces."""
 
 LOG_LINE_INTERVAL_US: Final = 1_000_000
 """After the burst, one line per event is written in this interval: enough to identify the source of a flood."""
 
 LOG_EVENTS_MAX: Final = 1024
-"""Events with their own rate limit, several times as many as exist. Any further events share one limit."""
+"""Maximum event types with their own log rate limit, several times as many as exist. Any others share one limit."""
 
 LOG_REPORT_INTERVAL_S: Final = 5.0
 """Interval between reports of suppressed lines, so that they add little to the lines that are written."""
 
 LOG_FIELD_MAX: Final = 1500
-"""Characters kept of one field. Our longest error messages fit, including their paths."""
+"""Maximum characters logged for one field. The longest error messages fit, including their paths."""
 
 LOG_TRACEBACK_LINE_MAX: Final = 300
 LOG_TRACEBACK_MAX: Final = 6000
@@ -121,7 +124,7 @@ SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 # ---- the ensemble -----------------------------------------------------------------------------
 
 BATCHES_IN_FLIGHT: Final = 2
-"""Batches in flight before pacing applies to clients that pause between requests.
+"""Batches in flight above which the next batch is delayed, for clients that pause between requests.
 
 With three nodes on two cores, one or two give twice the throughput of four, because batches grow
 larger.
@@ -134,19 +137,25 @@ BATCH_LINK_LOSSES_MAX: Final = 3
 """Link failures tolerated while one batch is pending before it is discarded. A failover causes one."""
 
 BATCH_SPACING_US: Final = 3_000
-"""Maximum wait for prompt clients after the previous batch. A round of 30 clients takes 2 ms on a busy CPU."""
+"""Maximum time after the previous batch to wait for clients that write again as soon as they get a response.
+
+On a busy CPU, 30 such clients take 2 ms to send their next writes.
+"""
 
 SLOW_CLIENT_SPACING_US: Final = 1_000
-"""Maximum wait after the previous batch when clients pause between requests."""
+"""Maximum time after the previous batch to wait for more writes, when clients pause between requests."""
 
 TIMER_US_MIN: Final = 1_000
 """Shortest usable timer. Event loops have millisecond resolution, so a shorter one would spin."""
 
 STREAM_GAP_US: Final = 2_000
-"""Entries at most this far apart form a stream. One synchronous client produces an entry every 0.5 to 1 ms."""
+"""Maximum gap between entries that counts as a steady write stream. One synchronous client writes every 0.5 to 1 ms."""
 
 COMMIT_NOTICE_WAIT_US: Final = 2_000
-"""How long a commit notice may wait for the next append in a stream. Watches on followers can be delayed this much."""
+"""How long the leader may delay announcing a commit, so that the next append can carry it.
+
+Watch events on followers can be delayed this much.
+"""
 
 INTERNAL_BARRIERS_MAX: Final = 1_000
 """Maximum number of pending internal read barriers."""
@@ -175,30 +184,32 @@ LOG_STALL_S: Final = 5.0
 bounds how stale a read can be. Several one-second fsyncs fit in; ZooKeeper's usual syncLimit is ten seconds."""
 
 DISK_DEAD_STALLS: Final = 4
-"""Liveness fails after one write has taken this many times LOG_STALL_S, if the other members work."""
+"""The liveness check fails once one log write has taken this many times LOG_STALL_S, if the other members work."""
 
 HELD_RESPONSES_MAX: Final = 4096
-"""Groups of Raft responses that wait for the disk. On a hung disk the oldest are dropped, which Raft treats as loss."""
+"""Maximum groups of Raft replies that wait for an fsync. Beyond it the oldest are dropped, which Raft tolerates."""
 
 LEASE_REPORT_EVERY_US: Final = 250_000
 """How often a member reports client activity, unless a lease is running out. Each report costs a heartbeat round."""
 
 LEASE_REPORTS_DEFERRED_MAX: Final = 64
-"""Reports that a new leader keeps until it may grant leases: a few per member. Members repeat those it drops."""
+"""Maximum activity reports that a new leader queues until it may grant leases. Members resend any that it drops."""
 
 SLOW_DISK_INTERVAL_US: Final = 1_000_000
 """Members average their fsync times over this interval, and exchange the result."""
 
 SLOW_DISK_FACTOR: Final = 4
 SLOW_DISK_MARGIN_US: Final = 20_000
-"""A disk is slow if its fsyncs exceed this multiple of the other voters' by this margin, and has recovered at half of
-that. Healthy local and network volumes differ by less."""
+"""A disk is slow if its fsync time exceeds SLOW_DISK_FACTOR times that of the other voters, plus this margin.
+
+It has recovered at half of that threshold. Healthy local and network volumes differ by less.
+"""
 
 SLOW_DISK_INTERVALS: Final = 5
 """Consecutive slow intervals before a member avoids leadership. A snapshot or a single stall affects fewer."""
 
 SLOW_DISK_RECOVERY_INTERVALS: Final = 30
-"""Consecutive normal intervals before it may lead again, so that intermittent slowness does not cause flapping."""
+"""Consecutive normal intervals before a member with a slow disk may lead again. This prevents flapping."""
 
 DEPARTED_LINK_S: Final = 5.0
 """How long the link to a removed member stays open, so that it can learn that its removal is committed."""
@@ -246,7 +257,7 @@ CATCH_UP_PAUSE_MIN_S: Final = 0.001
 """Minimum catch-up delay, so that a deficit of a few bytes does not make the loop spin."""
 
 CATCH_UP_PAUSE_MAX_S: Final = 0.025
-"""Maximum catch-up delay before the allowance is recomputed, since new writes increase it."""
+"""Maximum delay between catch-up reads before the rate allowance is recomputed, since new writes increase it."""
 
 CATCH_UP_WRITE_RATE_FACTOR: Final = 2
 """Extra catch-up allowance per member, as a multiple of the write rate. It must exceed 1 for catch-up to finish."""

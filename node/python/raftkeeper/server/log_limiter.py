@@ -15,7 +15,7 @@ from raftkeeper.server import limits
 @dataclass(slots=True)
 class _Bucket:
     full_at_us: int = 0
-    """The time at which the full burst is available again."""
+    """The time at which this event's token bucket is full again."""
     suppressed: int = 0
 
 

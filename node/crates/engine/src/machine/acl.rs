@@ -43,14 +43,15 @@ const SWEEP_STEPS: usize = 50;
 #[derive(Debug)]
 struct List {
     encoded: Arc<[u8]>,
-    /// Present if the ACL is too long to scan on every check.
+    /// An index for permission checks, present if the ACL is too long to scan on every check.
     index: Option<Box<AclIndex>>,
     digest: u64,
     uses: u64,
 }
 
 impl List {
-    /// Returns its share of the state size: the list, its index, its copy during a snapshot, and table entries.
+    /// Returns what this ACL adds to the state size: the encoded list, its index, its copy during a snapshot, and its
+    /// table entries.
     fn state_bytes(&self) -> u64 {
         3 * self.encoded.len() as u64 + 128
     }
@@ -63,23 +64,24 @@ impl List {
 /// All ACLs that are in use, by ID and by content.
 #[derive(Debug)]
 pub struct AclTable {
-    /// A map, because the IDs in a snapshot can be arbitrarily sparse and must not decide how much is allocated.
+    /// The ACLs by ID. This is a map because the IDs in a snapshot can be arbitrarily sparse, and must not decide how
+    /// much memory is allocated.
     lists: BTreeMap<u32, List>,
     ids: BTreeMap<Arc<[u8]>, u32>,
-    /// The gaps in `lists`. No range is empty.
+    /// The ranges of unused IDs between those in `lists`. No range is empty.
     free: Vec<Range<u32>>,
     /// ACLs whose use count reached zero. `sweep` checks them again.
     unused: Vec<u32>,
     /// Memory used by all ACLs and their indexes.
     lists_bytes: usize,
-    /// State size of the lists in use.
+    /// What the ACLs in use add to the state size.
     pub(super) used_bytes: u64,
-    /// State size of the lists that lost their last use during the current request.
+    /// The state size of the ACLs that became unused during the current request.
     pub(super) released_bytes: u64,
     /// Removed ACLs that pinned versions of the store may still refer to.
     retired: Versions<u32, List>,
     pub(super) meter: Meter,
-    /// `LISTS_MAX`, or less in a test.
+    /// The maximum number of ACLs: `LISTS_MAX`, or less in a test.
     lists_max: usize,
     /// Number of permission lookups, for tests.
     #[cfg(test)]
@@ -201,7 +203,7 @@ impl AclTable {
         self.sweep();
     }
 
-    /// Returns the state size of a list if exactly `uses` znodes use it, and 0 otherwise.
+    /// Returns what an ACL adds to the state size if exactly `uses` znodes use it, and 0 otherwise.
     pub fn bytes_if_uses(&self, id: u32, uses: u64) -> u64 {
         let list = self.lists.get(&id);
         list.filter(|list| id != OPEN && list.uses == uses).map_or(0, List::state_bytes)
@@ -261,7 +263,7 @@ impl AclTable {
         self.retired.bytes()
     }
 
-    /// Frees a bounded number of lists that no reader needs. Returns whether it freed any.
+    /// Frees a bounded number of removed ACLs that no pinned version needs. Returns whether it freed any.
     pub fn prune_history(&mut self, oldest_pin: Option<Version>) -> bool {
         self.retired.prune(oldest_pin)
     }
@@ -282,7 +284,7 @@ impl AclTable {
         self.granted_at(None, id, auth)
     }
 
-    /// Like `granted`, for the list that had this id at a pinned version.
+    /// Like `granted`, for the ACL that had this ID at a pinned version.
     pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
         if id == OPEN || auth.iter().any(|identity| &*identity.scheme == "super") {
             return ALL;
@@ -445,7 +447,8 @@ mod tests {
         assert_eq!(table.intern(&encode(&[(2, "world", "anyone")])), Ok(id), "the ID is reused");
     }
 
-    /// Each `auth` entry with different permissions repeats all of the client's identities.
+    /// A bound is needed because every `auth` entry with different permissions expands to all of the client's
+    /// identities.
     #[test]
     fn auth_expansion_is_bounded() {
         let auth = [identity("digest", &"u".repeat(4_000))];

@@ -98,8 +98,8 @@ fn is_digest(id: &str) -> bool {
     id.trim_end_matches(':').split(':').count() == 2
 }
 
-/// Maximum size of an ACL after expanding `auth`, enough for about 1,000 identities. Without it, a small request could
-/// store a very large ACL.
+/// Maximum size of an ACL after expanding `auth`, enough for about 1,000 identities. Without this limit, a small
+/// request could store a very large ACL.
 pub const LIST_BYTES_MAX: usize = 64 * 1024;
 
 /// Validates an ACL, removes duplicate entries, expands `auth`, and returns the encoded result.

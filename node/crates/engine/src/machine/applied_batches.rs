@@ -53,7 +53,7 @@ pub enum Verdict {
 
 /// Encoded size of one member's record.
 pub const MEMBER_BYTES: usize = 4 + 4 + 8 + 8;
-/// Fractional part of the square root of 7.
+/// The mixing constant of the table's digest: the fractional part of the square root of 7.
 const MIX: u64 = 0xA54F_F53A_5F1D_36F1;
 
 #[derive(Debug, Default)]

@@ -17,15 +17,17 @@ use super::{Machine, digest, quota};
 const ZNODE_BYTES: u64 = 80;
 /// Additional size of an ephemeral, container or TTL znode, which is also listed in a set.
 const LISTED_BYTES: u64 = 16;
-/// The request that crosses the limit may exceed it by this much, which covers any request of the default maximum
-/// size unless its ACLs expand. Otherwise writes would fail just below the limit without raising the alarm.
+/// How far the request that crosses the state size limit may exceed it. This covers any request of the default maximum
+/// size unless its ACLs expand. Without it, writes would fail just below the limit without raising the alarm.
 const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
-/// Sessions have their own bound, so that a client can connect to a full ensemble and delete data. A session takes
-/// about a tenth of this.
+/// Bytes of the state size limit per allowed session; a session uses about a tenth of this. Sessions are limited
+/// separately from znodes, so that a client can connect to a full ensemble and delete data.
 const LIMIT_BYTES_PER_SESSION: u64 = 2048;
-/// Sessions that are allowed under any limit: more than the default `client.connections_max`.
+/// The number of sessions that is allowed however small the state size limit is. It exceeds the default
+/// `client.connections_max`.
 pub(super) const SESSIONS_MIN: u64 = 20_000;
-/// Same code as for a full disk. ClickHouse and Java clients before 3.7 do not know QUOTAEXCEEDED.
+/// The error for a write rejected for lack of memory, the same as for a full disk. QUOTAEXCEEDED is not used because
+/// ClickHouse and Java clients before 3.7 do not know it.
 const REJECTED: ErrorCode = ErrorCode::SYSTEM_ERROR;
 
 /// How much state one member can hold.

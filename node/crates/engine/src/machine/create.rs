@@ -27,7 +27,7 @@ const TTL_SEQUENTIAL: i32 = 6;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Create<'a> {
-    /// The opcode. It determines whether the znode is a container or has a TTL, regardless of `flags`.
+    /// The opcode, which determines whether the znode is a container or has a TTL, regardless of `flags`.
     pub op: i32,
     /// `None` for a null path, which fails with a marshalling error after the mode is checked.
     pub path: Option<&'a str>,

@@ -1,6 +1,6 @@
 //! ClickHouse Keeper's removeRecursive, which deletes a subtree atomically.
 //!
-//! The subtree is first measured and checked, over several turns if necessary, and then detached in one step. The
+//! The subtree is first measured and checked, over several calls if necessary, and then detached in one step. The
 //! result does not depend on the order of the traversal.
 
 use crate::error::ErrorCode;
@@ -22,11 +22,12 @@ pub struct DeleteSubtree<'a> {
     pub znodes_max: u32,
 }
 
-/// Saved state of a deletion that spans several turns.
+/// The saved state of a recursive delete that yielded before it was finished.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
     scan: Scan,
-    /// A permission is missing. The scan continues, because exceeding a limit takes precedence.
+    /// Whether a required permission is missing. The scan continues anyway, because the error for exceeding a size
+    /// limit takes precedence.
     is_denied: bool,
 }
 
@@ -35,7 +36,8 @@ impl<'a> DeleteSubtree<'a> {
         Ok(Self { path: body.path()?, znodes_max: body.u32()? })
     }
 
-    /// Runs until the turn ends, for at least one step. Returns true if finished, and otherwise saves `progress`.
+    /// Runs until the work allowance `turn` is used up, for at least one step. Returns true if finished, and otherwise
+    /// saves `progress`.
     pub fn resume(
         &self,
         tree: &mut Tree,

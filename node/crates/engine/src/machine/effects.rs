@@ -64,7 +64,8 @@ pub struct Effects {
     pub error: ErrorCode,
     /// The response body. Empty if `error` is not OK.
     pub body: Vec<u8>,
-    /// Incomplete: `Machine::next_event` returns all events.
+    /// The events recorded while the request ran. Use `Machine::next_event` to get all events, including those of
+    /// deleted subtrees and ephemeral znodes.
     pub(super) events: Vec<Event>,
     pub(super) paths: String,
     /// Subtrees to free, as (index of the root's `Deleted` event, root).
@@ -74,7 +75,8 @@ pub struct Effects {
     pub sessions_closed: Vec<i64>,
     pub session_opened: Option<SessionOpened>,
     pub attached: Option<Attached>,
-    /// The session belongs to another connection: close this one and send no reply.
+    /// Whether the session has moved to another connection. The requesting connection must then be closed without a
+    /// response.
     pub moved: bool,
     /// The request, or one of its operations, exceeded a hard quota.
     pub over_quota: bool,

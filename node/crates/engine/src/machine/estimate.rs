@@ -9,15 +9,16 @@ use crate::jute::{Malformed, Reader};
 use crate::ops;
 use crate::store::ROOT;
 
-/// A response header and a Stat, rounded up.
+/// The assumed size of the fixed part of a response: its header and a Stat, rounded up.
 const FIXED_BYTES: usize = 100;
-/// Znodes from which the size of a list is extrapolated.
+/// The number of znodes that are sampled to extrapolate the size of a list response.
 const SAMPLED_ZNODES: usize = 8;
 /// The assumed length of a parent's path. Measuring it takes time proportional to its depth.
 const PARENT_PATH_BYTES: usize = 100;
 /// The largest multiRead that is inspected, enough for a few hundred operations.
 const INSPECTED_BYTES_MAX: usize = 16 * 1024;
-/// Larger than any threshold that an estimate is compared with, and safe to add up.
+/// The estimate for a response that is assumed to be large. It exceeds every threshold that estimates are compared
+/// with, and is small enough to sum without overflow.
 const LARGE_BYTES: usize = 16 << 20;
 
 impl Machine {
@@ -51,7 +52,7 @@ impl Machine {
     }
 
     /// Estimates how many znodes a write scans at most, to remove a subtree or to count it for a new quota. The length
-    /// of the write does not bound this work, and a write that fails can repeat it any number of times.
+    /// of the request does not bound this work, and a client can repeat a failing write any number of times.
     pub fn estimate_scan(&self, op: i32, body: &[u8]) -> u64 {
         let znodes = |operation: Operation<'_>| match operation {
             Operation::DeleteSubtree(delete) => self.node_count().min(delete.znodes_max.into()),

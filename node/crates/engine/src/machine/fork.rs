@@ -37,7 +37,8 @@ pub enum ForkError {
 const COUNT_BITS: u32 = 32;
 /// 2026-01-01. Epochs are seconds since then, and their 31 bits last until 2094.
 const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;
-/// Session IDs to skip if the clock is behind. More than could have been assigned since the state was saved.
+/// The number of session IDs to skip if the clock is behind: more than could have been assigned since the state was
+/// saved.
 const SESSIONS_SKIPPED: i64 = 1 << 32;
 
 impl Machine {

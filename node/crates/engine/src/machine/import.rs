@@ -32,17 +32,18 @@ pub const DELETE: u8 = 1;
 pub const CONDITIONAL: u8 = 2;
 /// Append to the data. A value that fits into a setData request may not fit into one record with its metadata.
 pub const APPEND: u8 = 4;
-/// Update the parent as an ordinary create or delete does. For a parent that is not imported itself.
+/// Update the parent as an ordinary create or delete does. Used when the parent itself is not imported.
 pub const UPDATE_PARENT: u8 = 8;
-/// Never lower the sequence counter or the pzxid. For a target whose clients are running.
+/// Never lower the sequence counter or the pzxid. Used when the target ensemble already has running clients.
 pub const KEEP_COUNTER: u8 = 16;
 const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COUNTER;
 
 /// A zxid is an epoch followed by a counter of this many bits.
 const COUNTER_BITS: u32 = 32;
-/// Leaves 16 million epochs for later restores and recoveries.
+/// The highest zxid epoch that an import may start. It leaves 16 million epochs for later restores and recoveries.
 const EPOCH_MAX: u32 = 0x7f00_0000;
-/// The longest value that can be appended to, so that no value is much longer than a request.
+/// The longest existing value that an `APPEND` record may extend. The limit keeps values from growing much longer than
+/// a request.
 const APPEND_TO_BYTES_MAX: usize = 2 * LIST_BYTES_MAX;
 
 /// What a record did to its znode.
@@ -60,13 +61,13 @@ pub(super) struct Record<'a> {
     flags: u8,
     stamp: Option<u32>,
     pub path: &'a str,
-    /// `None` for a deletion.
+    /// The znode to write, or `None` for a deletion.
     znode: Option<Imported<'a>>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Imported<'a> {
-    /// `acl` is not set yet.
+    /// The znode's metadata. Its `acl` field is not set until the record is validated.
     meta: Meta,
     data: Option<&'a [u8]>,
     acl: RawAcl<'a>,
@@ -111,7 +112,8 @@ pub struct Import {
 }
 
 impl Import {
-    /// Checks the sender and the epoch. `last_zxid` is that of the previous request.
+    /// Starts an import request, after checking that the client is a superuser and the epoch is not stale. `last_zxid`
+    /// is the zxid of the previous request.
     pub fn begin(body: &[u8], context: &Context<'_>, last_zxid: i64) -> Result<Self, ErrorCode> {
         context.session?;
         if !context.auth.iter().any(|who| &*who.scheme == "super") {
@@ -134,8 +136,8 @@ impl Import {
         })
     }
 
-    /// Decodes records until the turn ends, and returns true when all are decoded. Decoding before applying ensures
-    /// that a malformed request changes nothing.
+    /// Decodes records until the work allowance `turn` is used up, and returns true when all are decoded. Decoding
+    /// before applying ensures that a malformed request changes nothing.
     pub fn decode(&mut self, tree: &Tree, body: &[u8], turn: Turn) -> Result<bool, Malformed> {
         let mut reader = Reader::new(body.get(self.decoded_bytes..).unwrap_or_default());
         while !reader.is_empty() && !tree.is_over(turn) {
@@ -147,7 +149,7 @@ impl Import {
         Ok(reader.is_empty())
     }
 
-    /// Applies records until the turn is over. Returns whether the request is finished.
+    /// Applies records until the work allowance `turn` is used up. Returns whether the request is finished.
     pub fn resume(
         &mut self,
         tree: &mut Tree,
@@ -170,7 +172,7 @@ impl Import {
         reader.is_empty()
     }
 
-    /// Returns the change, and the znode if it exists afterwards.
+    /// Applies one record. Returns what changed, and the znode if it exists afterwards.
     fn apply(
         &self,
         record: &Record<'_>,

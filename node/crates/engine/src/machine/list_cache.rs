@@ -11,7 +11,7 @@ use crate::store::NodeId;
 const ENTRIES_MAX: usize = 512;
 /// Maximum total size, enough for 2,000 lists of 100 short names.
 const BYTES_MAX: usize = 4 << 20;
-/// Larger lists are not cached, so that one list cannot evict all others.
+/// The size of the largest child list that is cached, so that one list cannot evict all others.
 const LIST_BYTES_MAX: usize = BYTES_MAX / 4;
 
 #[derive(Debug, Default)]

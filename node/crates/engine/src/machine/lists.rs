@@ -237,7 +237,7 @@ pub(super) struct Ephemerals {
 }
 
 impl Ephemerals {
-    /// A blank prefix, or "/", matches every path.
+    /// Creates the read for a path prefix. A blank prefix, or "/", matches every path.
     pub fn new(prefix: &str) -> Self {
         let prefix = if matches!(prefix.trim(), "" | "/") { "" } else { prefix };
         Self { prefix: prefix.into(), from: NodeId(0), count: 0 }

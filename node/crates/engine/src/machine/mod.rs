@@ -97,10 +97,11 @@ pub use work::{
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
-/// An entry timestamp up to this far in the past does not move the state's time backwards.
+/// How far an entry's timestamp may lag behind the state's time before it sets that time back.
 ///
-/// Synchronized clocks differ by much less. A larger step means that one clock is wrong, and if that was the fast one,
-/// its time must not persist for days. A leader whose clock is behind advances entry timestamps slowly.
+/// Synchronized clocks differ by much less. A larger difference means that one clock is wrong, and if it was the one
+/// that ran ahead, its time must not persist for days. A leader whose clock lags by less advances entry timestamps
+/// slowly instead.
 pub const BEHIND_MS_MAX: i64 = 60 * 60 * 1000;
 
 /// A fatal error in applying an entry. The node must stop.
@@ -135,7 +136,7 @@ impl fmt::Display for ApplyError {
 enum Phase {
     Idle,
     Executing,
-    /// Its result is known. Quota statistics and events may be outstanding.
+    /// The request's result is known. Quota statistics and watch events may still have to be processed.
     Decided,
 }
 
@@ -149,19 +150,20 @@ pub struct Machine {
     index: u64,
     zxid: i64,
     time_ms: i64,
-    /// The rules of the current entry.
+    /// The options stored in the current entry, such as quota enforcement.
     rules: Rules,
     rollback_failed: bool,
     phase: Phase,
     /// The zxid before the current request.
     zxid_before: i64,
-    /// Progress of a multi that spans several turns.
+    /// Progress of a multi that spans several calls to `apply`.
     multi: multi::Multi,
-    /// Progress of a recursive delete that spans several turns.
+    /// Progress of a recursive delete that spans several calls to `apply`.
     subtree: Option<delete_subtree::Progress>,
-    /// Progress of an import that spans several turns.
+    /// Progress of an import that spans several calls to `apply`.
     import: Option<import::Import>,
-    /// Sessions that have imported. Not replicated: it only decides whether a leader proposes to collect znodes.
+    /// Sessions that have sent an import request. Not replicated: it only decides whether a leader proposes to delete
+    /// empty containers and expired TTL znodes.
     importers: BTreeSet<i64>,
     /// The data that this node serves for /zookeeper/config. If empty, the data in the tree is served.
     config: Vec<u8>,
@@ -230,7 +232,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Sets the rules for the requests of the current entry.
+    /// Sets the options, such as quota enforcement, for the requests of the current entry.
     pub const fn set_rules(&mut self, rules: Rules) {
         self.rules = rules;
     }
@@ -262,8 +264,8 @@ impl Machine {
 
     /// Applies one request. A client write consumes a zxid even if it fails.
     ///
-    /// Returns false if the turn ended first; call again with the same request. Returns true once the result is
-    /// decided; then call `next_event` until the request is finished.
+    /// Returns false if the work allowance `turn` ran out first; call again with the same request. Returns true once
+    /// the result is decided; then call `next_event` until the request is finished.
     pub fn apply(
         &mut self,
         request: &Request<'_>,
@@ -309,7 +311,7 @@ impl Machine {
         !matches!(self.phase, Phase::Idle)
     }
 
-    /// Returns whether the request is finished.
+    /// Runs the operation that the request's opcode selects. Returns whether the request is finished.
     fn dispatch(
         &mut self,
         request: &Request<'_>,
@@ -372,7 +374,7 @@ impl Machine {
         Ok(true)
     }
 
-    /// Returns whether the import is finished.
+    /// Continues the current import request. Returns whether it is finished.
     fn resume_import(
         &mut self,
         request: &Request<'_>,
@@ -446,7 +448,7 @@ impl Machine {
         self.sessions.password(session)
     }
 
-    /// See `Sessions::zookeeper_password`.
+    /// Returns the password that ZooKeeper issued for an imported session. See `Sessions::zookeeper_password`.
     pub fn zookeeper_password(&self, session: i64, last_zxid_seen: i64) -> Option<[u8; 16]> {
         self.sessions.zookeeper_password(session, last_zxid_seen)
     }

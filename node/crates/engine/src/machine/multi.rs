@@ -110,7 +110,7 @@ pub enum Failure {
     RollbackFailed,
 }
 
-/// The state of a multi in progress, which may span several turns.
+/// The state of a multi in progress, which may span several calls to `resume`.
 #[derive(Debug, Default)]
 pub struct Multi(Option<Progress>);
 
@@ -127,8 +127,8 @@ struct Progress {
 }
 
 impl Multi {
-    /// Runs operations until the turn ends, and returns whether the multi is finished. A failed operation is reported
-    /// in the response body, not as an `Err`.
+    /// Runs operations until the work allowance `turn` is used up, and returns whether the multi is finished. A failed
+    /// operation is reported in the response body, not as an `Err`.
     pub fn resume(
         &mut self,
         tree: &mut Tree,

@@ -12,9 +12,9 @@ use super::{Machine, Phase, delete, quota};
 /// The result of `Machine::next_event`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Published {
-    /// `Effects::path` returns the path of this event until the next call.
+    /// The next watch event. `Effects::path` returns its path until the next call.
     Event(Event),
-    /// The turn is over. Call again in the next one.
+    /// The work allowance is used up. Call `next_event` again with a new one.
     Yield,
     /// The request is complete, and the state may be read again.
     Finished,
@@ -28,7 +28,8 @@ pub(super) struct Publisher {
     subtree: Option<Position>,
     /// The event for the parent of the znode that was freed last.
     parent_event: Option<Event>,
-    /// Number of `Effects::sessions_closed` items processed, over both passes, and the position within the next one.
+    /// Number of `Effects::sessions_closed` items processed, counting both passes of `delete_next_ephemeral`, and the
+    /// ID of the next ephemeral znode to delete.
     sessions: usize,
     next_ephemeral: u32,
 }
@@ -116,10 +117,12 @@ impl Machine {
         event(EventKind::Deleted, end, meta.acl, meta.owner)
     }
 
-    /// Deletes one ephemeral znode of a closed session. Its events replace those that were published.
+    /// Deletes one ephemeral znode of a closed session. Its watch events replace the already published ones in
+    /// `effects`.
     ///
-    /// The order of deletion depends on memory layout, so the state must not depend on it. Only znodes that define a
-    /// quota affect other deletions. They are deleted in a second pass, which no quota counts.
+    /// The order of deletion depends on memory layout, so the resulting state must not depend on that order. Only
+    /// znodes that define a quota affect other deletions, so they are deleted in a second pass, with quota accounting
+    /// paused.
     fn delete_next_ephemeral(&mut self, effects: &mut Effects) {
         let Self { tree, publisher, zxid, .. } = self;
         let count = effects.sessions_closed.len();

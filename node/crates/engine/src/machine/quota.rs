@@ -18,8 +18,8 @@ use super::work::{self, Turn};
 pub const LIMITS: &str = "zookeeper_limits";
 pub const STATS: &str = "zookeeper_stats";
 const UNLIMITED: i64 = -1;
-/// Larger limits or statistics are treated as unparsable, because they are parsed on every write in the subtree. Valid
-/// ones are under 100 bytes.
+/// Maximum size of a quota's limits or statistics. Larger data is treated as unparsable, because it is parsed on every
+/// write in the subtree. Valid data is under 100 bytes.
 const DATA_BYTES_MAX: usize = 1024;
 /// Maximum number of nested quotas that count one znode; the nearest ones win. Each adds a few microseconds to every
 /// write, and a client can create any number of them.
@@ -33,13 +33,14 @@ pub(super) const fn state_bytes(path: &str) -> u64 {
 /// The paths that have a quota.
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    /// With the number of `zookeeper_limits` znodes for each: a detached one and its replacement can coexist.
+    /// The number of `zookeeper_limits` znodes for each path. There can be two while a deleted one is not yet freed and
+    /// its replacement exists.
     paths: BTreeMap<Box<str>, u32>,
     /// State size of `paths`.
     pub state_bytes: u64,
     /// Work that the last operation left for `resume`.
     pending: Option<Pending>,
-    /// Changes are not counted while this is set.
+    /// Whether quota accounting is suspended, so that changes are not counted.
     pub is_paused: bool,
 }
 
@@ -147,8 +148,8 @@ pub(super) fn on_detach(tree: &mut Tree, path: &str, size: SubtreeSize) {
     }
 }
 
-/// Continues the work that the last operation left, until the turn is over. Returns whether it is finished. No other
-/// operation may run before that.
+/// Continues the quota recount or reset that the last operation started, until the work allowance `turn` is used up.
+/// Returns whether it is finished. No other operation may run until then.
 pub(super) fn resume(tree: &mut Tree, turn: Turn) -> bool {
     while tree.quotas.pending.is_some() && !tree.is_over(turn) {
         tree.quotas.pending = tree.quotas.pending.take().and_then(|pending| step(tree, pending));

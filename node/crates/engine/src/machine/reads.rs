@@ -1,7 +1,8 @@
-//! The reads. Each is a sequence of short steps, so that it can be suspended after any of them.
+//! Read operations. Each is a sequence of short steps, so that it can be suspended after any of them.
 //!
-//! `begin_read` finds the znode and checks the permission. `resume_read` is the only loop: it runs steps until the
-//! turn is over, and charges for their output. A step handles one znode, and sees the store through a `StoreView`.
+//! `begin_read` finds the znode and checks the permission. `resume_read` is the only loop: it runs steps until the work
+//! allowance is used up, and counts their output as work. A step handles one znode, and sees the store through a
+//! `StoreView`.
 
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
@@ -25,7 +26,7 @@ pub enum Query {
     Descendants {
         paths_max: u32,
     },
-    /// The path of the request is a prefix.
+    /// Lists the session's ephemeral znodes, using the request's path as a prefix filter.
     Ephemerals,
 }
 
@@ -246,10 +247,11 @@ impl Machine {
         Ok(Read { id, cursor, config, written: 0 })
     }
 
-    /// Appends to the result of a read until the turn is over. Returns whether the read is finished.
+    /// Appends to the result of a read until the work allowance `turn` is used up. Returns whether the read is
+    /// finished.
     ///
-    /// `out` must end with the revisable bytes. To continue after the state has changed, the viewer needs a version
-    /// that was pinned before the change.
+    /// `out` must end with the last `Read::revisable_bytes` bytes of the result so far. To continue after the state has
+    /// changed, the viewer needs a version that was pinned before the change.
     ///
     /// # Errors
     /// Fails if the viewer may not read a listed child. The caller must discard the partial result.

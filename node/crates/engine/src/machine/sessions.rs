@@ -21,9 +21,10 @@ pub const SECRET_BYTES: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionView {
     pub timeout_ms: i32,
-    /// The longest timeout that a reconnect has shortened, or 0. A former connection may still hold a lease that long.
+    /// The longest earlier timeout of this session, if a reconnect has shortened it, or 0. A former connection may
+    /// still hold a lease that long.
     pub former_timeout_ms: i32,
-    /// (origin, connection).
+    /// The connection that owns the session, as (process origin, connection ID).
     pub owner: (u64, u64),
 }
 

@@ -20,8 +20,9 @@ use super::quota::{self, Quotas};
 use super::stat::Kind;
 use super::work::{Turn, WriteSize};
 
-/// What an old value adds to the size of a write: a fixed part, and its length up to a cap. A longer value has an
-/// allocation of its own, which is released when it is overwritten, so its copy needs no additional memory.
+/// What saving an overwritten value for rollback adds to the size of a write: a fixed part, plus its length up to
+/// `UNDO_DATA_BYTES_MAX`. A longer value has its own allocation, which is released when it is overwritten, so its copy
+/// needs no additional memory.
 const UNDO_RECORD_BYTES: usize = 128;
 const UNDO_DATA_BYTES_MAX: usize = 4096;
 
@@ -452,7 +453,8 @@ impl Tree {
         reset(&mut self.undo);
     }
 
-    /// Undoes the changes since `begin`, newest first, until the turn is over. Returns whether all are undone.
+    /// Undoes the changes since `begin`, newest first, until the work allowance `turn` is used up. Returns whether all
+    /// are undone.
     pub fn roll_back(&mut self, turn: Turn) -> Result<bool, ErrorCode> {
         self.digest = self.digest_before;
         while let Some(undo) = self.undo.pop() {

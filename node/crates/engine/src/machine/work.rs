@@ -1,4 +1,4 @@
-//! Bounds the work of a turn, and the size of an atomic write (ADR 16).
+//! Bounds the work done before the state machine yields (a turn), and the size of an atomic write (ADR 16).
 //!
 //! These are separate measures. Steps (`meter.rs`) are local to a member, and only decide when to yield. The size of a
 //! write decides its result, so it is computed from the replicated state alone.
@@ -18,11 +18,12 @@ pub const EVENT: usize = 10;
 pub const EVENT_SENT: usize = 20;
 
 /// The most znodes in all subtrees that one write removes or counts. Removing this many takes about a second, during
-/// which reads wait. Changing any of these three constants changes the results of log entries.
+/// which reads wait. Changing this limit, `BYTES_PER_ZNODE` or `WRITE_BYTES_MAX` changes the results of log entries.
 pub const WRITE_ZNODES_MAX: u64 = 2_000_000;
 /// Each full 4 KiB of paths and data in a removed subtree counts as one more znode: hashing them takes as long.
 const BYTES_PER_ZNODE: u64 = 4096;
-/// The most memory that one write may allocate for old values and new ACLs, which its own length does not bound.
+/// The most memory that one write may allocate for overwritten values and new ACLs. The length of the request does not
+/// bound this memory.
 pub const WRITE_BYTES_MAX: usize = 32 << 20;
 
 /// The size of the write in progress, summed over the operations of a multi.

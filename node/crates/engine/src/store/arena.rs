@@ -26,7 +26,8 @@ const CLASSES: usize = class_of(SMALL_BYTES_MAX) + 1;
 const SPARE_PAGES_MAX: usize = 16;
 /// Large allocations are multiples of this, so that a value may grow a little in place.
 const LARGE_STEP_BYTES: usize = 512;
-/// Free cells below this total are not worth compacting: one partly used page per class always remains.
+/// The total size of free cells below which compaction is pointless, because one partly used page per size class always
+/// remains.
 const FRAGMENTED_BYTES_MIN: usize = CLASSES * PAGE_BYTES;
 const NO_CELL: u16 = u16::MAX;
 
@@ -61,12 +62,12 @@ struct Page {
     live: u16,
     /// The unit of the first free cell. Each free cell stores the next one in its first two bytes.
     free: u16,
-    /// Units from here on were never used.
+    /// The offset, in 8-byte units, at which the never-used part of the page starts.
     unused: u16,
     /// Links in the list of this class's pages that have free cells.
     prev: u32,
     next: u32,
-    /// Compaction is emptying this page. It is in no list and receives no new blocks.
+    /// Whether compaction is emptying this page. If so, the page is in no list and receives no new blocks.
     is_draining: bool,
 }
 

@@ -31,7 +31,8 @@ const CHILD_CHANGES_AT: usize = 1;
 const LINKS_AT: usize = CHILD_CHANGES_AT + CHILD_CHANGES_BYTES;
 const DIR_BYTES: usize = CHILD_CHANGES_BYTES + LINKS_BYTES;
 
-/// Size of the CHANGED fields for an update within two million zxids, three days and 127 versions.
+/// The encoded size of the CHANGED fields for a typical update: one within two million zxids, three days and 127
+/// versions of the znode's creation.
 const CHANGE_BYTES: usize = 3 + 4 + 1;
 
 /// A znode's first child and its number of children.

@@ -13,7 +13,8 @@ use super::slots::CHUNK;
 /// Cost of one update that probably misses the CPU cache. A step is about ten nanoseconds.
 const STEPS_PER_UPDATE: usize = 8;
 const BYTES_PER_STEP: usize = 32;
-/// Fewer deleted znodes than this occupy too little of the slot table and index to justify a pass.
+/// The number of deleted znodes below which they occupy too little of the slot table and index to justify a compaction
+/// pass.
 const DELETED_MIN: u32 = 16 * 1024;
 
 #[derive(Default)]
@@ -25,7 +26,8 @@ pub(super) struct Compaction {
 
 #[derive(Clone, Copy)]
 enum Phase {
-    /// Select pages to drain below this one. Going downwards tends to free adjacent memory.
+    /// Select the pages to empty among those with a lower number than this. Going downwards tends to free adjacent
+    /// memory.
     SelectPages(u32),
     /// Move blocks, starting at this slot.
     MoveBlocks(u32),

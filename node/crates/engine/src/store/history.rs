@@ -1,8 +1,8 @@
-//! Point-in-time views of the store, for reads that take several turns (ADR 16).
+//! Point-in-time views of the store, for reads that span several engine calls (ADR 16).
 //!
-//! A read that blocked writes until it finished would stall every writer, and one that restarted after each write
-//! might never finish. Instead it pins a version, and while any version is pinned, a znode is copied before it
-//! changes. Without a pin this costs one branch for each change.
+//! A read that blocked writes until it finished would stall every writer, and one that restarted after each write might
+//! never finish. Instead it pins a version, and while any version is pinned, a znode is copied before it changes.
+//! Without a pin this costs one branch for each change.
 
 use std::collections::BTreeMap;
 
@@ -97,7 +97,7 @@ impl Store {
         self.history.names.save((self.slots.get(id).parent, name), newest, bytes, || id);
     }
 
-    /// Records that a slot was free until now.
+    /// Records that a slot was free until now, so that readers of pinned versions do not see its new znode.
     pub(super) fn hide_from_readers(&mut self, id: u32) {
         if let Some(newest) = self.newest_pin() {
             self.history.znodes.save(id, newest, 0, || None);
@@ -105,7 +105,7 @@ impl Store {
     }
 }
 
-/// Read access to one version of the store. Every method is metered.
+/// Read access to one version of the store. Every method charges its work to the store's `Meter`.
 #[derive(Clone, Copy)]
 pub struct StoreView<'a> {
     store: &'a Store,
@@ -186,7 +186,7 @@ impl<'a> StoreView<'a> {
         self.version.is_none_or(|version| self.store.history.znodes.get(id.0, version).is_none())
     }
 
-    /// Returns the first slot, from `from` on, that may have changed since this version.
+    /// Returns the first slot at or after `from` that may have changed since this version.
     pub fn next_changed(self, from: NodeId) -> Option<NodeId> {
         self.version?;
         self.store.history.znodes.next_key(from.0).map(|&id| NodeId(id))

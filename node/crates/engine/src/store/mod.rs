@@ -54,7 +54,7 @@ pub struct NodeId(pub u32);
 
 pub const ROOT: NodeId = NodeId(0);
 
-/// A larger scratch buffer is released after use.
+/// The largest scratch buffer that is kept for reuse.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
 
 /// Steps of work for reading one znode, and for adding, rewriting or removing one.

@@ -41,11 +41,11 @@ impl Slot {
 
 pub(super) struct Slots {
     table: Chunked<Slot, CHUNK>,
-    /// Slots from here on were never used.
+    /// The lowest slot number above all slots that have ever been used.
     end: u32,
     free: u32,
     live: u32,
-    /// Chunks below this one are present.
+    /// All chunks with a lower number than this are allocated.
     absent_from: u32,
 }
 

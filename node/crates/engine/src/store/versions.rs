@@ -37,7 +37,7 @@ impl<K: Ord + Clone, V> Versions<K, V> {
         (*found == from.0).then_some(value)
     }
 
-    /// Returns the smallest key, from `from` on, that has a saved value of any version.
+    /// Returns the smallest key at or after `from` that has a saved value of any version.
     pub fn next_key(&self, from: K) -> Option<&K> {
         self.values.range((from, Version(0))..).next().map(|((key, _), _)| key)
     }

@@ -37,7 +37,7 @@ const SLOTS_PER_STEP_MAX: u32 = 64 * 1024;
 pub(super) struct Walk {
     /// The next slot to visit.
     at: u32,
-    /// Slots from here on were not in use when the walk began.
+    /// The first slot number above all slots that were in use when the walk began.
     end: u32,
     /// One bit per slot, set if its original znode is in the backlog or the slot was free.
     done: Vec<u64>,

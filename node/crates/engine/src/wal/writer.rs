@@ -25,11 +25,11 @@ pub struct Write {
 /// One unit of work for the disk thread. Jobs run in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// Written and synced.
+    /// The data to write and sync.
     pub write: Write,
-    /// Written when `write` is durable, and not synced.
+    /// Data to write without syncing, once `write` is durable.
     pub note: Option<Write>,
-    /// Whether the round must wait for this job to be durable.
+    /// Whether this job must be durable before its group of log writes (the round) completes.
     pub is_awaited: bool,
 }
 
@@ -68,7 +68,7 @@ pub struct Limits {
 
 /// An optional hard state update, followed by an optional block of records.
 struct QueuedBlock<P> {
-    /// The number of the last write that is complete once this is durable.
+    /// The number of the last write that is complete once this block is durable.
     number: u64,
     hard_state: Vec<Write>,
     records: Vec<Entry<P>>,
@@ -95,14 +95,14 @@ pub struct LogWriter<P> {
     previous: u32,
     mark: Mark,
     synced_mark: Mark,
-    /// The descriptor and offset of the mark.
+    /// The file descriptor and offset at which the durability mark is written.
     mark_position: (i32, u64),
     waiting: VecDeque<QueuedBlock<P>>,
     pub waiting_bytes: u64,
     last_number: u64,
-    /// The highest write number in the round that is in flight.
+    /// The highest write number in the group of writes (the round) that is on its way to disk.
     pub in_flight: Option<u64>,
-    /// All blocks before this segment are durable.
+    /// The sequence number of a segment before which all blocks are durable.
     pub durable_segment: u64,
     positions: Vec<BlockPosition>,
     pub blocks: u64,
@@ -205,10 +205,11 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Ok(())
     }
 
-    /// Starts the next round with the queued writes that fit in the log. Returns no jobs while a round is in flight.
+    /// Starts the next round of disk writes with the queued records that fit in the log. Returns no jobs while a round
+    /// is in flight.
     ///
-    /// The mark is written after each block, without an fsync. It is synced after the first block of a segment, so that
-    /// the loss of a whole segment is always detected.
+    /// The durability mark is written after each block, without an fsync. It is synced after the first block of a
+    /// segment, so that the loss of a whole segment is always detected.
     ///
     /// # Errors
     /// Fails if a block cannot be encoded; see [`frame::frame`].
@@ -247,7 +248,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Some(number)
     }
 
-    /// Returns a job that syncs the mark, if it has changed. No round waits for this job.
+    /// Returns a job that syncs the durability mark, if it has changed. No log write waits for this job.
     ///
     /// The preceding blocks are durable by the time it runs, because the disk thread stops at the first failure.
     pub fn sync_mark(&mut self, closed: bool) -> Option<Job> {

@@ -39,7 +39,8 @@ def put_members(
 ) -> None:
     """Write [ensemble] and [peer], unless the server was standalone.
 
-    With `authenticates`, the old members authenticated each other, so the new ones do so even on loopback.
+    `authenticates` means that the old members authenticated each other. The new ones then do so
+    too, even on loopback.
     """
     if len(members) < 2:
         return

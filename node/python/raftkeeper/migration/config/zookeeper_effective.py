@@ -28,7 +28,7 @@ PROPERTY_ONLY = (
     "jute.maxbuffer readonlymode.enabled znode.container.* "
     "java.* javax.* jdk.* sun.* com.sun.* log4j* logback*"
 )
-"""Java properties without the prefix, which zoo.cfg therefore cannot set."""
+"""Java properties without the `zookeeper.` prefix, which zoo.cfg therefore cannot set."""
 
 BOOLEANS = {
     "skipACL": "yes",
@@ -54,11 +54,11 @@ _SECURITY = re.compile(
     r"java\.security\.auth\..*|zookeeper\..*(acl|auth|sasl|ssl|super|kerberos|audit|4lw|admin\.).*",
     re.IGNORECASE,
 )
-"""Properties that must not be dropped when their value is unknown."""
+"""Properties that must not be silently dropped if their value cannot be determined from the scripts."""
 
 
 def read_effective_settings(file: Path, text: str, translation: Translation) -> dict[str, str]:
-    """Return the settings that took effect, without the prefix. Those that did not are noted in `translation`."""
+    """Return the settings that took effect, named without `zookeeper.`. Ignored ones are noted in `translation`."""
     settings: dict[str, str] = {}
     for written, value in _read_java_properties(file, translation).items():
         name = written.removeprefix(PREFIX)

@@ -76,7 +76,7 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
 
 
 def _read_section(jaas: str, name: str) -> str | None:
-    """Return a section of the JAAS file without comments: None if it has none, '' if the file cannot be read."""
+    """Return a section of the JAAS file without comments: None if it is missing, '' if the file is unreadable."""
     try:
         text = Path(jaas).read_text(encoding="utf-8", errors="replace")
     except OSError:

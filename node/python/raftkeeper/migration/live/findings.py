@@ -56,7 +56,7 @@ class Findings:
     reserved: PathReport = field(default_factory=PathReport)
     foreign: PathReport = field(default_factory=PathReport)
     reconciliation: Reconciliation | None = None
-    """From the last complete read-only pass over the source; None before that."""
+    """Totals of source, copied and skipped znodes from the last complete scan of the source, or None before that."""
 
     def first_problem(self) -> str:
         """Describe a znode that keeps the target from being a complete copy. Return '' if none is known."""
@@ -79,7 +79,7 @@ class CutoverResult:
     source_digest: int
     target_digest: int
     pause_ms: int
-    """Time from the cutover request until both digests were known."""
+    """Time from the cutover request until the digests of the source and target trees were both known."""
     amended: int = 0
     """Number of znodes that the final source scan found changed, and that were then copied."""
     late: PathReport = field(default_factory=PathReport)

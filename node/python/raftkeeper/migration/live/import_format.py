@@ -11,7 +11,11 @@ DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER = 1, 2, 4, 8, 16
 UNCHANGED, CREATED, UPDATED, DELETED = range(4)
 
 STAMP_SHIFT: Final = 32
-"""A digest is a stamp, which identifies one version of a znode, followed by a checksum of all its fields."""
+"""Bit position of the stamp in a znode's digest.
+
+A digest is a stamp, which identifies one version of a znode, followed by a checksum of all its
+fields.
+"""
 
 _LENGTH = struct.Struct(">i")
 _STAMP = struct.Struct(">I")
@@ -39,9 +43,9 @@ Result = tuple[int, int, int, int]
 def encode_znode(path: str, head: ZnodeMetadata, content: bytes) -> Record:
     """Encode a znode from the responses to getACL (`head`) and to a later getData (`content`).
 
-    The ACL version comes from the same response as the ACL, so a change between the two reads
-    alters the stamp later. The counter comes from getData, because RaftKeeper 2.x omits deletions
-    from the cversion in getACL.
+    The ACL version comes from the same response as the ACL, so an ACL change between the two reads
+    is detected later. The sequence counter comes from getData, because RaftKeeper 2.x omits
+    deletions from the cversion in getACL.
     """
     czxid, mzxid, ctime, mtime, version, cversion, _, _, _, children, pzxid = wire.STAT.unpack_from(
         content, len(content) - STAT_BYTES
@@ -72,7 +76,7 @@ def stamp_of(path: str, stat: Stat) -> int:
 
 
 def split_data(record: Record, first_bytes: int) -> tuple[bytes, bytes] | None:
-    """Return two record bodies that share the data, the first with `first_bytes`. None if the data is too short."""
+    """Split a record into two bodies, with `first_bytes` of the data in the first. None if the data is too short."""
     body = record.body
     length_at = _LENGTH.size + _LENGTH.unpack_from(body)[0] + _VERSIONS.size + _COUNTERS.size
     (length,) = _LENGTH.unpack_from(body, length_at)

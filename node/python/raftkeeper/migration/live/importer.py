@@ -30,7 +30,7 @@ from raftkeeper.server.superuser_token import read_token
 BATCH_BYTES: Final = 256 * 1024
 """The usual size of a request. Clients of the target wait a few milliseconds while it is applied."""
 HEADER_BYTES: Final = 12
-"""The xid, opcode and epoch of a request."""
+"""Size of an import request's header: xid, opcode and epoch."""
 OPTIONS_BYTES_MAX: Final = 5
 SPLIT_BYTES_MAX: Final = 128 * 1024
 """Maximum size of a value that the target can append to."""
@@ -128,7 +128,7 @@ class Importer:
         await self._send([b""])
 
     def is_writing(self, path: str) -> bool:
-        """Return whether an event for this path can be caused by this importer. Events precede the response."""
+        """Return whether this importer may have caused a watch event for `path`. Events precede the response."""
         return any(path in paths for paths in self._writing)
 
     async def write(self, writes: Sequence[Write]) -> list[Result]:

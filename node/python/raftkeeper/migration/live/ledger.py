@@ -73,7 +73,10 @@ class Ledger:
         return len(self._hashes)
 
     def estimate_size(self) -> int:
-        """Return the length. A large ledger ignores its pending changes, because merging them takes linear time."""
+        """Estimate the number of znodes.
+
+        A large ledger ignores pending changes, because merging them takes linear time.
+        """
         return len(self) if len(self._hashes) < CHANGED_MAX else len(self._hashes)
 
     def buckets(self) -> "array[int]":

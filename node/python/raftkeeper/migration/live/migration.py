@@ -42,7 +42,7 @@ from raftkeeper.server.system_paths import is_reserved
 RECONNECT_TIMEOUT_S: Final = 60.0
 """How long either ensemble may be unreachable. Longer than an election or a server restart."""
 FIRST_CONNECT_TIMEOUT_S: Final = 10.0
-"""The timeout before anything has been read. It is shorter because an address may be wrong."""
+"""The timeout for the first connection. It is shorter than for a reconnect, because the address may be wrong."""
 LOSSES_MAX: Final = 20
 """Maximum number of consecutive connection losses without progress."""
 CUTOVER_TIMEOUT_S: Final = 30.0
@@ -81,7 +81,7 @@ class Changes:
         """Paths waiting to be copied, each with the loop time of its event, oldest first."""
         self.event_count = 0
         self.overflowed = False
-        """The queue overflowed and events were discarded, so a full scan is needed."""
+        """Whether the queue overflowed and events were discarded, so that a full scan is needed."""
         self.writers_stopped = False
         self.stopped_at_s = 0.0
         """Loop time at which the cutover was requested."""
@@ -99,7 +99,7 @@ class Changes:
 
     @property
     def is_far_behind(self) -> bool:
-        """Whether more than one chunk is left to copy."""
+        """Whether more changed paths are queued than one chunk can hold."""
         return self.overflowed or len(self.paths) > CHUNK_ZNODES
 
     def take(self) -> list[str]:
@@ -128,7 +128,7 @@ class Migration:
         guard: Guard | None = None,
         prompt: str = PROMPT,
     ) -> None:
-        """`prompt` tells the user how to cut over. It may contain `{pid}`."""
+        """Create the migration. `prompt` tells the user how to cut over, and may contain `{pid}`."""
         check_path(plan.root)
         self._guard = guard
         self._prompt = prompt
@@ -150,7 +150,7 @@ class Migration:
         self._since = 0
         """All changes up to this source zxid have been copied."""
         self._watched_since = 0
-        """The zxid after which only the watch has reported changes."""
+        """The source zxid of the last full scan. Later changes are known only from the recursive watch."""
         self._can_watch = True
         self._dialect: Dialect | None = None
         self._watches_lost = 0
@@ -160,7 +160,7 @@ class Migration:
         self._scan_s = 0.0
         """Duration of the last complete scan."""
         self._is_scan_final = False
-        """The last complete scan started after the writers had stopped."""
+        """Whether the last complete scan started after the writers had stopped."""
 
     @property
     def is_following(self) -> bool:
@@ -328,9 +328,9 @@ class Migration:
     async def _watch(self, source: Session) -> None:
         """Set a recursive watch on the source, or detect that it does not support them.
 
-        ZooKeeper before 3.6 closes the connection. That counts only the second time, because one
-        loss may be unrelated. RaftKeeper 2.x (C++) sends no response, which is detected when the
-        next request's response arrives first.
+        ZooKeeper before 3.6 closes the connection. That is taken as lack of support only the second
+        time, because one lost connection may be unrelated. RaftKeeper 2.x (C++) sends no response,
+        which is detected when the next request's response arrives first.
         """
         root = self._plan.root
         try:
@@ -349,7 +349,7 @@ class Migration:
             raise ConnectionLost
 
     async def _watch_target(self, target: Session, importer: Importer) -> None:
-        """Watch for other writers. The ledger describes the target only if there are none."""
+        """Watch the target for other writers. The recorded target digests are valid only if there are none."""
         self._importer = importer
         ((error, _),) = await target.send_batch([wire.watch_request(self._plan.root)])
         if error != wire.OK:
@@ -370,7 +370,7 @@ class Migration:
         foreign.add(path)
 
     async def _rescan(self, copy: TreeCopy, source: Session) -> None:
-        """Scan a source without watches. A cutover abandons the scan, because it needs a complete one of its own."""
+        """Scan a source that has no recursive watches. A cutover aborts the scan and starts a complete one."""
         if not self.changes.writers_stopped:
             await self._scan(copy, source, lambda: self.changes.writers_stopped)
 
@@ -389,7 +389,7 @@ class Migration:
             self._scan_s, self._is_scan_final = now() - started_at, is_final
 
     async def _catch_up(self, copy: TreeCopy, source: Session) -> None:
-        """Copy the changes reported so far. Later ones are left for the next call: a busy source never runs out."""
+        """Copy the changes reported so far. Later ones are left for the next call, so that it ends on a busy source."""
         if self.changes.overflowed:
             self.changes.overflowed = False
             await self._scan(copy, source)

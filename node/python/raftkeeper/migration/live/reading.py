@@ -22,7 +22,7 @@ PIECE_BYTES: Final = 4 * 1024 * 1024
 MULTI_READ_BYTES: Final = 16 * 1024
 """The approximate size of a multiRead request: a few hundred paths, and far below any server's limit."""
 PART_BYTES: Final = 32
-"""Counted for each path in addition to its length, which bounds the number of parts."""
+"""Bytes counted per path in a multiRead, in addition to its length. This bounds the number of paths per request."""
 
 PERMISSION_DENIED: Final = "permission denied for the znode and its descendants"
 MASKED: Final = ":x"
@@ -34,13 +34,17 @@ class Dialect:
     """The optional requests that a server supports."""
 
     reveals_types: bool = False
-    """GET_ACL_AND_TYPE, which only this RaftKeeper has."""
+    """Whether the server supports GET_ACL_AND_TYPE, which is specific to this RaftKeeper implementation."""
     has_multi_read: bool = False
-    """multiRead in ZooKeeper's format."""
+    """Whether the server supports multiRead in ZooKeeper's format."""
 
 
 async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
-    """Return the dialect of a server, assuming that it has recursive watches. Both came with ZooKeeper 3.6."""
+    """Detect which optional requests a server supports.
+
+    The server must have recursive watches. ZooKeeper added those and multiRead in the same release,
+    3.6.
+    """
     paths = [f"{KEEPER}/api_version", f"{KEEPER}/max_request_size", CONFIG]
     checks = [wire.read_request(wire.EXISTS, path) for path in paths]
     # Servers other than RaftKeeper close the connection on an unknown request. Try twice, so that
@@ -95,7 +99,7 @@ class TreeReader:
         return found
 
     async def _multi_read(self, paths: Sequence[str]) -> list[bytes | int] | None:
-        """Return None if the server rejects a multiRead as a whole."""
+        """Read each znode's getData response or error code in bulk. Return None if the server rejects multiRead."""
         parts = wire.split_by_size([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
         found: list[bytes | int] = []
         for body in await self._read([wire.multi_data_request(paths[part]) for part in parts]):
@@ -107,7 +111,10 @@ class TreeReader:
 
 
 def _check_served(found: Sequence[bytes | int]) -> None:
-    """Raise on errors that are unrelated to the znode. Ignoring them would skip it while the digests still match."""
+    """Raise on errors that are not about a particular znode.
+
+    Ignoring them would skip the znode, and the digest comparison would not notice.
+    """
     for error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
         if error in found:
             raise CannotReach(
@@ -134,7 +141,7 @@ def _readable(
 def select_for_copy(
     paths: Sequence[str], heads: Sequence[ZnodeMetadata | int], findings: Findings
 ) -> dict[str, ZnodeMetadata | None]:
-    """Map each path to the head that the target should have, or to None if the znode is deleted or ephemeral.
+    """Map each path to the ACL and Stat that the target should have, or to None if it is deleted or ephemeral.
 
     Unreadable znodes are recorded in `findings` and omitted.
     """

@@ -22,7 +22,7 @@ from raftkeeper.client.session import (
 )
 
 RESPONSE_BYTES_MAX: Final = 1 << 16
-"""The fields of interest are in the first lines of srvr and mntr."""
+"""Maximum bytes read from a four-letter command. The needed fields are in the first lines of srvr and mntr."""
 
 EFFECT: Final = (
     "Reading ACLs advances the zxid of that member only, so its clients could no longer fail over"

@@ -42,10 +42,12 @@ async def reconcile(source: TreeReader, root: str, findings: Findings) -> None:
 async def find_late(
     source: TreeReader, root: str, ledger: Ledger, findings: Findings, since: int
 ) -> tuple[list[str], int, list[str]]:
-    """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone.
+    """Find the source znodes that changed after they were copied.
 
-    The third result is the znodes whose children changed after the zxid `since`. Stamps do not
-    cover their counters.
+    Returns:
+        The znodes whose stamps differ from the ledger, the number of copied znodes that are gone,
+        and the znodes whose children changed after the zxid `since`. The last are separate because
+        stamps do not cover sequence counters.
     """
     sums = array("Q", bytes(8 * BUCKETS))
     parents: list[str] = []
@@ -79,10 +81,11 @@ async def find_late(
 async def _read_heads(
     source: TreeReader, paths: Sequence[str], findings: Findings, ledger: Ledger | None
 ) -> dict[str, ZnodeMetadata | int]:
-    """Return the head of each znode. With a ledger, only the Stat is reliable for a znode that was copied.
+    """Return the ACL and Stat of each znode. With a ledger, the ACL of an already copied znode is not valid.
 
-    Its ACL need not be read again, because the stamp covers the ACL version. That allows multiRead,
-    which is several times faster, but has no getACL and returns the data.
+    That ACL need not be read again, because the stamp in the ledger covers the ACL version.
+    Skipping it allows the use of multiRead, which is several times faster but does not support
+    getACL.
     """
     found: dict[str, ZnodeMetadata | int] = {}
     if ledger is not None and source.dialect.has_multi_read:

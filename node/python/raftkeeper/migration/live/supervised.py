@@ -23,7 +23,7 @@ from raftkeeper.migration.live.source_scan import QUOTAS
 from raftkeeper.server.import_record import Phase
 
 POLL_S: Final = 0.1
-"""Interval between checks for the cutover request, which add to the write pause."""
+"""Interval between checks for the cutover request. It is short because it prolongs the pause in writes."""
 REPORT_S: Final = 2.0
 """Minimum interval between progress reports, each of which is a write to the target."""
 ALREADY_COMPLETE: Final = "the target has already completed an import; nothing was written"

@@ -33,7 +33,7 @@ class TreeCopy:
         findings: Findings,
         keep_counters: bool = False,
     ) -> None:
-        """With `keep_counters`, a sequence counter that is higher on the target is not lowered."""
+        """Prepare the copy. With `keep_counters`, a sequence counter that is higher on the target is not lowered."""
         self._source = source
         self._target = target
         self._root = root
@@ -244,9 +244,10 @@ def _is_behind(copy: ZnodeMetadata | int, original: ZnodeMetadata) -> bool:
 
 
 def _is_changed(head: ZnodeMetadata | None, since: int) -> bool:
-    """Return whether a znode may differ from its copy.
+    """Return whether a znode may have changed after the zxid `since`.
 
-    Neither an ACL change nor, in ClickHouse Keeper, the deletion of a child updates a zxid.
+    Comparing zxids is not enough: neither an ACL change nor, in ClickHouse Keeper, the deletion of
+    a child updates one.
     """
     if head is None:
         return True

@@ -17,7 +17,7 @@ class Visit(NamedTuple):
 
     path: str
     is_new: bool
-    """The parent was created by this walk, so the znode cannot exist on the target."""
+    """Whether the parent was created by this walk, so that the znode cannot exist on the target."""
 
 
 class Walk:

@@ -60,7 +60,7 @@ SCHEMES = {b"world", b"auth", b"digest"}
 """The ACL schemes of both servers. They drop or reject any other."""
 
 RECONFIG = 16
-"""Ignored, because it refers to members of the old ensemble."""
+"""The reconfig opcode. Such requests are ignored, because they refer to members of the old ensemble."""
 
 ZNODE_BATCH_SIZE = 2_000
 """Number of znodes passed to the engine per call."""

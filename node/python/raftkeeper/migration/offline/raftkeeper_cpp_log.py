@@ -26,7 +26,7 @@ from raftkeeper.migration.offline.records import LogRequest, parse_logged_reques
 MAGIC = b"\0RaftLog"
 VERSION_MAX = 1
 REQUEST = 1
-"""The kind of an entry that holds a request."""
+"""The value of an entry's `kind` field that marks a client request."""
 
 _ENTRY = struct.Struct("<QQII")
 _TIME = struct.Struct(">q")

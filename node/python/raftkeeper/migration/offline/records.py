@@ -54,7 +54,7 @@ class Znode(NamedTuple):
     mtime: int
     version: int
     cversion: int
-    """The raw value from the file. See `creates`."""
+    """The cversion as stored in the file. Use `creates` for the sequence counter."""
     aversion: int
     owner: int
     """The session of an ephemeral znode, CONTAINER_OWNER, or TTL_OWNER plus the TTL in milliseconds."""

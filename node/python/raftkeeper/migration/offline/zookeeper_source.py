@@ -45,7 +45,7 @@ FIRST_SYNC_S_MAX = 600
 """Maximum time between a new member's empty snapshot and the one from the leader. Far above a typical initLimit."""
 
 SESSIONS_MAX = 1 << 30
-"""A limit high enough to include all sessions."""
+"""A limit on listed sessions that is high enough to include all of them."""
 
 LOG_HEADER_BYTES, ENTRY_HEADER_BYTES = 16, 12
 _ENTRY = struct.Struct(">8xi12xq")
@@ -89,15 +89,15 @@ class ZookeeperSource:
 
     @property
     def has_log(self) -> bool:
-        """Whether the log reaches the newest snapshot, or a synchronization explains why it does not."""
+        """Whether the log reaches the newest snapshot, or that snapshot came from synchronizing with a leader."""
         return self._log_reaches_snapshot or self._ends_with_synchronization()
 
     def _ends_with_synchronization(self) -> bool:
         """Return whether the files are those of a member that logged nothing after synchronizing with a leader.
 
         A new leader consumes a zxid without logging it, and a snapshot sent by the leader comes
-        without a log. A dataDir whose dataLogDir was not given can look the same, so any sign of
-        one counts against this.
+        without a log. The files look the same if the user forgot to pass the dataLogDir, so the
+        result is False if there is any sign of a separate log directory.
         """
         if not self._snapshots or self._has_log_nearby():
             return False
@@ -114,7 +114,10 @@ class ZookeeperSource:
         return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
 
     def _is_new_member(self) -> bool:
-        """Return whether all snapshots can be from the member's first start. An older member has a log somewhere."""
+        """Return whether all snapshots may date from the member's first start.
+
+        Otherwise it must have a log somewhere.
+        """
         oldest, newest = (self._snapshots[pos][1].stat().st_mtime for pos in (0, -1))
         after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)
         return after_writes <= 1 and newest - oldest <= FIRST_SYNC_S_MAX

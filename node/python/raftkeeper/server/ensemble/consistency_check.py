@@ -66,7 +66,7 @@ class ConsistencyCheck:
         self._responded.clear()
 
     def follow(self, membership: Membership) -> None:
-        """Adjust to a new membership."""
+        """Update the checks for a new membership."""
         self._digests.keep_members(membership.member_ids)
         self._schedule_next()
 
@@ -76,7 +76,7 @@ class ConsistencyCheck:
         self._compare()
 
     def tick(self) -> None:
-        """Compare digests if one is due and nothing was applied since the previous slow tick."""
+        """Compare digests if a periodic comparison is due and nothing was applied since the previous call."""
         index = self._engine.applied_index
         is_idle, self._index_at_tick = index == self._index_at_tick, index
         if self.at and is_idle and self._clock.now_us() >= self._due_us:

@@ -27,7 +27,7 @@ class DiskLatency:
         self._count = 0
         self._due_us = 0
         self._contrary_intervals = 0
-        """Consecutive intervals that contradict `is_slow`."""
+        """Consecutive intervals whose measurement disagrees with the current value of `is_slow`."""
 
     @property
     def _quorum_us(self) -> int | None:

@@ -22,7 +22,7 @@ class LeaderPlacement:
         self.leaving = False
         """Whether the node is shutting down and should hand over to any voter."""
         self.drained = False
-        """Whether an administrator has drained this member of leadership."""
+        """Whether an administrator has drained this member and asked it to give up leadership."""
         self.ineligible = ""
         """Why this member should not lead, as of the last tick, or '' if it may."""
         self._core = core

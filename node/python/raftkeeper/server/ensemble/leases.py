@@ -1,11 +1,11 @@
 """Renews session leases (ADR 13). The engine enforces them, in `front/session/lease.rs`.
 
-    member ── touches ──► leader: extends the sessions ── heartbeat round ──► quorum
-    member ◄── grant ──── leader ◄────────────────────────────────────────────┘
+    member ── activity report ──► leader: extends the sessions ── heartbeat round ──► quorum
+    member ◄── lease grant ────── leader ◄────────────────────────────────────────────┘
 
-This leader will not expire a granted session early. The heartbeat round proves that any later leader is elected after
-the report was sent, and a new leader restarts every timeout. Renewal must not wait for a disk, or slow disks would
-disconnect clients.
+The leader that grants a lease does not expire its session early. Nor does a later leader: the
+heartbeat round proves that it is elected after the report was sent, and a new leader restarts every
+timeout. Renewal must not wait for a disk, or slow disks would disconnect clients.
 """
 
 from collections import deque
@@ -26,7 +26,7 @@ log = get_logger(__name__)
 
 
 class Leases:
-    """Both sides of the protocol. A leader renews its own leases like those of any other member."""
+    """The member's and the leader's side of lease renewal. A leader renews its own leases like any other member."""
 
     def __init__(
         self,
@@ -84,7 +84,7 @@ class Leases:
         self._lapsed = lapsed
 
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        """On the leader of `term`: extend the reported sessions, and grant leases once a quorum confirms."""
+        """On the leader of `term`, extend the reported sessions, and grant leases once a quorum confirms leadership."""
         if self._core.leader is None or term != self._core.term:
             return
         try:

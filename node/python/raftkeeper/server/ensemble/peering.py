@@ -108,10 +108,10 @@ class Peering:
         self.sync_role()
 
     def allow_own_batches(self, *, allowed: bool) -> None:
-        """Allow or block this node's own batches.
+        """Allow or block this node's own batches of client writes.
 
-        They are blocked while the state is being replaced, because the node does not know its run
-        number then.
+        They are blocked while the state is being replaced, because batch numbering depends on that
+        state.
         """
         self.may_serve = allowed
         bytes_max = self._settings.pending_bytes_max if allowed else 0
@@ -119,7 +119,7 @@ class Peering:
         self._choose_batcher()
 
     def on_ready(self, ready: Ready) -> None:
-        """Handle the parts of a Ready that need a link or a random number."""
+        """Handle the parts of a Ready that need a peer connection or a random number."""
         if ready.reset_election_timeout:
             self._reset_election_timeout()
         if ready.membership is not None:
@@ -170,8 +170,8 @@ class Peering:
     def connect_new_members(self) -> None:
         """Connect to new members once their IDs are final.
 
-        The first message binds a waiting node to its ID, which cannot be undone if the entry is
-        later truncated.
+        The first message binds a waiting node to its ID, which could not be undone if the entry
+        that assigned the ID were later truncated.
         """
         if self._joining and self._choose_linked() != self._linked:
             self._follow_links()
@@ -270,7 +270,11 @@ class Peering:
         self._update_links()
 
     def _update_links(self) -> None:
-        """Update the transport's members. Departed ones are kept, because a removed leader leads until the commit."""
+        """Update the members that the transport connects to.
+
+        Links to removed members are kept for now, because a removed leader keeps leading until its
+        removal commits.
+        """
         departed = {member: known for member, (known, _) in self._departed.items()}
         self.links.set_members(self._linked | departed, self._core.membership.level)
 

@@ -20,7 +20,7 @@ class EnsembleSettings:
     """Maximum size of this member's batches in flight. Further client writes wait."""
 
     log_bytes_max: int = 16 * 1024 * 1024
-    """Log entries in memory at which a leader stops proposing. Must exceed the size of the core's log cache."""
+    """Size of the log entries in memory at which a leader stops proposing. Must exceed the core's log cache size."""
 
     state_bytes_max: int = 0
     """The largest state size that this member can hold; 0 if it has no memory budget."""

@@ -15,11 +15,13 @@ from raftkeeper.server.memory.budget import MIB, WARNING_PERCENT
 from raftkeeper.server.write_path.interfaces import Capacity, PeerLinks
 
 PRESSURE_EXPIRY_US: Final = 5_000_000
-"""Pressure is dropped after this long without a report, so that a crashed member does not block writes. Its
-capacity is kept: it must be able to hold the state when it returns."""
+"""A member's memory pressure is cleared after this long without a report, so that a crash does not block writes.
+
+The member's capacity is kept, because it must be able to hold the state when it returns.
+"""
 
 PROPOSAL_RETRY_US: Final = 2_000_000
-"""A table that has not been applied after this long is proposed again. A full disk discards proposals."""
+"""Delay before a capacity table that was not applied is proposed again. A leader with a full disk discards it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +32,7 @@ class AlarmStatus:
     reason: str
     state_bytes: int
     state_limit_bytes: int
-    """0 until a leader has replicated the capacities."""
+    """The smallest capacity of any member, or 0 until a leader has replicated the capacities."""
 
 
 class MemoryAlarm:

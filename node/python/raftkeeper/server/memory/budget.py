@@ -28,7 +28,7 @@ UNAPPLIED_WINDOWS: Final = 4
 """A leader stops proposing when its log holds this many windows in memory, as happens when its own disk lags."""
 
 REPLICATION_WINDOWS: Final = 2 * UNAPPLIED_WINDOWS + 4
-"""The log in memory, its copy in the log writer, and the peer queues and forwarded batches."""
+"""Memory for replication, in windows: the log in memory, the log writer's copy, peer queues and forwarded batches."""
 
 STATE_PERCENT: Final = 75
 """Share of the remaining memory for the state. The rest covers fragmentation, sessions, the temporary memory of a
@@ -39,21 +39,24 @@ WARNING_PERCENT: Final = 80
 
 PRESSURE_PERCENT: Final = 90
 RELIEF_PERCENT: Final = 85
-"""Measured use, as a share of the limit, at which memory pressure begins and ends."""
+"""Measured memory use, as a percentage of the limit, at which memory pressure begins and at which it ends."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemoryBudget:
-    """The shares of one member, in bytes."""
+    """The division of one member's memory limit, in bytes."""
 
     limit_bytes: int
     clients_bytes: int
-    """Watches, requests and responses of all connections."""
+    """Memory for the watches, requests and responses of all connections."""
     window_bytes: int
-    """Size of each of: the Raft log cache, the entries in flight to one follower, and this member's batches in flight.
+    """The size limit for each of three buffers.
+
+    They are the Raft log cache, the entries in flight to one follower, and this member's batches in
+    flight.
     """
     snapshot_bytes: int
-    """Copy-on-write records of a snapshot in progress."""
+    """Memory for the copy-on-write records of a snapshot in progress."""
 
     @classmethod
     def divide(cls, limit_bytes: int, clients_bytes: int = 0) -> "MemoryBudget":
@@ -67,7 +70,7 @@ class MemoryBudget:
 
     @property
     def log_bytes(self) -> int:
-        """Log entries in memory at which a leader stops proposing."""
+        """The size of the log entries in memory at which a leader stops proposing."""
         return UNAPPLIED_WINDOWS * self.window_bytes
 
     @property

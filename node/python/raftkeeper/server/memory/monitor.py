@@ -19,17 +19,17 @@ from raftkeeper.server.memory.budget import MIB, PRESSURE_PERCENT, RELIEF_PERCEN
 log = get_logger(__name__)
 
 SAMPLE_INTERVAL_S: Final = 0.25
-"""Equal to the interval at which members report their capacity."""
+"""Interval between memory measurements, equal to the interval at which members report their capacity."""
 
 COMPACTION_PAUSE_S: Final = 0.002
-"""Pause after each slice of about a millisecond, so that client threads get the engine's lock."""
+"""Pause after each millisecond of compaction, so that the client I/O threads can take the engine lock."""
 
 RELEASE_STEP_BYTES: Final = 8 * MIB
 """Memory is released whenever the tree has shrunk by this much. The allocator is locked meanwhile, for a time that
 grows with the amount."""
 
 RELEASE_INTERVAL_US: Final = 10_000_000
-"""Memory is also released periodically, for freed buffers and watches."""
+"""Interval at which free memory is released even if the tree has not shrunk, to cover freed buffers and watches."""
 
 ADVICE: Final = (
     "raise the memory limit (resources.limits.memory or memory.limit_bytes), or delete znodes"

@@ -26,7 +26,7 @@ class MemoryLimit:
 
     limit_bytes: int
     source: str
-    """The setting, the path of a cgroup file, or "physical memory"."""
+    """Where the limit comes from: the name of a setting, the path of a cgroup file, or "physical memory"."""
     cgroup: Path | None = None
     """Directory of the cgroup that imposes the limit, if one does."""
 

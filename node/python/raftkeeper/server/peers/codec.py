@@ -52,7 +52,7 @@ class ReconfigResult(NamedTuple):
 
 
 class Eligibility(NamedTuple):
-    """Why the sender should not lead, '' when it may, for the leader of `term`."""
+    """A member's report to the leader of `term` of why it should not lead, or '' if it may."""
 
     term: int
     ineligible: str
@@ -65,7 +65,7 @@ class DiskReport(NamedTuple):
 
 
 class Fragment(NamedTuple):
-    """The next bytes of the frames that were queued by flow control."""
+    """A piece of the bulk messages that flow control has queued. The receiver reassembles the pieces in order."""
 
     data: bytes
 

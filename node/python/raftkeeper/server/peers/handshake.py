@@ -49,7 +49,7 @@ class RejectionCause(Enum):
 
     @property
     def needs_attention(self) -> bool:
-        """Whether the cause needs attention. The others are transient and are not logged."""
+        """Whether the cause needs an operator's attention. Other causes are transient and are not logged."""
         return self not in {
             RejectionCause.CROSSED,
             RejectionCause.ADOPTED,

@@ -123,7 +123,7 @@ A leader offers its snapshot on every heartbeat, even while it cannot send it.
 # ---- other limits ----
 
 CAUSES_KEPT: Final = 256
-"""Number of logged rejections remembered to suppress duplicates. The set is cleared when it is full."""
+"""Number of logged handshake rejections remembered to suppress duplicates. The set is cleared when it is full."""
 
 REASON_BYTES_MAX: Final = 300
 """Maximum length of peer-supplied text that is logged."""

@@ -243,7 +243,10 @@ class SnapshotUnavailable(Exception):
 
 
 def decide_pause_s(failures: int) -> float:
-    """Return the delay before reporting a failure. The first has none, since another member may offer a snapshot."""
+    """Return the delay before reporting a failed fetch.
+
+    The first failure is reported immediately, since another member may offer a snapshot.
+    """
     if failures <= 1:
         return 0.0
     doubled = link_limits.SNAPSHOT_RETRY_S * 2.0 ** min(failures - 2, 16)

@@ -71,10 +71,12 @@ class SendWindow:
             self._peak_bytes, self._peak_us = self._delivered_bytes, now_us
 
     def _drain(self, now_us: int) -> bool:
-        """Empty a delayed path once per epoch. Return whether sending is paused for that.
+        """If acknowledgements are delayed, pause until nothing is in flight. Return whether sending is paused.
 
-        Only an empty path shows whether the delay is a queue or a longer route. All connections of a process drain at
-        the same time and resume slowly. Otherwise each would mistake the others' queue for distance, and add to it.
+        This happens at most once per ROUND_TRIP_MEMORY_US. Only an empty network path shows whether
+        the delay comes from a queue or a longer route. All connections of a process pause at the
+        same time and resume slowly. Otherwise each would mistake the queueing caused by the other
+        connections for distance, and add to it.
         """
         epoch = now_us // link_limits.ROUND_TRIP_MEMORY_US
         if epoch != self._epoch:

@@ -311,7 +311,7 @@ class PeerTransport:
         return tuple(self._link_table.views()) if self._link_table is not None else ()
 
     def errors(self) -> tuple[str, ...]:
-        """Return why members are unreachable or, before bootstrap, why listed nodes are."""
+        """Return the connection errors of unreachable members or, before bootstrap, of the configured nodes."""
         if self._link_table is None:
             return tuple(error for _, error in sorted(self._discovery_errors.items()) if error)
         return tuple(view.last_error for view in self.views() if view.last_error)

@@ -67,7 +67,7 @@ def open_mechanisms(auth: "Auth") -> Mechanisms:
 @dataclass(slots=True)
 class _PendingAuth:
     exchange: Exchange | None = None
-    """Used only by the thread."""
+    """The state of the exchange. Only the SASL thread accesses it."""
     cancel: Cancel | None = None
 
 

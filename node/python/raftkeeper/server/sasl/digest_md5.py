@@ -23,7 +23,7 @@ SERVICE = "zookeeper/"
 NONCE_BYTES = 24
 
 RESPONSE_BYTES_MAX = 4096
-"""The limit in RFC 2831, section 2.1.2."""
+"""Maximum size of a client's response, from RFC 2831, section 2.1.2."""
 
 _FIELD = re.compile(r'\s*([\w-]+)=(?:"((?:[^"\\]|\\.)*)"|([^",\s]*))\s*(?:,|$)', re.DOTALL)
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)

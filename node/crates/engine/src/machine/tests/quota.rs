@@ -97,7 +97,7 @@ fn hard_limits_apply_only_if_the_entry_enforces_quotas() {
     assert_eq!(world.set("/a/b", b"12"), ErrorCode::QUOTA_EXCEEDED);
 }
 
-/// Every recount of a quota adds to the size of the write. The next write starts from zero.
+/// Every quota recount counts toward the size limit of the multi, and the count restarts for the next write.
 #[test]
 fn quota_recounts_in_one_multi_are_bounded() {
     let mut world = limited(b"count=1,bytes=1");
