@@ -123,7 +123,7 @@ async def test_foreign_object_is_not_modified(empty: Harness) -> None:
 
 @pytest.mark.parametrize("kind", ["StatefulSet", "ConfigMap", "PodDisruptionBudget"])
 async def test_name_conflict_is_reported(empty: Harness, kind: str) -> None:
-    """The conflicting object may belong to another cluster whose name looks like one of this cluster's zones."""
+    """A conflict can occur if another cluster's name equals this cluster's name plus one of its zones."""
     revision = (await empty.observe()).template.revision
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),
@@ -328,7 +328,7 @@ async def test_scaling_preserves_other_stateful_set_fields(env: Harness) -> None
 
 
 async def test_template_is_recorded_before_the_stateful_set_is_updated(env: Harness) -> None:
-    """Otherwise a rollback could not find the template."""
+    """The order matters because a rollback needs the recorded template."""
     spec = {"replicas": 3, "version": "1.0.1"}
     env.api.put({**env.get("raftkeeperclusters", "zoo"), "spec": spec})
     observed = await env.observe()
@@ -368,7 +368,7 @@ async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
 
 
 async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) -> None:
-    """Kubernetes is about to garbage-collect that ConfigMap, along with anything written to it."""
+    """Kubernetes is about to garbage-collect the previous cluster's ConfigMap, so anything written to it is lost."""
     object_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
     meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": object_labels}
     empty.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
@@ -398,7 +398,7 @@ async def test_deleted_revisions_config_map_is_recreated_with_its_template(env: 
 
 
 async def test_disruption_budget_update_requires_the_observed_version(env: Harness) -> None:
-    """A budget computed from stale state could allow two voters to be evicted."""
+    """The precondition matters because a budget computed from stale state could allow two voters to be evicted."""
     version = env.version("poddisruptionbudgets", "zoo")
     for requested in ((0, ""), (0, "1"), (None, "1")):
         assert (await env.act(plans.SetDisruptionBudget(*requested))).result is STALE, requested
@@ -422,7 +422,7 @@ async def test_orphaning_a_stateful_set_keeps_its_pods(env: Harness) -> None:
 
 
 async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -> None:
-    """With `whenDeleted: Delete`, the StatefulSet owns its volumes, including quarantined ones."""
+    """This is a risk because, with `whenDeleted: Delete`, the StatefulSet owns even quarantined volumes."""
     env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [
         {"uid": env.uid("statefulsets", "zoo"), "kind": "StatefulSet", "name": "zoo"}
     ]
@@ -454,7 +454,7 @@ async def test_eviction_is_rejected_by_the_disruption_budget(env: Harness) -> No
 
 
 async def test_volume_of_a_member_is_never_deleted(env: Harness) -> None:
-    """The member is identified by the volume's slot or label. Without a leader, no volume is deleted."""
+    """A volume's member is identified by its pod ordinal or its label. Without a leader, no volume is deleted."""
     action = plans.DeleteVolume("data-zoo-0", env.uid("persistentvolumeclaims", "data-zoo-0"))
     assert (await env.act(action)).result is STALE
     moved = env.keepers.rows[0]
@@ -545,7 +545,7 @@ async def test_membership_actions_fail_without_a_leader(env: Harness) -> None:
 
 
 async def test_repeated_transfer_in_a_later_term_is_not_deduplicated(env: Harness) -> None:
-    """The term is part of the operation ID."""
+    """The two transfers get different operation IDs because the ID includes the term."""
     for leaving, to in ((1, 2), (2, 1), (1, 2)):
         observed = await env.observe()
         assert observed.state.ensemble is not None

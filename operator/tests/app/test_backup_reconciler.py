@@ -100,7 +100,7 @@ async def test_backup_status_is_read_from_the_job_termination_message(
 
 
 async def test_backup_job_uses_the_last_good_template(api: FakeApi, kube: Kube) -> None:
-    """After a rollback, the image in the spec may be broken."""
+    """The Job avoids the spec's template because, after a rollback, the image in the spec may be broken."""
     put_backup(api)
     overlay = {"spec": {"nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "dedicated"}]}}
     good = build_pod_template(make_cluster({"image": {"tag": "good"}, "podTemplate": overlay}))

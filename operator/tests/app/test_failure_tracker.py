@@ -103,7 +103,7 @@ def test_backoff_doubles_up_to_a_limit_and_resets_on_success() -> None:
 
 
 def test_repeatedly_reverted_action_is_backed_off() -> None:
-    """Such an action would otherwise starve lower-priority rules."""
+    """Without backoff, an action that is always reverted would starve lower-priority rules."""
     tracker = started(Clock())
     for _ in range(module.REVERTS_MAX - 1):
         tracker.note(KEY, BUDGET, DONE)

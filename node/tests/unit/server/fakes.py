@@ -6,7 +6,7 @@ from typing import Any
 
 
 class FakeEngine:
-    """A fake engine that echoes its input. Input starting with `W` is a write, whose response comes on apply."""
+    """A fake engine that echoes its input. Input starting with `W` is a write, and gets its response when applied."""
 
     def __init__(self) -> None:
         self.fed: list[tuple[int, bytes]] = []

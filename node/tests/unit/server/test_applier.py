@@ -15,7 +15,7 @@ from raftkeeper.storage import StorageFull
 
 
 class Fixture:
-    """An applier whose entries take half a slice each. This class also acts as its clients and consistency check."""
+    """An applier under test whose entries each take half a time slice. The fixture also acts as its dependencies."""
 
     at = 0
 
@@ -77,7 +77,7 @@ def test_entries_are_applied_in_slices() -> None:
 
 
 def test_entries_committed_together_are_applied_in_slices() -> None:
-    """Each entry fits into a turn, but together they would delay heartbeats."""
+    """Each entry fits into one loop iteration, but applying all of them in one would delay heartbeats."""
     fixture = Fixture()
     apply = fixture.engine.apply
 

@@ -309,7 +309,7 @@ def test_at_most_nine_initial_members() -> None:
 
 
 def test_default_whitelist_excludes_administrative_commands() -> None:
-    """The client port is unauthenticated. The help must still list every command."""
+    """These commands are off by default because four-letter commands are unauthenticated."""
     whitelist = FourLetter().whitelist
     assert {"lgif", "uptm", "mntr"} <= set(whitelist)
     assert {"csnp", "rqld", "ydld", "dump", "wchc", "wchp"}.isdisjoint(whitelist)

@@ -29,7 +29,6 @@ asyncio.run(main())
 
 
 def test_burst_is_followed_by_a_steady_rate() -> None:
-    """Idle time restores the burst, but no more than that."""
     clock = FakeClock()
     limiter = LogLimiter(clock.now_us)
     for intervals, expected in (0, limits.LOG_BURST_LINES), (2, 2), (999, limits.LOG_BURST_LINES):
@@ -40,7 +39,7 @@ def test_burst_is_followed_by_a_steady_rate() -> None:
 
 
 def test_varying_event_names_do_not_bypass_the_limit() -> None:
-    """Events beyond the size of the table share one bucket."""
+    """Once the limiter's table of event names is full, all further names share one token bucket."""
     limiter = LogLimiter(FakeClock().now_us)
     allowed = sum(limiter.allows(str(number)) for number in range(3 * limits.LOG_EVENTS_MAX))
     assert allowed == limits.LOG_EVENTS_MAX + limits.LOG_BURST_LINES

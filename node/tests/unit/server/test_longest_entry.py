@@ -29,7 +29,7 @@ ID_BYTES = 4_000
 TIMEOUT_MS = 2_000
 TICK_US = 100_000
 EXPIRED_MAX = 4096
-"""The maximum number of sessions that one log request expires."""
+"""The maximum number of sessions that a single expiry request in the log can end."""
 WRITE_BYTES, OVERHEAD_BYTES, SLACK_BYTES = 200, 22, 300
 """The size of each filler write, the entry's overhead per write, and the space left free in the batch."""
 LEADER_REQUESTS_BYTES = 64 * KIB

@@ -1,4 +1,4 @@
-"""Order and bounds of remotely triggered work."""
+"""Tests for the ordering and time limits of work that remote parties trigger."""
 
 import asyncio
 import os
@@ -34,7 +34,7 @@ class Recorder:
             self.scheduler.submit(lane, address, partial(self.step, address, cost_us))
 
     def execute(self, word: bytes, peer: str) -> str:
-        """Act as the four-letter commands."""
+        """Stand in for the handler of four-letter commands."""
         self.step(word.decode())
         return peer
 
@@ -54,7 +54,7 @@ async def test_addresses_take_turns() -> None:
 
 
 async def test_lanes_share_time_and_cannot_save_it_up() -> None:
-    """Steps that cost a third run three times as often, regardless of the number of addresses."""
+    """A lane whose steps cost a third as much runs three times as often, regardless of the number of addresses."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "abcdefgh", 300)
     await recorder.run_until(4)
@@ -63,7 +63,6 @@ async def test_lanes_share_time_and_cannot_save_it_up() -> None:
 
 
 async def test_scheduler_pauses_after_a_slice() -> None:
-    """A timer that is due within the pause fires before the next step."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "ab", limits.REMOTE_STEP_CHARGE_US_MAX)
     asyncio.get_running_loop().call_later(0.005, recorder.submit, Lane.PROBES, ".")
@@ -89,7 +88,6 @@ async def test_every_step_of_a_coroutine_is_scheduled_and_measured() -> None:
 
 
 async def test_timeout_interrupts_a_queued_coroutine() -> None:
-    """The step is removed from the queue."""
     scheduler = Recorder().scheduler
 
     async def work() -> None:
@@ -103,7 +101,6 @@ async def test_timeout_interrupts_a_queued_coroutine() -> None:
 
 
 async def test_failing_step_does_not_stop_the_scheduler(caplog: pytest.LogCaptureFixture) -> None:
-    """The loop logs the exception."""
     recorder = Recorder()
     recorder.scheduler.submit(Lane.HTTP, "a", partial(recorder.ran.remove, "missing"))
     recorder.submit(Lane.HTTP, "a")

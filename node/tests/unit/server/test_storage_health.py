@@ -18,7 +18,7 @@ class Log:
 
 
 def test_hung_write_escalates_and_recovers() -> None:
-    """Leadership moves after 1 s, clients after 5 s, and liveness fails after 20 s."""
+    """Leadership moves after 1 s, clients are disconnected after 5 s, and liveness fails after 20 s."""
     health, states = StorageHealth(EnsembleSettings()), []
     for _ in range(81):
         health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
@@ -30,7 +30,7 @@ def test_hung_write_escalates_and_recovers() -> None:
 
 
 def test_liveness_needs_recent_proof_that_the_others_work() -> None:
-    """Neither a stalled leader nor an old grant is a reason to restart."""
+    """A restart needs evidence of a healthy leader, which neither a stalled leader nor an old lease grant gives."""
     for has_leader in (True, False):
         health = StorageHealth(EnsembleSettings())
         health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
@@ -43,7 +43,7 @@ def test_liveness_needs_recent_proof_that_the_others_work() -> None:
 
 
 def test_slow_disk_is_not_reported_as_hung() -> None:
-    """All members take 2 s per write, and after the first one the others always finish earlier."""
+    """Every member takes 2 s per write, and from the second write on this member always finishes last."""
     health = StorageHealth(EnsembleSettings())
     for done in range(10):
         for _ in range(8):

@@ -112,7 +112,7 @@ def date_warnings(certificate: Path, days_ahead: float) -> list[Any]:
 
 @pytest.mark.parametrize("days", [30, 365 * 40, 365 * 2000])
 def test_dates_match_openssl(tmp_path: Path, days: int) -> None:
-    """X.509 encodes dates up to 2049 as UTCTime, and later ones as GeneralizedTime."""
+    """The cases span 2049, after which X.509 encodes dates as GeneralizedTime instead of UTCTime."""
     file = tmp_path / "certificate.pem"
     command = [
         "openssl",

@@ -104,7 +104,7 @@ def test_bad_block_followed_by_valid_blocks_is_corruption(log: LogFixture, victi
 
 
 def test_checksum_chain_detects_missing_block(log: LogFixture) -> None:
-    """Losing a block that was later replaced leaves no gap in the indexes."""
+    """The missing block was later superseded, so the entry indexes show no gap and only the checksums reveal it."""
     log.append((1, 1, 2, BIG))
     log.append((2, 1, 2, BIG))
     sequence, _ = log.append((2, 2, 2, BIG))
@@ -177,7 +177,7 @@ def test_index_gap_after_restart_record_is_corruption(log: LogFixture) -> None:
 
 
 def test_same_entry_can_be_written_twice(log: LogFixture) -> None:
-    """Within one loop iteration, one leader can truncate an entry and the next can restore it."""
+    """This happens if one leader truncates an entry and the next restores it within one loop iteration."""
     log.append((1, 1, 2, b""), (2, 2, 2, b"x"))
     log.append((2, 2, 2, b"x"), (3, 4, 2, b"y"))
     image = log.scan()

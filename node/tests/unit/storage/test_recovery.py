@@ -137,7 +137,7 @@ def test_corrupt_snapshot_not_covered_by_log_fails_startup(
 def test_older_snapshot_cannot_replace_the_one_that_restarted_the_log(
     member: Member,
 ) -> None:
-    """The member has already acknowledged the newer snapshot to its leader."""
+    """Falling back is unsafe, because the member has already acknowledged the newer snapshot to its leader."""
     member.write(2, entries(1, 3))
     for index in (50, 90):
         member.snapshot(index, 2, installed=True)

@@ -57,7 +57,7 @@ class WriterFixture:
 
 
 def test_write_is_durable_only_after_its_last_job() -> None:
-    """The jobs are both hard state slots, the block and the mark. The mark is not waited for."""
+    """A write's jobs are both copies of the hard state, the block and the log mark. Only the mark is not awaited."""
     fixture = WriterFixture()
     fixture.writer.write(1, (2, 1), [(1, 1, 2, b"x")])
     assert len(fixture.disk.waiting) == 4
@@ -162,7 +162,7 @@ def test_hard_state_without_entries_is_persisted() -> None:
 
 
 def test_empty_write_completes_with_the_previous_one() -> None:
-    """The empty write has no disk job, so nothing would wake the driver for it."""
+    """An empty write has no disk job of its own, so nothing else would report its completion."""
     fixture = WriterFixture()
     fixture.writer.write(0, None, [], restart=(7, 2))
     fixture.writer.write(1, None, [])
@@ -233,7 +233,7 @@ def test_mark_is_synced_periodically_only_if_it_moved() -> None:
 
 
 def test_mark_is_synced_at_start_of_each_segment() -> None:
-    """This ensures that a missing segment is always detected."""
+    """Syncing the mark there ensures that a missing segment is always detected."""
     fixture = WriterFixture(manual=False)
     for index in range(1, 12):
         fixture.writer.write(index, None, [(index, 1, 2, bytes(1500))])

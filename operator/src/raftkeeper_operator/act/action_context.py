@@ -66,7 +66,12 @@ async def get_owned(context: ActionContext, resource: Resource, name: str) -> Ob
 
 
 async def create_owned(context: ActionContext, body: Object) -> None:
-    """Create an object. Raise Conflict if this cluster already owns one, or as `get_owned` otherwise."""
+    """Create an object that this cluster owns.
+
+    Raises:
+        Conflict: The cluster already owns an object of this name.
+        PreconditionFailed: An object of this name has another owner. See `get_owned`.
+    """
     try:
         await context.clients.kube.create(body)
     except Conflict:

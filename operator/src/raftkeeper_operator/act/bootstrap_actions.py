@@ -36,7 +36,7 @@ async def create_bootstrap_config(context: ActionContext, action: CreateBootstra
 
 
 async def open_bootstrap(context: ActionContext, action: OpenBootstrap) -> None:
-    """Open the bootstrap for the given initial members."""
+    """Update the bootstrap ConfigMap to allow the given initial members to create the ensemble."""
     config_map = build_bootstrap_config(
         context.observation.cluster, action.members, context.clients.clock_ms()
     )
@@ -44,7 +44,7 @@ async def open_bootstrap(context: ActionContext, action: OpenBootstrap) -> None:
 
 
 async def close_bootstrap(context: ActionContext, action: CloseBootstrap) -> None:
-    """Close the bootstrap."""
+    """Update the bootstrap ConfigMap so that no starting pod may create an ensemble."""
     config_map = build_closed_bootstrap_config(
         context.observation.cluster, action.cluster_id, action.recovery
     )
@@ -52,7 +52,10 @@ async def close_bootstrap(context: ActionContext, action: CloseBootstrap) -> Non
 
 
 async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
-    """Write the recovery order, after rechecking its preconditions because it is irreversible."""
+    """Write the forced recovery order to the bootstrap ConfigMap.
+
+    The order is irreversible, so its preconditions are checked again first.
+    """
     await _check_no_new_objects(context, action)
     await _check_majority_is_lost(context)
     order = RecoveryOrder(action.epoch, action.survivor)

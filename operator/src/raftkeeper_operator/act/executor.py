@@ -1,4 +1,4 @@
-"""The executor, which runs one action between its failpoints and classifies the result.
+"""The executor, which runs one action, checks the test failpoints around it, and classifies the result.
 
 A stale action is not an error: the next decision is based on a fresh observation.
 """
@@ -42,9 +42,9 @@ class Result(Enum):
     STALE = "stale"
     """Not executed, because the state changed after the observation. Reconcile again immediately."""
     REJECTED = "rejected"
-    """Not executed, and cannot succeed yet. The message gives the reason."""
+    """Not executed, because it cannot succeed yet. The report's message gives the reason."""
     FAILED = "failed"
-    """The outcome is unknown until the next observation."""
+    """The action failed in a way that leaves its outcome unknown until the next observation."""
 
 
 @dataclass(frozen=True, slots=True)

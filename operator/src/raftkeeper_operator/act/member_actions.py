@@ -24,7 +24,7 @@ from raftkeeper_operator.observe.fields import get_field, uid_of
 
 
 async def add_learner(context: ActionContext, action: AddLearner) -> None:
-    """Add a waiting node as a learner, provided that its incarnation is unchanged."""
+    """Add a waiting node as a learner, provided that its data directory has not been replaced since."""
     access, leader = _leader(context)
     await context.clients.keeper.add_learner(
         access,

@@ -117,7 +117,7 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
 
 
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
-    """Fail unless the bootstrap is provisionally closed and the pod's node is still waiting to be added."""
+    """Fail unless bootstrapping is provisionally disabled and the pod's node is still waiting to be added."""
     names = context.observation.cluster.names
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)
@@ -155,9 +155,10 @@ async def _membership(context: ActionContext) -> Ensemble:
 
 
 def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
-    """Fail if the claim's labeled member is in the membership.
+    """Fail if the member named in the claim's label is in the membership.
 
-    An unlabeled claim is checked by its slot, because a member may be starting on it.
+    For an unlabeled claim, fail if its pod has a member, because that member may be starting on the
+    claim.
     """
     name = claim["metadata"]["name"]
     member = label(claim, labels.MEMBER)

@@ -95,7 +95,11 @@ async def set_replicas(context: ActionContext, action: ScaleStatefulSet) -> None
 
 
 async def retain_volumes(context: ActionContext, action: RetainVolumes) -> None:
-    """Set the retention policy to Retain. Needs no recorded template, which may be gone during deletion."""
+    """Set a StatefulSet's claim retention policy to Retain.
+
+    This does not use the recorded pod template, which may already be gone while the cluster is
+    being deleted.
+    """
 
     def change(body: Object) -> None:
         before = body["spec"].get(RETENTION_POLICY) or {}
@@ -139,7 +143,7 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
-    """Record the good and rejected revisions, and prune all other templates except the desired one."""
+    """Record the good and the rejected revision, and prune all other templates except the desired one."""
     wanted = context.observation.template
     kept = {action.revision, action.rejected, wanted.revision}
 
@@ -182,7 +186,7 @@ async def _change(
 
 
 async def _ensure_template_recorded(context: ActionContext, revision: str) -> Object:
-    """Return a revision's template, recording the desired one before any StatefulSet uses it."""
+    """Return a revision's pod template, first recording it in the revisions ConfigMap if it is the desired one."""
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]

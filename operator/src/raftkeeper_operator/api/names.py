@@ -143,7 +143,7 @@ class Names:
         )
 
     def member_patterns(self) -> tuple[str, ...]:
-        """Return the name patterns of which a peer's certificate must match at least one."""
+        """Return the name patterns for peer certificates. A certificate must match at least one of them."""
         members = f"{self.members_service}.{self.namespace}.svc"
         return (f"*.{members}", f"*.{members}.{self.domain}", members)
 

@@ -1,4 +1,4 @@
-"""Reconciliation of a cluster's backups, independent of its plan.
+"""Reconciliation of a cluster's backups, which runs independently of the cluster's own reconciliation.
 
 Errors are logged and retried in the next reconcile, and never block the cluster itself.
 """

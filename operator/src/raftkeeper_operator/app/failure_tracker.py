@@ -28,9 +28,9 @@ REPEAT_MAX_S = 30.0
 """Upper bound of the exponential delay between further repeats."""
 
 ATTEMPTS_MAX = 5
-"""Failures before an action enters backoff. Enough to outlast a conflict or a busy member."""
+"""Number of failures before an action enters backoff, enough to outlast a conflict or a busy member."""
 REVERTS_MAX = 8
-"""Consecutive successes of the same action after which it is assumed to be reverted externally."""
+"""Number of consecutive successes of one action after which something else is assumed to be undoing it."""
 BACKOFF_FIRST_S = 30.0
 BACKOFF_MAX_S = 120.0
 """Upper bound of the exponential backoff. Kept short, because the cause may clear without an event."""

@@ -22,7 +22,7 @@ LOOP_STALL_S = 30.0
 RECONCILE_HUNG_S = 300.0
 """Time after which a reconcile is considered hung. Exceeds the sum of all request timeouts."""
 WITHOUT_TASK_S = 180.0
-"""Time that a listed cluster may go without a task. Normally a watch event starts one immediately."""
+"""How long a cluster may exist without a reconcile task before the operator reports itself unhealthy."""
 NO_IPV6_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
 """Errors from binding to `::` on an IPv4-only host."""
 CLIENT_TIMEOUT_S = 5.0
@@ -68,7 +68,7 @@ class Progress:
             self._steps.pop(key, None)
 
     def clusters_listed(self, keys: set[Key]) -> None:
-        """Record the existing clusters, and start the timer for any that has no task."""
+        """Record which clusters exist, and start timing each one that has no reconcile task."""
         with self._lock:
             now = self._clock()
             self._without_task = {

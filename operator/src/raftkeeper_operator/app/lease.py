@@ -30,8 +30,8 @@ DURATION_S = 15.0
 RENEW_DEADLINE_S = 8.0
 """Time without a successful renewal after which the process exits.
 
-Adding the longest possible attempt (one retry interval and two timed-out calls) still stays below
-`DURATION_S`.
+This deadline plus the longest possible attempt (one retry interval and two timed-out calls) is less
+than `DURATION_S`, so the process exits before another replica takes over.
 """
 RETRY_S = 2.0
 """Interval between attempts to acquire or renew the Lease."""

@@ -21,7 +21,7 @@ log = structlog.get_logger(__name__)
 CONCURRENT_RECONCILES_MAX = 8
 """Maximum number of concurrent reconciles across all clusters, to limit load on the API server."""
 RECONCILE_TIMEOUT_S = 120.0
-"""Timeout for one reconcile. A safety net, since each request has a shorter timeout."""
+"""Timeout for one reconcile. It should never fire, since each request has a shorter timeout."""
 SPACING_S = 0.25
 """Minimum interval between reconciles of a cluster, which coalesces bursts of events."""
 BACKOFF_FIRST_S = 1.0

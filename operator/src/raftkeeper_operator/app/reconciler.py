@@ -20,7 +20,7 @@ from raftkeeper_operator.report.reporter import Reporter
 log = structlog.get_logger(__name__)
 
 IMMEDIATE_S = 0.0
-"""Delay after a successful action, which is usually followed by another."""
+"""Delay before the next reconcile after a successful action. It is zero because more work usually follows."""
 BLOCKED_S = 2.0
 """Polling interval while blocked, since member state changes produce no Kubernetes events."""
 REJECTED_S = 3.0

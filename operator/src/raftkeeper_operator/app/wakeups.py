@@ -22,7 +22,7 @@ from raftkeeper_operator.observe.objects import CORE
 log = structlog.get_logger(__name__)
 
 WATCHED = (*CORE, JOBS)
-"""Kinds to watch, so that a deleted Service or Secret, for example, is recreated immediately."""
+"""Kinds to watch. Watching them lets the operator recreate a deleted Service or Secret immediately."""
 STREAM_S = 240
 """Server-side timeout of each watch."""
 READ_TIMEOUT_S = 300.0
@@ -61,7 +61,7 @@ class Wakeups:
             event.set()
 
     def wake_if_new(self, key: Key, source: str, version: object) -> None:
-        """Trigger a reconcile only if `version` has changed, which filters out our own status writes."""
+        """Trigger a reconcile only if `version` has changed, so that the operator's own status writes are ignored."""
         if key in self._events and self._versions.get(key) != version:
             self._versions[key] = version
             self.wake(key, source)

@@ -15,7 +15,7 @@ import aiohttp
 STATUS_DEADLINE_S = 2.0
 """Timeout for status requests, which members serve from memory."""
 OPERATION_DEADLINE_S = 10.0
-"""Server-side timeout for operations. The member responds by then, even if the outcome is unknown."""
+"""Server-side timeout for admin operations. The member responds by then, even if the outcome is unknown."""
 GRACE_S = 2.0
 """Allowance for network latency on top of the operation timeout."""
 RESPONSE_BYTES_MAX = 1024 * 1024

@@ -1,4 +1,4 @@
-"""Rules for volumes whose membership has other addresses than the pods that now use them.
+"""Rules for volumes whose stored membership lists different addresses than those of the pods now using them.
 
 Addresses contain the cluster name, namespace and DNS domain. They become invalid when volumes are
 restored elsewhere, and the members then cannot elect the leader that a membership change needs.
@@ -17,7 +17,10 @@ REASON = "AddressChanged"
 
 
 def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
-    """Return the members of a leaderless ensemble by pod name, most recent log first, if all have moved."""
+    """Return the node statuses by pod name, most recent log first, if every member's address has changed.
+
+    The result is empty unless the ensemble is leaderless.
+    """
     epoch = facts.order.epoch if facts.order else 0
     nodes = {
         pod.name: pod.node
@@ -36,7 +39,7 @@ def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
 
 
 def explain_moved_volumes(facts: Facts) -> Plan | None:
-    """Report the old and new addresses of a leaderless ensemble, and the ways to proceed."""
+    """Report the old and new addresses of a leaderless ensemble, and the administrator's options."""
     nodes = moved_nodes(facts)
     if not nodes:
         return None
@@ -60,7 +63,10 @@ def explain_moved_volumes(facts: Facts) -> Plan | None:
 
 
 def why_not_recoverable(facts: Facts, survivor: str) -> str:
-    """Explain why moved volumes cannot be recovered yet, or return ''. `survivor` is '' for Auto."""
+    """Explain why relocated volumes cannot be recovered yet, or return ''.
+
+    `survivor` is the requested pod name, or '' to choose one automatically.
+    """
     nodes, state = moved_nodes(facts), facts.state
     # A pod with the old address would not recognize itself as the survivor, and would set its data
     # aside.
@@ -82,7 +88,7 @@ def why_not_recoverable(facts: Facts, survivor: str) -> str:
 
 
 def update_sole_address(facts: Facts) -> Plan | None:
-    """Update the address of a single member, which elects itself wherever it runs."""
+    """Update the address of a sole member. This is possible because it can elect itself at any address."""
     ensemble = facts.settled
     if ensemble is None or len(ensemble.members) != 1 or facts.is_ours(ensemble.members[0]):
         return None
@@ -100,7 +106,7 @@ def update_sole_address(facts: Facts) -> Plan | None:
 
 
 def protect_running_members(facts: Facts) -> Plan | None:
-    """Block all changes while the old addresses still work, since new certificates would break them."""
+    """Block all changes while members still use their old addresses, which new certificates would not cover."""
     ensemble = facts.state.ensemble
     if ensemble is None or len(ensemble.members) == 1:
         return None

@@ -44,7 +44,7 @@ from raftkeeper_operator.observe.observed_state import RecoveryOrder
 MONITORING: Final = frozenset({"ServiceMonitor", "PrometheusRule"})
 """Kinds that are used only for monitoring and are not needed by pods."""
 PLACEHOLDER_ADDRESS: Final = "nobody:1"
-"""An address that matches no pod."""
+"""A peer address that matches no pod, used as the survivor of a recovery that no member should run."""
 
 
 def bootstrap_ensemble(facts: Facts) -> Plan | None:
@@ -68,7 +68,7 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
 
 
 def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
-    """Return the ensemble's last recovery order, in the form stored in the bootstrap ConfigMap.
+    """Return the ensemble's last forced recovery order, in the form stored in the bootstrap ConfigMap.
 
     If a previous cluster of this name was deleted, its order is lost but the members still know the
     epoch. In that case use a placeholder survivor, so that no member runs a recovery but data from
@@ -167,7 +167,7 @@ def _prerequisites_pending(facts: Facts) -> bool:
 
 
 def _first_revision(facts: Facts) -> str:
-    """Return the revision of the existing StatefulSets, so that only a rollout changes the template."""
+    """Return the revision for a new StatefulSet: that of the existing ones, so that only a rollout changes it."""
     revisions = {stateful_set.revision for stateful_set in facts.state.stateful_sets}
     return revisions.pop() if len(revisions) == 1 else facts.desired.revision
 
@@ -225,7 +225,7 @@ def _open_if_all_disks_empty(facts: Facts, resource_version: str) -> Plan | None
 
 
 def _restart_outdated_pods(facts: Facts, opened_ms: int) -> Plan | None:
-    """Restart pods created before the bootstrap was opened, since they read the ConfigMap only at startup.
+    """Restart pods created before bootstrapping was allowed, since they read the ConfigMap only at startup.
 
     Kubernetes timestamps have one-second resolution, so pods created in the same second are
     restarted too.

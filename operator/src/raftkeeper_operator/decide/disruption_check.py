@@ -9,7 +9,7 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 
 LEADER_IS_NEW = "the leader was just elected"
 LEADER_SETTLE_MS = 5_000
-"""Time after an election before the leader is considered stable: a few election timeouts."""
+"""Time after an election until the leader is considered stable, equal to a few election timeouts."""
 
 
 def change_blockers(ensemble: Ensemble) -> tuple[str, ...]:
@@ -51,8 +51,8 @@ def removal_blockers(facts: Facts, ensemble: Ensemble, member: Member) -> tuple[
     """Return the reasons why this voter cannot be removed from the membership now.
 
     A voter that is down may be removed while another is also down, provided that the remaining
-    healthy voters form a majority. A voter that is in contact with the leader may not, even if its
-    pod is unready, because its vote is the only margin left.
+    healthy voters form a majority. A voter that is in contact with the leader may not be removed
+    while another is down, even if its pod is unready, because the quorum may depend on its vote.
     """
     blockers = list(change_blockers(ensemble))
     remaining = [other for other in ensemble.voters if other != member]

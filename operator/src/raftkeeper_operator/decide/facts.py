@@ -78,7 +78,7 @@ class Facts:
 
     @cached_property
     def wanted_slots(self) -> tuple[Slot, ...]:
-        """The desired slots of voters, ordered round-robin across StatefulSets so that zones fill evenly."""
+        """The desired pod ordinals of voters, ordered round-robin across StatefulSets so that zones fill evenly."""
         slots = (
             Slot(stateful_set, ordinal)
             for stateful_set, size in self.sizes.items()
@@ -115,11 +115,11 @@ class Facts:
         return self.state.pod(slot.pod)
 
     def volumes_at(self, slot: Slot) -> tuple[Volume, ...]:
-        """Return the slot's data volume and its log volume, if any."""
+        """Return the data volume of a pod ordinal, and its log volume if there is one."""
         return self.state.volumes_of(slot.stateful_set, slot.ordinal)
 
     def volume_at(self, slot: Slot) -> Volume | None:
-        """Return the least healthy of the slot's volumes, or None if one is missing."""
+        """Return the least healthy volume of a pod ordinal, or None if one of its volumes is missing."""
         volumes = self.volumes_at(slot)
         if len(volumes) < (2 if self.desired.log_bytes else 1):
             return None
@@ -141,7 +141,7 @@ class Facts:
 
     @cached_property
     def bootstrap_slots(self) -> tuple[Slot, ...]:
-        """The slots allowed to bootstrap the ensemble, as fixed when the bootstrap was opened."""
+        """The pod ordinals allowed to bootstrap the ensemble, as recorded in the bootstrap ConfigMap."""
         bootstrap = self.state.bootstrap
         if bootstrap is None or not bootstrap.open:
             return ()
@@ -150,7 +150,7 @@ class Facts:
 
     @cached_property
     def wanted_bootstrap_slots(self) -> tuple[Slot, ...]:
-        """The bootstrap slots for the current spec. When restoring a backup, only the first slot."""
+        """The pod ordinals that should bootstrap under the current spec: only the first when restoring a backup."""
         return self.wanted_slots[:1] if self.desired.restore else self.wanted_slots
 
     @property
@@ -163,7 +163,7 @@ class Facts:
 
     @property
     def initial_members_changed(self) -> bool:
-        """Whether the open bootstrap lists other pods or addresses than the current spec would."""
+        """Whether the bootstrap ConfigMap lists different pods or addresses than the current spec requires."""
         bootstrap = self.state.bootstrap
         if bootstrap is None or not bootstrap.open:
             return False
@@ -172,7 +172,7 @@ class Facts:
 
     @cached_property
     def occupied_slots(self) -> tuple[Slot, ...]:
-        """Slots that need a pod because they hold a member or take part in the bootstrap.
+        """The pod ordinals that need a pod because they hold a member or take part in the bootstrap.
 
         With a leader, these come from the membership. Without one they come from the status, and
         from the volumes of StatefulSets scaled to zero, because the status may be lost and stopped
@@ -269,7 +269,7 @@ class Facts:
         return tuple(m for m in ensemble.members if not m.votes and not self.is_observer(m))
 
     def members_by_slot(self, ensemble: Ensemble) -> dict[Slot, tuple[Member, ...]]:
-        """Group members by slot. Externally added members have no slot and are omitted."""
+        """Group members by pod ordinal. Members added from outside this cluster have none and are omitted."""
         found: dict[Slot, tuple[Member, ...]] = {}
         for member in ensemble.members:
             if self.is_ours(member):
@@ -285,7 +285,7 @@ class Facts:
         return pod
 
     def has_other_disk(self, member: Member) -> bool:
-        """Return whether the member's pod has a different disk incarnation. False if either is unknown."""
+        """Return whether the member's pod now has a different data directory. False if either ID is unknown."""
         pod = self.state.pod(member.pod)
         node = pod.node if pod is not None else None
         if node is None or node.state == "starting" or node.member_id == member.id:
@@ -317,7 +317,7 @@ class Facts:
         return self.count_healthy(others) >= quorum(len(ensemble.voters))
 
     def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
-        """Return whether no member uses this volume, by either its member label or its slot."""
+        """Return whether no member uses this volume, judging by both its member label and its pod ordinal."""
         if ensemble.at(Slot(volume.stateful_set, volume.ordinal).pod):
             return False
         foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
@@ -406,14 +406,14 @@ class Facts:
         return f"unschedulable{since}: {pod.unschedulable}{advice}"
 
     def creation_error(self, slot: Slot) -> str:
-        """Return why Kubernetes rejects the slot's missing pod, or ''."""
+        """Return why Kubernetes refuses to create the pod for this ordinal, or ''."""
         stateful_set = self.state.stateful_set(slot.stateful_set)
         if stateful_set is None or slot.ordinal >= stateful_set.replicas or self.pod_at(slot):
             return ""
         return stateful_set.creation_error
 
     def highest(self, stateful_set: StatefulSet) -> Slot:
-        """Return the slot that scaling down this StatefulSet would remove."""
+        """Return the pod ordinal that scaling down this StatefulSet would remove."""
         return Slot(stateful_set.name, stateful_set.replicas - 1)
 
 

@@ -123,9 +123,9 @@ def differs_from_spec(facts: Facts, volume: Volume) -> bool:
 
 
 def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
-    """Update the initial members while no pod is running.
+    """Update the initial members in the bootstrap ConfigMap while no pod is running.
 
-    If any volume may hold data, close the bootstrap until all volumes have been inspected.
+    If any volume may hold data, disable bootstrapping until all volumes have been inspected.
     """
     kept = [volume for volume in facts.state.volumes if not volume.unbound]
     others = facts.initial_members_changed

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, fields
 from typing import TypeAlias
 
 OPERATION_DIGEST_LENGTH = 24
-"""Hex digits of the digest in an operation ID. Nodes accept IDs of up to 200 characters, so fields are hashed."""
+"""Number of hex digits of the hash in an operation ID. Hashing keeps the ID within the nodes' length limit."""
 
 # ---- Kubernetes ------------------------------------------------------------------------------------
 
@@ -41,17 +41,17 @@ class SetDisruptionBudget:
 
 @dataclass(frozen=True, slots=True)
 class CreateBootstrapConfig:
-    """Create the bootstrap ConfigMap, either open or closed. Never overwrites an existing one."""
+    """Create the bootstrap ConfigMap, which allows or forbids bootstrapping. Never overwrites an existing one."""
 
     members: tuple[tuple[int, str], ...]
-    """Initial members as (ID, peer address). If empty, the bootstrap is created closed."""
+    """Initial members as (ID, peer address). If empty, the ConfigMap forbids bootstrapping."""
     recovery: str = ""
     """The last forced recovery order, if any, which must survive recreation of the ConfigMap."""
 
 
 @dataclass(frozen=True, slots=True)
 class OpenBootstrap:
-    """Open a provisionally closed bootstrap, after all existing disks were found to be empty."""
+    """Allow bootstrapping, after all existing disks were inspected and found to be empty."""
 
     members: tuple[tuple[int, str], ...]
     resource_version: str
@@ -59,10 +59,10 @@ class OpenBootstrap:
 
 @dataclass(frozen=True, slots=True)
 class CloseBootstrap:
-    """Close the bootstrap. With a cluster ID this is permanent, and the ID is also written to the status."""
+    """Forbid bootstrapping. With a cluster ID this is permanent, and the ID is also written to the status."""
 
     cluster_id: str
-    """The ensemble's ID, or '' to close provisionally until all disks have been inspected."""
+    """The ensemble's ID, or '' to forbid bootstrapping only until all disks have been inspected."""
     resource_version: str
     recovery: str = ""
     """The last forced recovery order, to be kept in the ConfigMap."""
@@ -469,8 +469,8 @@ def wait(
 def operation_id(uid: str, generation: int, action: Action) -> str:
     """Return an idempotency key that is stable across retries of the same action.
 
-    It covers all fields. Otherwise a transfer back to an earlier leader would get the cached
-    earlier response.
+    The key covers all of the action's fields. Otherwise a transfer back to an earlier leader would
+    be mistaken for a retry and get the cached response.
     """
     values = "\0".join(f"{item.name}={getattr(action, item.name)}" for item in fields(action))
     digest = hashlib.sha256(values.encode()).hexdigest()[:OPERATION_DIGEST_LENGTH]

@@ -145,7 +145,7 @@ def evidence(facts: Facts) -> tuple[str, ...]:
 
 
 def peer_errors(facts: Facts) -> str:
-    """Return the first connection error of each node as a suffix for a message, or ''."""
+    """Return each node's first peer connection error, formatted for appending to a message, or ''."""
     errors = [
         f"; {pod.name} reports: {pod.node.peer_errors[0]}"
         for pod in facts.state.pods

@@ -100,7 +100,7 @@ def propose_survivor(facts: Facts) -> str:
 
 
 def accept_recovered(facts: Facts) -> Plan | None:
-    """Record the recovered ensemble as this cluster's once it has a leader."""
+    """Record the recovered ensemble's ID as the cluster's ID once that ensemble has a leader."""
     bootstrap, ensemble = facts.state.bootstrap, facts.state.ensemble
     if bootstrap is None or bootstrap.order is None or ensemble is None:
         return None
@@ -270,7 +270,7 @@ def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
 
 
 def _fence_stale_members(facts: Facts) -> Plan | None:
-    """Restart a pod that reappears as a member of the old ensemble, so that it sets its data aside."""
+    """Restart a pod that reappears as a member of the old ensemble, so that it sets its old data aside."""
     ensemble, order = facts.state.ensemble, facts.order
     if ensemble is None or order is None or ensemble.recovery_epoch < order.epoch:
         return None

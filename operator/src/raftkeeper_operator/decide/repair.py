@@ -87,7 +87,7 @@ def remove_members_with_lost_disks(facts: Facts) -> Plan | None:
 
 
 def _volume_mismatch(facts: Facts, slot: Slot, pod: Pod, old: Member) -> str:
-    """Describe a slot in which only one of the two volumes was replaced, or return ''."""
+    """Describe the problem if only one of a pod's data and log volumes was replaced, or return ''."""
     volumes = facts.volumes_at(slot)
     if pod.node is None or not pod.node.corruption or len(volumes) < 2:
         return ""

@@ -81,7 +81,11 @@ def roll_out(facts: Facts) -> Plan | None:
 
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
-    """Replace pods that are not running, one at a time. Replace running pods only if none is serving."""
+    """Update pods while there is no leader.
+
+    Pods that are not running are replaced one at a time. Running pods are replaced only if none is
+    serving.
+    """
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
         if pod.revision == target and not pod.running and within_deadline:
@@ -176,7 +180,7 @@ def _member_of(ensemble: Ensemble, pod: Pod) -> Member | None:
 
 
 def _restart_unhealthy(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) -> Plan:
-    """Restart a running but unhealthy pod. It may still vote, so the others must form a majority."""
+    """Restart a running but unhealthy pod. It may still vote, so the other voters must form a majority."""
     blockers = list(change_blockers(ensemble))
     others = [voter for voter in ensemble.voters if voter != member]
     if member.votes and facts.count_healthy(others) < quorum(len(ensemble.voters)):

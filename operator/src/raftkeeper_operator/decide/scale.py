@@ -1,8 +1,8 @@
 """Rules that converge the number and zones of members to the spec, one member at a time.
 
-Scaling and moving between zones are both made of two operations: filling a missing slot and
-emptying an extra one. They are ordered so that the voter count stays between the old and new sizes,
-or at most one above.
+Scaling and moving between zones are both made of two operations: adding a member at a missing pod
+ordinal (slot), and removing one from a surplus ordinal. They are ordered so that the voter count
+stays between the old and new sizes, or at most one above.
 """
 
 from collections import Counter
@@ -36,7 +36,7 @@ DRAIN_TIMEOUT_MS = 20_000
 
 
 def scale(facts: Facts) -> Plan | None:
-    """Take one step toward the desired slots, unless a learner is still catching up."""
+    """Take one step toward the desired number and placement of members, unless a learner is catching up."""
     ensemble = facts.settled
     if ensemble is None or facts.learners(ensemble):
         return None
@@ -60,9 +60,9 @@ def grow(
     occupied: dict[Slot, tuple[Member, ...]],
     missing: list[Slot],
 ) -> Plan | None:
-    """Fill a missing slot, preferring slots that have a pod and then the smallest StatefulSet.
+    """Add a member at a missing pod ordinal, preferring one that has a pod, then the smallest StatefulSet.
 
-    A slot that is blocked by a retained volume does not block other StatefulSets.
+    An ordinal that is blocked by a retained volume does not block other StatefulSets.
     """
     blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
     # A StatefulSet creates pods in order, so slots after a blocked one must wait too.

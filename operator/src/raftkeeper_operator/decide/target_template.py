@@ -177,7 +177,7 @@ def rejection_reason(facts: Facts) -> str:
 
 
 def handle_rollout_restart(facts: Facts) -> Plan | None:
-    """Revert `kubectl rollout restart`, which has no effect with OnDelete, and point to the alternative."""
+    """Revert `kubectl rollout restart`, which has no effect with OnDelete, and suggest the restart annotation."""
     return facts.first_possible(
         act(
             SetPodTemplate(stateful_set.name, stateful_set.revision, stateful_set.resource_version),

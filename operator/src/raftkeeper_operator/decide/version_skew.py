@@ -92,7 +92,7 @@ def _major_minor(version: str) -> tuple[int, int] | None:
 
 
 def _are_adjacent(one: tuple[int, int], other: tuple[int, int]) -> bool:
-    """Apply the CRD's rule for spec.version.
+    """Return whether two (major, minor) versions are at most one release apart, as the CRD requires.
 
     Consecutive major versions always count as adjacent, because the last minor version of the older
     one is unknown.

@@ -85,7 +85,7 @@ def _by_policy(facts: Facts, volume: Volume) -> Plan | None:
 
 
 def wipe_removed(facts: Facts) -> Plan | None:
-    """Delete the volumes, and then the pod, of a removed member whose slot is needed again.
+    """Delete the volumes, and then the pod, of a removed member whose pod name is needed again.
 
     Kubernetes keeps the claims until the pod is gone. The StatefulSet then creates new ones.
     """
@@ -127,10 +127,10 @@ def wipe_removed(facts: Facts) -> Plan | None:
 
 
 def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
-    """Return a removed member's volume that blocks its slot because of `whenScaled: Retain`.
+    """Return a removed member's volume that blocks reuse of its pod name because of `whenScaled: Retain`.
 
-    Volumes that are corrupt or lost have nothing to retain, and an unused volume can be reused as
-    is, so neither blocks the slot.
+    Corrupt or lost volumes have nothing to retain, and an unused volume can be reused as is, so
+    these are never returned.
     """
     if facts.desired.when_scaled is not WhenScaled.RETAIN:
         return None
@@ -163,11 +163,11 @@ def explain_retained(slot: Slot, volume: Volume) -> Plan:
 def _belongs_to_removed_member(
     facts: Facts, ensemble: Ensemble, volumes: tuple[Volume, ...], pod: Pod
 ) -> bool:
-    """Return whether the slot's disk belongs to a removed member.
+    """Return whether the disk of this pod ordinal belongs to a removed member.
 
-    The node's own report takes precedence. Until it responds, use the volumes' labels and slot. A
+    The node's own report takes precedence. Until it responds, use the volumes' labels and ordinal. A
     volume that was lost or misplaced before any member used it also qualifies, as does a corrupt
-    disk without an identity whose slot has no member.
+    disk without an identity whose ordinal has no member.
     """
     node = pod.node
     if node is not None and node.state == "starting" and node.corruption:

@@ -96,7 +96,7 @@ def _url(bucket: str, prefix: str) -> str:
 
 
 def _from_secret(secret: str | None, *names: str, optional: bool = False) -> list[Object]:
-    """Return variables that are read from the Secret's keys of the same names, if there is a Secret."""
+    """Return environment variables that read the Secret keys of the same names, or none without a Secret."""
     more = {"optional": True} if optional else {}
     return [
         {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": name, **more}}}

@@ -15,7 +15,7 @@ OPENED_MS: Final = "opened-ms"
 CLUSTER_ID: Final = "cluster-id"
 RECOVERY: Final = "recovery"
 OUTDATED_PODS: Final = "recovery-outdated-pods"
-"""Key for the UIDs of the pods that predate the recovery."""
+"""The ConfigMap key that lists the UIDs of the pods that predate a forced recovery."""
 
 VARIABLES: Final = {
     "RAFTKEEPER__ENSEMBLE__MEMBERS": MEMBERS,
@@ -35,7 +35,7 @@ def build_bootstrap_config(
     now_ms: int,
     recovery: str = "",
 ) -> Object:
-    """Build a ConfigMap that is open for the given (ID, address) pairs, or closed if there are none."""
+    """Build a ConfigMap that lets the given (ID, address) pairs bootstrap, or forbids it if there are none."""
     data = {
         MEMBERS: ",".join(f"{number}={address}" for number, address in members),
         BOOTSTRAP: "true" if members else "false",
@@ -50,7 +50,7 @@ def build_bootstrap_config(
 def build_closed_bootstrap_config(
     cluster: ClusterContext, cluster_id: str, recovery: str = ""
 ) -> Object:
-    """Build a closed ConfigMap, which makes nodes with empty disks wait to be added."""
+    """Build a ConfigMap that forbids bootstrapping, so that nodes with empty disks wait to be added."""
     return _config_map(
         cluster,
         {
@@ -66,7 +66,7 @@ def build_closed_bootstrap_config(
 def build_recovery_config(
     cluster: ClusterContext, cluster_id: str, recovery: str, outdated_pods: tuple[str, ...]
 ) -> Object:
-    """Build a closed ConfigMap that contains a forced recovery order."""
+    """Build a ConfigMap that forbids bootstrapping and contains a forced recovery order."""
     config_map = build_closed_bootstrap_config(cluster, cluster_id, recovery)
     config_map["data"][OUTDATED_PODS] = ",".join(outdated_pods)
     return config_map

@@ -82,7 +82,7 @@ class ClusterContext:
 
     @property
     def version(self) -> str:
-        """The desired version, ignoring the image tag."""
+        """The desired version from the spec or the operator's default, regardless of any image tag."""
         return self.spec.version or self.operator.version
 
     @property

@@ -63,7 +63,7 @@ def ignored_job_overrides(cluster: ClusterContext, template: Object) -> tuple[st
 
 
 def admin_mounts() -> list[Object]:
-    """Return the mounts for `admin_volumes`."""
+    """Return the container mounts for the volumes that `admin_volumes` returns."""
     return [
         {"name": "admin", "mountPath": TOKEN_DIR, "readOnly": True},
         {"name": "authority", "mountPath": PEER_TLS_DIR, "readOnly": True},

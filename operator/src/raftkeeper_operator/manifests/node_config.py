@@ -27,7 +27,7 @@ CONFIG_FILE: Final = "raftkeeper.toml"
 TOKEN_DIR: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a path, not a password
 TOKEN_FILE: Final = "token"  # noqa: S105
 MEMBERS_SECRET_FILE: Final = "members-secret"  # noqa: S105
-"""Key of the shared secret for peer authentication. Certificates alone are not enough if the CA is shared."""
+"""Name of the Secret key that holds the peer secret, which is needed because a CA may be shared."""
 PEER_TLS_DIR: Final = "/etc/raftkeeper/peer-tls"
 CLIENT_TLS_DIR: Final = "/etc/raftkeeper/client-tls"
 

@@ -30,7 +30,7 @@ def container_security() -> Object:
 
 
 def make_secrets_readable(spec: Object) -> None:
-    """Make a pod's Secret files readable by any user if it has no fsGroup, since they then belong to root."""
+    """Make a pod's Secret files world-readable if it has no fsGroup, since the files then belong to root."""
     if "fsGroup" in (spec.get("securityContext") or {}):
         return
     for volume in spec["volumes"]:

@@ -54,10 +54,10 @@ TERMINATION_SECONDS: Final = 60
 TEMPORARY_BYTES: Final = "64Mi"
 ZONE_VARIABLE: Final = "RAFTKEEPER__ENSEMBLE__ZONE"
 CLIENT_PORT_NAMES: Final = {CLIENT_PORT: "client", CLIENT_TLS_PORT: "client-tls"}
-"""Port names that the client Service targets. A pod without a port receives no traffic for it."""
+"""Container port names that the client Service targets. It sends no traffic to a pod that lacks the port."""
 
 STARTUP_SECONDS_MAX: Final = 600
-"""Startup probe budget. Needed only for slow volumes, since the health port opens before log replay."""
+"""Time allowed by the startup probe. Only slow volumes need it, since the health port opens before log replay."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +147,7 @@ def _pod_spec(cluster: ClusterContext) -> Object:
 
 
 def _service_account(cluster: ClusterContext) -> Object:
-    """Return the pod's ServiceAccount, and the pull secrets that only the operator's account would provide."""
+    """Return the pod's ServiceAccount settings, adding pull secrets if the user supplies the account."""
     spec = cluster.spec
     fields: Object = {
         "serviceAccountName": spec.service_account.name or cluster.names.service_account

@@ -8,7 +8,7 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.overlay import apply_overlay, node_container
 
 INHERITED_FIELDS: Final = ("image", "imagePullPolicy", "resources", "securityContext")
-"""Fields copied from the members' main container. The commands load the whole tree, as a member does."""
+"""Fields copied from the members' main container. Resources are included because commands load the whole tree."""
 CLAIM_SOURCES: Final = frozenset({"persistentVolumeClaim", "ephemeral"})
 """Volume types that are not inherited, because they may be attachable to only one node."""
 

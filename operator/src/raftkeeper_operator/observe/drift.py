@@ -45,7 +45,7 @@ from raftkeeper_operator.observe.stored_state import config_maps_in, templates_o
 from raftkeeper_operator.tls.rotation import CERTIFICATE, trusted
 
 APPLIED_MAX = 4096
-"""Maximum size of the applied-version cache. On overflow it is cleared, which only causes redundant applies."""
+"""Maximum number of cached resource versions. A full cache is cleared, which only causes redundant applies."""
 
 APPLIED = f"{labels.GROUP}/applied"
 """Annotation that holds the digest of the last applied object."""

@@ -56,7 +56,7 @@ class Ensemble:
     """Whether a leadership transfer is in progress."""
     members: tuple[Member, ...]
     leader_since_ms: int = 0
-    """Best known time of this leader's election."""
+    """Best estimate of the time at which this leader was elected."""
     recovery_epoch: int = 0
     """Epoch of the last forced recovery applied to this ensemble."""
     import_record: ImportRecord | None = None

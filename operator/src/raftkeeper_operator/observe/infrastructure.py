@@ -37,7 +37,7 @@ log = structlog.get_logger(__name__)
 CACHE_TTL_S = 15.0
 """Time after which nodes and storage classes are listed again."""
 RETRY_S = 2.0
-"""Time for which a failure is cached, so that waiting clusters do not each repeat the request."""
+"""How long a failed listing is cached, so that waiting clusters do not each repeat the request."""
 NODES_PAGE = 100
 """Page size for listing nodes. A Node object is about 13 KB, most of which is discarded."""
 TOPOLOGIES_MAX = 10_000

@@ -26,7 +26,7 @@ class StatefulSet:
     """The StatefulSet's zone, or '' for the observers and in a cluster without zones."""
     uid: str
     resource_version: str
-    """Precondition for updates."""
+    """The observed resource version, used as the precondition for updates."""
     replicas: int
     """The value of `spec.replicas`."""
     revision: str
@@ -39,7 +39,7 @@ class StatefulSet:
     """Storage class in the data claim template, or '' for the default class."""
     log_class: str = ""
     current: bool = True
-    """Whether the other mutable fields, such as labels and the retention policy, are up to date."""
+    """Whether the mutable fields other than replicas and template, such as labels, are up to date."""
     deleting: bool = False
     deletes_volumes: bool = False
     """Whether the retention policy deletes the volumes with the StatefulSet."""
@@ -131,7 +131,7 @@ class Volume:
     lost: bool = False
     """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
-    """Time at which this process first saw the loss. An operator restart resets it, which errs on the safe side."""
+    """Time at which this process first saw the loss. An operator restart resets it, which only delays replacement."""
     expandable: bool = False
     """Whether the storage class allows expansion."""
     resize_error: str = ""
@@ -179,13 +179,13 @@ class BootstrapConfig:
     open: bool
     resource_version: str
     members: str = ""
-    """The initial members while the bootstrap is open, as `1=<address>,2=<address>,…`."""
+    """The initial members as `1=<address>,2=<address>,…`, set while bootstrapping is allowed."""
     opened_ms: int = 0
-    """Time at which the bootstrap was opened. Containers started earlier have not seen it."""
+    """Time at which bootstrapping was allowed. Containers that started earlier have not seen the permission."""
     cluster_id: str = ""
-    """The ensemble's ID, written when the bootstrap is closed."""
+    """The ensemble's ID, written once the ensemble has elected a leader."""
     order: RecoveryOrder | None = None
-    """The last forced recovery. Kept permanently, to fence old disks."""
+    """The last forced recovery. It is kept permanently, so that an old disk that reappears cannot rejoin."""
     outdated_pods: frozenset[str] = frozenset()
     """UIDs of the pods that predate the recovery. Cleared when the recovery completes."""
 
@@ -378,6 +378,6 @@ class ObservedState:
         return next((pod for pod in self.pods if pod.name == name), None)
 
     def volumes_of(self, stateful_set: str, ordinal: int) -> tuple[Volume, ...]:
-        """Return a slot's volumes, data volume first."""
+        """Return the volumes of a StatefulSet ordinal, data volume first."""
         found = (v for v in self.volumes if (v.stateful_set, v.ordinal) == (stateful_set, ordinal))
         return tuple(sorted(found, key=lambda volume: volume.is_log))

@@ -112,7 +112,7 @@ class Observation:
 
     @property
     def working_template(self) -> Object:
-        """The template whose image is most likely to be pullable."""
+        """The pod template whose image is most likely to be pullable, for use by Jobs."""
         return self.last_good or self.template.template
 
 

@@ -39,7 +39,7 @@ class ReferencedSecrets:
 async def inspect_referenced_secrets(
     kube: Kube, cluster: ClusterContext, now_ms: int, *, issuers: bool = True
 ) -> ReferencedSecrets:
-    """Check each referenced Secret, with one request each. `issuers` is whether cert-manager is installed."""
+    """Check each Secret that the spec references. `issuers` indicates whether cert-manager is installed."""
     missing: list[str] = []
     expired: list[str] = []
     for field, name, keys in _references(cluster):
@@ -98,7 +98,7 @@ def _references(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, 
 async def find_restore(
     kube: Kube, cluster: ClusterContext, objects: Objects
 ) -> tuple[BackupSource | None, str]:
-    """Return the backup to restore and an error message. Both are empty after bootstrap."""
+    """Return the backup to restore and an error message, or (None, '') if the cluster is already bootstrapped."""
     restore = cluster.spec.bootstrap.restore
     bootstrap = objects.get(CONFIG_MAPS, cluster.names.bootstrap_config)
     if restore is None or get_field(bootstrap or {}, "data", CLUSTER_ID):

@@ -42,7 +42,7 @@ from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, 
 C, R = ConditionType, Reason
 
 LEARNER_STALLED_MS = 30 * 60_000
-"""Time after which a learner is reported as stalled. Enough to transfer a multi-gigabyte snapshot."""
+"""Time after which a learner is reported as stalled. It allows for transferring a multi-gigabyte snapshot."""
 OUT_OF_MEMORY_MS = 60 * 60_000
 """Time for which an OOM kill is reported, unless the pod is replaced sooner."""
 

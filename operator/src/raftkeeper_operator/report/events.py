@@ -23,9 +23,9 @@ log = structlog.get_logger(__name__)
 REPEAT_S = 600.0
 """Minimum interval between identical events."""
 BURST = 25
-"""Token bucket size per cluster. Creating a cluster produces about twenty events."""
+"""Size of each cluster's token bucket for events. Creating a cluster produces about twenty events."""
 REFILL_S = 2.0
-"""Interval at which one token is added to the bucket."""
+"""Interval at which one token is added to a cluster's token bucket for events."""
 NOTE_CHARACTERS_MAX = 1024
 """Maximum length of an event note that the API server accepts."""
 CACHED_RESULTS_MAX = 256

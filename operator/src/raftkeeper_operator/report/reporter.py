@@ -191,7 +191,7 @@ class Reporter:
 
 
 def _event_subject(observation: Observation, plan: Plan) -> Object | None:
-    """Return the StatefulSet if the plan responds to `kubectl rollout restart`, otherwise None."""
+    """Return the object to attach the event to: the StatefulSet after `kubectl rollout restart`, else None."""
     stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None

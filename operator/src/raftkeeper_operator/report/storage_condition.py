@@ -11,7 +11,10 @@ R = Reason
 KIND = ConditionType.STORAGE_HEALTHY
 
 NEARLY_FULL_PERCENT = 10
-"""Free space threshold. Headroom is needed because a new snapshot is written before the oldest is deleted."""
+"""Percentage of free space below which a volume is nearly full.
+
+Headroom is needed because a new snapshot is written before the oldest is deleted.
+"""
 
 
 def storage_condition(facts: Facts) -> Verdict:

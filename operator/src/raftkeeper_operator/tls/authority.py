@@ -14,9 +14,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 AUTHORITY_DAYS = 3650
-"""Lifetime of the CA. Long, because clients keep its certificate in their configuration."""
+"""Lifetime of the CA. It is long because clients keep the CA certificate in their configuration."""
 LEAF_DAYS = 90
-"""Lifetime of a leaf certificate. Short, so that a broken renewal is noticed early."""
+"""Lifetime of a leaf certificate. It is short so that a broken renewal is noticed early."""
 BACKDATED = timedelta(minutes=5)
 """Amount by which certificates are backdated, to tolerate clock skew."""
 COMMON_NAME_CHARACTERS_MAX = 64

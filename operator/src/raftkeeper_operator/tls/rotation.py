@@ -147,7 +147,7 @@ def renew_leaf(data: Data, authority: Data, names: Sequence[str], now_ms: int) -
 def _can_keep(
     data: Data, authority: Data, names: Sequence[str], now_ms: int, since_ms: int
 ) -> bool:
-    """Return whether the certificate is still current, or the new CA is not yet trusted by all members."""
+    """Return whether to keep the certificate, because it is current or not all members trust the new CA yet."""
     if not _is_usable(data):
         return False
     info = read_certificate_info(data[CERTIFICATE])

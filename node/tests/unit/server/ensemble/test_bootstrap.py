@@ -1,4 +1,4 @@
-"""One member bootstraps the ensemble, once all initial members are reachable and unbound."""
+"""Tests that one member bootstraps the ensemble once all initial members are reachable and have no data."""
 
 import asyncio
 from collections.abc import Callable
@@ -159,7 +159,7 @@ def test_mismatch_between_config_and_membership_is_logged(
 
 
 def test_default_zone_and_priority_are_not_a_mismatch() -> None:
-    """The Kubernetes operator sets these in the membership, not in the node's configuration."""
+    """A default is no mismatch, because the Kubernetes operator sets zone and priority only in the membership."""
     with capture_logs() as lines:
         warn_on_member_config_mismatch(
             config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9)

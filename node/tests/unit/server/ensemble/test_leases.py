@@ -1,4 +1,4 @@
-"""When reports are sent, and when a leader may grant leases."""
+"""Tests for when members report session activity, and when the leader grants session leases."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -66,7 +66,6 @@ def test_touches_from_other_term_are_ignored_and_malformed_ones_drop_link() -> N
 
 
 def test_grant_waits_for_earlier_terms_and_a_quorum() -> None:
-    """It does not wait for later entries to be applied."""
     member = Member(leader_id=1)
     member.engine.applied_index = 4
     member.leases.on_touches(2, 6, b"confirmed")

@@ -177,7 +177,7 @@ def test_leader_combines_all_batches_in_one_entry(fixture: Fixture) -> None:
 
 
 def test_batch_from_another_term_is_dropped(fixture: Fixture) -> None:
-    """The sender resends it to the current leader, so proposing it here could reorder batches."""
+    """The sender resends the batch to the current leader, so also proposing it here could reorder batches."""
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     assert not fixture.peering.on_batch(2, ForwardedBatch(5, 1, b"late"))
@@ -330,7 +330,7 @@ def test_follower_reports_eligibility_to_connected_leader(fixture: Fixture) -> N
 
 
 def test_full_disk_drops_appends_but_accepts_heartbeats(fixture: Fixture) -> None:
-    """Otherwise the writer's queue would grow without bound."""
+    """Appends must be dropped because the log writer's queue would otherwise grow without bound."""
     fixture.writer.full = "no space"
     append: Any = Append(2, 1, 3, 10, 1, (Entry(11, 3, 2, b""),), 10, 0)
     heartbeat = Heartbeat(2, 1, 3, 10, 1)
@@ -391,7 +391,7 @@ def test_link_stays_if_removal_is_truncated(fixture: Fixture) -> None:
 
 
 def test_new_member_is_dialed_only_after_commit(fixture: Fixture) -> None:
-    """The handshake binds its disk to the ID, which a new leader could otherwise assign to another disk."""
+    """The handshake binds the new member's disk to its ID, and an uncommitted ID could still be reassigned."""
     fixture.change(Membership.of(voters=[1, 2, 3], learners=[4]))
     fixture.peering.connect_new_members()
     assert set(fixture.links.members) == {2, 3}
@@ -409,7 +409,7 @@ def test_member_whose_addition_is_truncated_is_never_dialed(fixture: Fixture) ->
 
 
 def test_bootstrap_member_dials_only_after_first_entry_is_durable() -> None:
-    """If it crashed earlier, it would bootstrap again and strand any member that had already joined."""
+    """If the member dialed earlier and then crashed, it would bootstrap again and strand members that had joined."""
     core = FakeCore()
     core.before = Membership.of(())
     core.config_index, core.persisted_index, core.commit_index = 1, 0, 0

@@ -1,4 +1,4 @@
-"""Three members with different capacities, in simulated time."""
+"""Tests for the memory alarm, using three members with different capacities in simulated time."""
 
 from collections.abc import Iterator
 
@@ -52,7 +52,6 @@ def levels(nodes: Nodes) -> set[str]:
 
 
 def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> None:
-    """The warning comes first, the writer cannot overshoot, and a delete ends the alarm."""
     assert create(nodes, range(8)) == [0] * 8
     assert levels(nodes) == {"warning"}
     assert create(nodes, range(8, 20)) == [0] * 2 + [REJECTED] * 10
@@ -63,7 +62,7 @@ def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> N
 
 
 def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) -> None:
-    """Even a new leader that never received its report respects it."""
+    """The capacity also binds a new leader that never received a report from the stopped member."""
     create(nodes, range(11))
     nodes.all[2].driver.runner.stop()
     nodes.leader.core.transfer(2)
@@ -76,7 +75,6 @@ def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) ->
 
 
 def test_pressure_raises_the_alarm_until_its_member_stops(nodes: Nodes) -> None:
-    """An unchanged table is not written to the log again."""
     nodes.all[1].driver.memory_alarm.under_pressure = True
     run(nodes)
     assert create(nodes, range(1)) == [REJECTED]
@@ -89,7 +87,7 @@ def test_pressure_raises_the_alarm_until_its_member_stops(nodes: Nodes) -> None:
 
 
 def test_writes_wait_for_a_snapshot_that_falls_behind(nodes: Nodes) -> None:
-    """Rewriting every znode during a snapshot does not copy the tree."""
+    """Writes must wait, because rewriting every znode during a snapshot would otherwise copy the whole tree."""
     create(nodes, range(9))
     engine = nodes.leader.engine
     engine.limit_snapshot_backlog(25_000)

@@ -1,4 +1,4 @@
-"""Detection of the memory limit, its division into shares, and memory pressure."""
+"""Tests for detecting the memory limit, dividing it among components, and reporting memory pressure."""
 
 from pathlib import Path
 
@@ -34,7 +34,6 @@ UNLIMITED = 2**63 - 4096
 def test_smallest_cgroup_limit_is_found(
     tmp_path: Path, cgroup: str, mounts: str, files: dict[str, object]
 ) -> None:
-    """Both cgroup versions work on a host and in a container, and the setting overrides them."""
     contents = {f"cg/{name}": value for name, value in files.items()}
     for name, value in (
         contents | {"proc/self/cgroup": cgroup, "proc/self/mountinfo": mounts}
@@ -47,7 +46,6 @@ def test_smallest_cgroup_limit_is_found(
 
 
 def test_physical_memory_is_the_limit_without_a_cgroup(tmp_path: Path) -> None:
-    """Missing files are not an error."""
     assert (
         system.read_limit(0, system.find_cgroup_limit_files(tmp_path)).source == "physical memory"
     )
@@ -57,14 +55,13 @@ def test_physical_memory_is_the_limit_without_a_cgroup(tmp_path: Path) -> None:
     "stat", ["anon 5\nfile 900\nsock 2", "rss 1\ntotal_rss 7\ntotal_cache 900"]
 )
 def test_page_cache_does_not_count_as_used(tmp_path: Path, stat: str) -> None:
-    """Writing the log fills the page cache up to any limit."""
+    """The page cache must be excluded, because writing the log makes it grow up to any limit."""
     (tmp_path / "memory.stat").write_text(stat)
     assert system.read_cgroup_bytes(tmp_path) == 7
 
 
 @pytest.mark.parametrize("mib", [128, 256, 1024, 65536])
 def test_shares_fit_the_limit(mib: int) -> None:
-    """A larger client budget is taken from the state, and one that cannot fit is reported."""
     for clients_bytes in (0, mib * MIB // 4):
         budget = MemoryBudget.divide(mib * MIB, clients_bytes)
         buffers = budget.clients_bytes + 2 * budget.log_bytes + budget.snapshot_bytes

@@ -114,7 +114,7 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (Fragment(b"part"), "0800000096509b8a9249c40470617274"),
     (FragmentAck(), "0200000059d15c0c914a"),
 ]
-"""Recorded encodings. Changing one breaks compatibility between releases."""
+"""Recorded encodings of peer messages. Changing one breaks compatibility between releases."""
 
 
 @pytest.mark.parametrize(("message", "frame"), ON_THE_WIRE)
@@ -262,7 +262,7 @@ def test_take_rest_passes_unread_bytes_to_next_reader() -> None:
 
 
 def test_long_payloads_between_short_ones_round_trip() -> None:
-    """Long fields are copied into the frame separately from the rest."""
+    """This needs its own test because the encoder copies long fields into the frame by a separate code path."""
     lengths = (300_000, 10, 0, 400_000, 300_000, 10)
     entries = tuple(
         Entry(index, 1, EntryKind.BATCH, bytes([index]) * length)

@@ -68,7 +68,7 @@ def test_zone_and_priority_are_clamped() -> None:
 
 
 def test_invalid_client_address_is_dropped() -> None:
-    """It would otherwise appear in /zookeeper/config, which every client can read."""
+    """An invalid address must not reach /zookeeper/config, which every client can read."""
     for address in ("h:1\nserver.9=evil:1:2", "h:2181;h", "[h:2181", "h", "a" * 256 + ":2181"):
         decoded = decode_hello(encode_hello(hello(client_address=address)))
         assert isinstance(decoded, Hello)

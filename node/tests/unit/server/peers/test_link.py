@@ -112,7 +112,7 @@ def test_garbage_closes_link_without_raising(fixture: Fixture, data: bytes) -> N
     ],
 )
 def test_invalid_fragments_end_the_link(fixture: Fixture, message: Any) -> None:
-    """Covers an unsolicited acknowledgement, garbage, nesting and a forged sender."""
+    """The cases are an unsolicited acknowledgement, garbage, a nested fragment and a forged sender."""
     fixture.link.data_received(frame(message))
     assert fixture.transport.aborted
     assert {call[0] for call in fixture.handler.calls} <= {"on_contact"}
@@ -140,7 +140,7 @@ def test_batch_may_exceed_remaining_queue_space(fixture: Fixture) -> None:
 
 
 def test_full_queue_closes_link_instead_of_dropping_batch(fixture: Fixture) -> None:
-    """A later batch must never arrive without the earlier one."""
+    """Dropping a batch would let a later batch arrive without the earlier one."""
     fixture.transport.unsent = link_limits.BATCH_QUEUE_BYTES_MAX
     fixture.link.send_batch(ForwardedBatch(1, 1, b"g"))
     fixture.transport.unsent = 0

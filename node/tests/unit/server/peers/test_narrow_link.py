@@ -1,4 +1,4 @@
-"""Real links over a simulated bottleneck with an unlimited queue, which never pushes back on the sender."""
+"""Tests of real peer links over a simulated low-bandwidth path whose queue is unbounded."""
 
 from itertools import pairwise
 from typing import Any
@@ -19,7 +19,7 @@ MEGABYTE = bytes(range(250)) * 4_000
 
 
 class Bottleneck:
-    """The path between members 1 and 2. Connections share one queue in each direction."""
+    """The simulated network path between members 1 and 2. All connections share one queue in each direction."""
 
     def __init__(self, mbit: float, round_trip_ms: int = 30) -> None:
         self.loop = SimLoop()
@@ -38,7 +38,7 @@ class Bottleneck:
 
 
 class End:
-    """A link with its transport and its handler."""
+    """One end of a connection: a link with its transport and its handler."""
 
     peer: "End"
 
@@ -110,7 +110,6 @@ def test_large_messages_fill_the_link_without_delaying_heartbeats(make: Any, mbi
 
 
 def test_many_small_messages_do_not_delay_heartbeats() -> None:
-    """Bytes sent on credit count against the window too."""
     path = Bottleneck(2)
     sender, receiver = path.connect()
     messages = [append(number, bytes(700)) for number in range(1_000)]
@@ -122,7 +121,7 @@ def test_many_small_messages_do_not_delay_heartbeats() -> None:
 
 
 def test_two_transfers_share_a_bottleneck_without_building_a_queue() -> None:
-    """A snapshot has its own connection and window, and sees the other connection's queue as latency."""
+    """A snapshot transfer has its own connection and window, so it sees the other connection's queue as latency."""
     path = Bottleneck(5)
     connections = [path.connect(), path.connect()]
     for sender, _ in connections:
@@ -136,7 +135,7 @@ def test_two_transfers_share_a_bottleneck_without_building_a_queue() -> None:
 
 
 def test_throughput_recovers_when_the_route_gets_longer() -> None:
-    """A longer round trip is not permanently mistaken for a queue."""
+    """Flow control must not permanently mistake a longer round trip for queuing delay."""
     path = Bottleneck(20, round_trip_ms=1)
     sender, receiver = path.connect()
     for number in range(15):
@@ -148,7 +147,7 @@ def test_throughput_recovers_when_the_route_gets_longer() -> None:
 
 
 def test_both_ends_keep_contact_when_the_bandwidth_collapses() -> None:
-    """Heartbeats are stuck behind a full window, but fragments and acknowledgements keep arriving."""
+    """Heartbeats are stuck behind queued data, so contact depends on message fragments and their acknowledgements."""
     path = Bottleneck(1_000)
     sender, receiver = path.connect()
     for number in range(12):
@@ -163,7 +162,7 @@ def test_both_ends_keep_contact_when_the_bandwidth_collapses() -> None:
 
 @pytest.mark.parametrize("stalled", [0, 1])
 def test_one_way_stall_ends_contact_on_both_ends(stalled: int) -> None:
-    """An unfinished message does not hide a broken link."""
+    """A partly transferred message must not make a broken link appear alive."""
     path = Bottleneck(5)
     ends = path.connect()
     ends[0].link.send(append(1, MEGABYTE))
@@ -174,7 +173,6 @@ def test_one_way_stall_ends_contact_on_both_ends(stalled: int) -> None:
 
 
 def test_full_queue_drops_appends_but_not_heartbeats() -> None:
-    """The queue is bounded, and heartbeats bypass it."""
     path = Bottleneck(5)
     sender, receiver = path.connect()
     for number in range(20):

@@ -99,7 +99,7 @@ async def test_each_connection_has_its_own_exchange() -> None:
 
 
 async def test_failure_rejects_only_that_client() -> None:
-    """Covers an invalid token, a bug in the mechanism, and a mechanism that is not configured."""
+    """The failures are an invalid token, a bug in the mechanism, and a mechanism that is not configured."""
     responses = await exchange((1, b""), (1, b"wrong"), (2, b""), (2, b"broken"), (3, b"a ticket"))
     assert [response for response in responses if response[1] == "rejected"] == [
         (number, "rejected") for number in (1, 2, 3)
@@ -107,7 +107,7 @@ async def test_failure_rejects_only_that_client() -> None:
 
 
 async def test_closed_connection_loses_its_exchange_and_its_queued_step() -> None:
-    """Reusing the connection ID shows that no state was kept."""
+    """The test reuses the connection ID to show that no state was kept."""
     responses = await run_bursts(
         [(1, "a", b"")], [(1, "a", b"bob"), (1, None, b"")], [(1, "a", b"")]
     )

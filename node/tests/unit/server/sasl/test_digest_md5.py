@@ -96,7 +96,6 @@ def test_users_file_allows_colons_and_reports_invalid_line(tmp_path: Path) -> No
 
 
 def test_oversized_response_is_rejected_before_parsing() -> None:
-    """The error reports the length, not the content."""
     assert parse_fields(b"a=" + b"x" * 4094)
     with pytest.raises(AuthenticationFailed, match=r"^DIGEST-MD5 response of 4097 bytes .* 4096$"):
         parse_fields(b"a=" + b"x" * 4095)

@@ -95,7 +95,7 @@ def recover(directory: DataDirectory, survivor: Survivor = SURVIVOR) -> Outcome:
 
 
 def test_uncommitted_entries_are_kept(directory: DataDirectory) -> None:
-    """The lost members may have committed them."""
+    """Uncommitted entries must be kept, because the lost members may have committed them."""
     outcome = recover(directory)
     assert (outcome.index, outcome.term) == (4, 2)
     found = directory.recover()

@@ -29,7 +29,7 @@ def meta_of(index: int) -> SnapshotMeta:
 
 
 class Fixture:
-    """An installer. This class also acts as its fake driver, apply queue, clients, snapshot store and engine."""
+    """A snapshot installer under test. The fixture also stands in for all of the installer's dependencies."""
 
     def __init__(self) -> None:
         self.core = FakeCore()
@@ -284,7 +284,7 @@ def test_snapshot_ahead_of_applying_index_waits() -> None:
 
 
 def test_cores_fetch_completes_even_if_log_caught_up() -> None:
-    """The core starts no other fetch while one is outstanding."""
+    """The fetch must complete, because the Raft core starts no other fetch while one is outstanding."""
     fixture = Fixture()
     fixture.core.needs_snapshot = False
     fixture.installer.on_mismatch(MAJORITY)

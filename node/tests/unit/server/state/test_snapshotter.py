@@ -22,7 +22,7 @@ DEADLINE_S = 10.0
 
 
 class Fixture:
-    """A snapshotter. This class also acts as its fake engine and snapshot store."""
+    """A snapshotter under test. The fixture also acts as its engine and snapshot store."""
 
     def __init__(self) -> None:
         self.clock = FakeClock()
