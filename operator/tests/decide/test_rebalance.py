@@ -5,11 +5,16 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import (
     NOW,
+    add_member,
+    add_pod,
     change_ensemble,
     change_member,
     change_node,
     change_pod,
     healthy_cluster,
+    make_member,
+    make_node,
+    make_pod,
     want,
 )
 
@@ -132,3 +137,12 @@ def test_no_client_is_disconnected(state: ObservedState) -> None:
 
 def test_paused_rollout_does_not_prevent_rebalancing() -> None:
     assert decide(want(UNEVEN, revision="v2", strategy=Strategy.PAUSED)).target == "x-2"
+
+
+@pytest.mark.parametrize(("ready", "target"), [(True, "x-observer-0"), (False, "x-2")])
+def test_observer_takes_part_only_while_it_serves(*, ready: bool, target: str) -> None:
+    node = make_node(4, clients=90, shed_rounds=())
+    state = add_pod(UNEVEN, make_pod("x-observer-0", node, ready=ready))
+    plan = rebalance_clients(Facts(add_member(state, make_member(4, "x-observer-0", "learner"))))
+    assert plan is not None
+    assert plan.target == target

@@ -62,7 +62,7 @@ class _Load:
 
 def rebalance_clients(facts: Facts) -> Plan | None:
     """Disconnect a few clients from the busiest member, if the connections are uneven."""
-    loads = _loads(facts) if facts.desired.rebalance_clients and _is_stable(facts) else []
+    loads = _loads(facts) if facts.desired.rebalance_clients else []
     if not loads:
         return None
     counts = [load.clients for load in loads]
@@ -103,26 +103,29 @@ def rebalance_clients(facts: Facts) -> Plan | None:
     )
 
 
-def _is_stable(facts: Facts) -> bool:
-    """Return whether all members are healthy, and no scaling or rollout is about to move the clients again."""
-    ensemble, pods = facts.settled, facts.state.pods
-    if ensemble is None or not pods or len(pods) != len(ensemble.members):
-        return False
+def _serving_pods(facts: Facts) -> list[Pod]:
+    """Return the pods of the healthy members, or nothing if a change is about to move the clients again.
+
+    All voters must be healthy. An observer may be down for a long time, and is then left out.
+    """
+    ensemble = facts.settled
+    if ensemble is None or len(ensemble.voters) != facts.desired.replicas:
+        return []
+    healthy = [member for member in ensemble.members if facts.healthy(member)]
+    pods = [pod for member in healthy if (pod := facts.pod_of(member)) is not None]
     outdated = any(pod.revision != target_revision(facts) for pod in pods)
-    return (
-        len(ensemble.voters) == facts.desired.replicas
-        and not (outdated and facts.desired.strategy is Strategy.AUTO)
-        and all(facts.healthy(member) for member in ensemble.members)
-    )
+    rolling = outdated and facts.desired.strategy is Strategy.AUTO
+    return pods if set(ensemble.voters) <= set(healthy) and not rolling else []
 
 
 def _loads(facts: Facts) -> list[_Load]:
-    """Return the load of every member, or nothing if this is not the time to rebalance."""
-    ready_ms = facts.state.now_ms - max(pod.ready_since_ms for pod in facts.state.pods)
+    """Return the load of every serving member, or nothing if this is not the time to rebalance."""
+    pods = _serving_pods(facts)
+    ready_ms = facts.state.now_ms - max((pod.ready_since_ms for pod in pods), default=0)
     if not SETTLE_MS <= ready_ms < WINDOW_MS:
         return []
     loads = []
-    for pod in facts.state.pods:
+    for pod in pods:
         if pod.node is None or pod.node.draining or pod.node.shed_rounds is None:
             return []
         rounds = pod.node.shed_rounds
