@@ -55,6 +55,14 @@ def link_resolves(path: Path, heading: str) -> bool:
     return heading in {re.sub(r"[^\w -]", "", title).replace(" ", "-") for title in titles}
 
 
+def test_security_policy_names_existing_tests() -> None:
+    cited = re.findall(r'\]\((\S+) "(\w+)"\)', (ROOT / "SECURITY.md").read_text("utf-8"))
+    assert cited
+    assert [
+        name for path, name in cited if f" {name}(" not in (ROOT / path).read_text("utf-8")
+    ] == []
+
+
 def test_paths_in_backticks_exist() -> None:
     known = path_suffixes()
     absent = {

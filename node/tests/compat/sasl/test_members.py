@@ -91,7 +91,12 @@ async def test_peer_without_ticket_is_rejected(kdc: Kdc, purpose: Purpose) -> No
 
 @pytest.mark.parametrize(
     ("name", "word", "cause"),
-    [("hbase/b", OURS, "ticket"), ("", OURS, "ticket"), ("keeper/b", THEIRS, "secret")],
+    [
+        ("hbase/b", OURS, "ticket"),
+        ("keeper", OURS, "ticket"),
+        ("", OURS, "ticket"),
+        ("keeper/b", THEIRS, "secret"),
+    ],
 )
 @on_uvloop
 async def test_ticket_and_secret_are_required_in_both_directions(

@@ -58,6 +58,11 @@ def test_correct_password_authenticates_user_and_server(user: str) -> None:
     assert result.token.startswith(b"rspauth=")
 
 
+def test_requested_authorization_id_is_ignored() -> None:
+    server = exchange()
+    assert server.step(client_response(server, "chris", "secret", authzid="super")).name == "chris"
+
+
 @pytest.mark.parametrize(
     ("user", "password", "changed"),
     [

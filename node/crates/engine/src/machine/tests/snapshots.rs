@@ -251,3 +251,18 @@ fn new_snapshot_can_start_after_an_abort() {
     let bytes = snapshot(&mut world.machine, 64).concat();
     assert!(restore(&bytes, 64).is_ok());
 }
+
+/// Recursion over 3,000 levels would overflow the thread's stack.
+#[test]
+fn snapshot_of_a_deep_tree_needs_no_deep_stack() {
+    let check = || {
+        let mut world = World::new();
+        for depth in 1..=3_000 {
+            assert_eq!(world.create(&"/d".repeat(depth)), ErrorCode::OK);
+        }
+        let bytes = snapshot(&mut world.machine, 4096).concat();
+        world.machine = restore(&bytes, 4096).unwrap();
+        assert!(world.stat(&"/d".repeat(3_000)).is_some());
+    };
+    std::thread::Builder::new().stack_size(128 << 10).spawn(check).unwrap().join().unwrap();
+}
