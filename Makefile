@@ -391,6 +391,16 @@ e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (one hour)
 	$(BIN)/python -P -m e2e check
 	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 test_*.py
 
+##@ Documentation
+
+.PHONY: docs
+docs: $(VENV_READY) ## Build the documentation site in build/docs/site, and check its links
+	$(BIN)/python -P tools/build_docs.py
+
+.PHONY: docs-serve
+docs-serve: docs ## Build the site and serve it on 127.0.0.1:8000
+	$(BIN)/python -m http.server --bind 127.0.0.1 --directory build/docs/site 8000
+
 ##@ Maintenance
 
 .PHONY: crds

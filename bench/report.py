@@ -14,12 +14,12 @@ from typing import Any
 
 import catch_up
 from catch_up import CatchUpResult
+from chart import draw
 from idle import IdleResult
 from load import Sample
 from million import MillionResult
 from plan import Cell, Plan
 from servers import REPOSITORY
-from summary import write_summary
 from targets import Verdict, evaluate, evaluate_catch_up, evaluate_ensembles
 from throughput import CellResult
 
@@ -86,7 +86,7 @@ def write(report: Report, directory: Path) -> None:
     path.write_text(json.dumps(asdict(report), indent=1) + "\n")
     if directory.resolve() == DEFAULT_OUTPUT and report.parts.keys() == FIELDS.keys():
         PAGE.write_text(markdown)
-        write_summary(report)
+        draw(report.cells, report.ensembles)
 
 
 def merge(new: Report, old: Report) -> Report:

@@ -21,4 +21,4 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           programs: actionlint
-      - run: make --keep-going PROFILE=dev verify pre-commit lint-workflows
+      - run: make --keep-going PROFILE=dev verify pre-commit docs lint-workflows
