@@ -68,7 +68,7 @@ def test_cluster_without_a_task_is_unhealthy(clock: Clock) -> None:
     progress.clusters_listed({KEY})
     assert progress.unhealthy_reason() == ""
     clock.now += WITHOUT_TASK_S / 2 + 1
-    assert "ns/c has had no task" in progress.unhealthy_reason()
+    assert "ns/c has had no reconcile worker" in progress.unhealthy_reason()
     progress.task_started(KEY)
     assert progress.unhealthy_reason() == ""
     progress.task_ended(KEY)

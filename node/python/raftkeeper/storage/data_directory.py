@@ -134,7 +134,8 @@ class DataDirectory:
         """
         if self.identity is not None and not self.identity.may_become(identity):
             raise ValueError(
-                f"{self.path} already belongs to member {self.identity.member_id} of ensemble {self.identity.cluster_id.hex()}"
+                f"{self.path} already belongs to member {self.identity.member_id} of cluster "
+                f"{self.identity.cluster_id.hex()}"
             )
         with translate_os_errors(self.path, "creating the data directory"):
             write_identity(self._files, self.path / IDENTITY, identity)

@@ -167,7 +167,8 @@ class HardStateFile:
         mark = decode_mark(files.read(fd, SECTOR_BYTES, MARK_OFFSET))
         if mark is None:
             _log.warning(
-                "%s: the log mark is unreadable, so log truncation cannot be detected", path
+                "%s: the recorded end of the log is unreadable, so log truncation cannot be detected",
+                path,
             )
         return cls(fd, state, mark or LogMark())
 

@@ -138,7 +138,7 @@ def test_no_error_leaks_pydantic_wording(tmp_path: Path) -> None:
 
 def test_error_does_not_echo_secret(tmp_path: Path) -> None:
     (problem,) = problems_of(tmp_path, "[auth]\nsuper_digest = 'bob:hunter2'\n")
-    assert problem.startswith("node.toml:2: auth.super_digest: must look like user:base64")
+    assert problem.startswith("node.toml:2: auth.super_digest: must have the form user:base64")
     assert "hunter2" not in problem
 
 
@@ -286,7 +286,7 @@ def test_loopback_peer_host_is_not_advertised_to_clients() -> None:
 
 @pytest.mark.parametrize("setting", ["client-address", "peer-address"])
 def test_malformed_address_is_rejected(setting: str) -> None:
-    with pytest.raises(ConfigError, match="must look like host:2"):
+    with pytest.raises(ConfigError, match="must have the form host:port"):
         load_config(None, {}, {f"--{setting}": "b;2181"})
 
 

@@ -75,7 +75,9 @@ async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -
     found += [claim for claim in claims if is_member_claim(claim)]
     known = {*action.pods, *action.volumes}
     if new := [name_of(item) for item in found if uid_of(item) not in known]:
-        raise PreconditionFailed(f"{', '.join(sorted(new))} appeared since the observation")
+        raise PreconditionFailed(
+            f"{', '.join(sorted(new))} appeared after the cluster was last read"
+        )
 
 
 async def _check_majority_is_lost(context: ActionContext) -> None:

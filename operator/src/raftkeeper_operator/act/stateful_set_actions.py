@@ -180,7 +180,7 @@ async def _change(
 ) -> None:
     body = await context.clients.kube.get(STATEFUL_SETS, context.namespace, stateful_set)
     if body is None or version_of(body) != resource_version:
-        raise PreconditionFailed(f"StatefulSet {stateful_set} has changed since the decision")
+        raise PreconditionFailed(f"StatefulSet {stateful_set} was modified concurrently")
     change(body)
     await context.clients.kube.replace(body)
 
@@ -216,7 +216,7 @@ async def _record(
     cluster, kube = context.observation.cluster, context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:
-        raise PreconditionFailed("the revisions ConfigMap has changed since the decision")
+        raise PreconditionFailed("the revisions ConfigMap was modified concurrently")
     data = dict(get_field(body or {}, "data") or {})
     before = dict(data)
     change(data)

@@ -86,7 +86,7 @@ class Progress:
                     return f"the reconcile of {namespace}/{name} has been running for {now - since:.0f}s"
             for (namespace, name), since in self._without_task.items():
                 if now - since > WITHOUT_TASK_S:
-                    return f"{namespace}/{name} has had no task for {now - since:.0f}s"
+                    return f"{namespace}/{name} has had no reconcile worker for {now - since:.0f}s"
             return ""
 
 

@@ -61,7 +61,7 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
                 ensemble.cluster_id, bootstrap.resource_version, _recovery_fence(facts, ensemble)
             ),
             "Bootstrapped",
-            f"ensemble {ensemble.cluster_id} is running; closing the bootstrap, so that pods "
+            f"ensemble {ensemble.cluster_id} is running; disabling bootstrap, so that pods "
             "with empty disks wait to be added",
         )
     return None

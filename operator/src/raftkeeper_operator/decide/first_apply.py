@@ -135,7 +135,7 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
         return act(
             CloseBootstrap("", bootstrap.resource_version),
             "RestartingBootstrap",
-            f"closing the bootstrap until volume {kept[0].name} has been inspected",
+            f"disabling bootstrap until volume {kept[0].name} has been inspected",
         )
     if not others:
         return None

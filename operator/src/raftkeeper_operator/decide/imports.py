@@ -94,7 +94,7 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
         is_due = facts.state.now_ms - job.finished_ms >= RETRY_MS
         if job.succeeded and not is_due:
             continue  # the leader was read before the Job ended
-        why = f"Job {job.name} failed: {job.problem or 'it left no result'}"
+        why = f"Job {job.name} failed: {job.problem or 'it reported no result'}"
         if not is_due:
             return wait(FAILED, f"{why}; retrying shortly", target=job.name)
         # A failed copy may mean that the inspections are out of date. It goes last, so that a crash keeps the evidence.

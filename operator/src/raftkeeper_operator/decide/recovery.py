@@ -150,7 +150,7 @@ def _handle_request(facts: Facts) -> Plan | None:
         survivor = force.survivor or next(iter(moved))
         return _start(facts, force.epoch, survivor, moved[survivor].cluster_id, bootstrap)
     if not majority_is_lost(facts):
-        return _reject("a majority of the voters can still come back without data loss")
+        return _reject("a majority of the voters can still recover without data loss")
     survivor = force.survivor or propose_survivor(facts)
     if not survivor:
         return _reject(
@@ -205,7 +205,7 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
             role = (
                 "to start the new ensemble from its data"
                 if pod.name == order.pod
-                else "to set its old data aside"
+                else "to archive its old data"
             )
             return act(
                 DeletePod(pod.name, pod.uid),
@@ -289,7 +289,7 @@ def _fence_stale_members(facts: Facts) -> Plan | None:
             return act(
                 DeletePod(pod.name, pod.uid),
                 "Recovering",
-                f"restarting {pod.name} to set its data aside: it belongs to ensemble "
+                f"restarting {pod.name} to archive its data: it belongs to ensemble "
                 f"{node.cluster_id}, which was replaced by recovery {order.epoch}",
                 pod.name,
             )

@@ -74,7 +74,7 @@ def remove_members_with_lost_disks(facts: Facts) -> Plan | None:
             blocked = blocked or wait(
                 "VolumeUnavailable",
                 f"member {old.id} of {slot.pod} will be removed in {left_ms // 1000}s: {problem}",
-                f"{slot.pod} may still come back",
+                f"{slot.pod} may still recover",
                 target=slot.pod,
                 recheck_ms=left_ms,
             )

@@ -115,7 +115,7 @@ async def find_restore(
     if body is None:
         return None, f"{where} does not exist in namespace {cluster.namespace}"
     if get_field(body, "status", "phase") != "Succeeded":
-        return None, f"{where} has not succeeded (yet)"
+        return None, f"{where} has not completed successfully"
     destination = BackupSpec.model_validate(body["spec"]).destination
     file = str(get_field(body, "status", "file") or "")
     return BackupSource(**dict(destination), file=file), ""

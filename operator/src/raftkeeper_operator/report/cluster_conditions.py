@@ -312,7 +312,7 @@ def _disruption(facts: Facts) -> Verdict:
     blockers = disruption_blockers(facts, ensemble, ensemble.voters[0])
     if others := [blocker for blocker in blockers if blocker != LEADER_IS_NEW]:
         return no(kind, R.CHANGE_IN_PROGRESS, others[0])
-    return yes(kind, R.ALL_VOTERS_HEALTHY, "all voters are healthy, so one may be taken down")
+    return yes(kind, R.ALL_VOTERS_HEALTHY, "all voters are healthy, so one can be disrupted")
 
 
 def _zones(facts: Facts) -> Verdict:

@@ -122,5 +122,5 @@ def nearly_full(facts: Facts) -> list[str]:
             free = pod.node.log_free_bytes if volume.is_log else pod.node.free_bytes
             if free >= 0 and free * 100 < volume.capacity_bytes * NEARLY_FULL_PERCENT:
                 where = "its log" if volume.is_log else "its data"
-                found.append(f"{pod.name} has {free >> 20} MiB left for {where}")
+                found.append(f"{pod.name} has {free >> 20} MiB free for {where}")
     return found

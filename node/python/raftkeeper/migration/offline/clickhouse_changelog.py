@@ -183,7 +183,9 @@ def _parse_record(data: bytes, pos: int) -> tuple[LogRecord, int]:
 def _parse_request(record: LogRecord) -> LogRequest:
     data = record.content
     if data.startswith(BATCH_MARK):
-        raise ValueError("it contains several requests, which no ClickHouse release writes")
+        raise ValueError(
+            "the entry contains several requests, but only one request per entry is supported"
+        )
     request, end = parse_logged_request(data)
     stamps = data[end : end + _STAMPS.size]
     time_ms, zxid = _STAMPS.unpack(stamps.ljust(_STAMPS.size, b"\0"))

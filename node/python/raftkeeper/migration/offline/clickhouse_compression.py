@@ -42,9 +42,7 @@ def uncompress(path: Path, progress: Progress = ignore_progress) -> Iterator[byt
     with path.open("rb") as file:
         start = file.read(len(ZSTD_MAGIC))
     if start == CHUNKED_MAGIC:
-        raise CorruptFile(
-            path, 0, "chunked snapshots are not supported; no ClickHouse release writes them"
-        )
+        raise CorruptFile(path, 0, "the chunked snapshot format is not supported")
     if start == ZSTD_MAGIC:
         return _uncompress_zstd(path, progress)
     return _uncompress_blocks(path, progress)

@@ -273,7 +273,9 @@ def _translate_engine_errors() -> Iterator[None]:
     except EngineError as error:
         raise CorruptData(str(error)) from error
     except OverflowError as error:
-        raise ConversionError(f"a number is larger than ZooKeeper allows: {error}") from error
+        raise ConversionError(
+            f"a value in the source data is out of range for ZooKeeper: {error}"
+        ) from error
 
 
 def find_clickhouse_files(*directories: Path) -> ServerFiles | None:

@@ -15,7 +15,7 @@ LISTED_SESSIONS_MAX = 1000
 
 TITLES = {
     "znodes": "znodes",
-    "system_znodes_added": "of them added by RaftKeeper in /zookeeper",
+    "system_znodes_added": "system znodes added under /zookeeper",
     "znodes_with_acl": "with a custom ACL",
     "containers": "containers",
     "ttl_znodes": "with a TTL",

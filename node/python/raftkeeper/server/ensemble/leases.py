@@ -77,7 +77,7 @@ class Leases:
             self._engine.extend_sessions(now_us)
         lapsed = self._peering.may_serve and self._engine.read_only
         if lapsed and not self._lapsed:
-            reason = self._health.behind or "no grant from a leader"
+            reason = self._health.behind or "the leader has not renewed the lease"
             log.warning("lease.expired", reason=reason, effect="clients are disconnected")
         elif self._lapsed and not self._engine.read_only:
             log.info("lease.renewed", effect="clients are accepted again")

@@ -275,7 +275,7 @@ async def accept_handshake(connection: PeerConnection, credentials: Credentials)
         if not transcript.is_proven(await _receive(connection), Role.DIALER):
             rejection = Rejection(
                 RejectionCause.SECRET,
-                f"the dialing node does not know the ensemble's secret: {SAME_FILE_HINT}",
+                f"the connecting node has the wrong peer secret: {SAME_FILE_HINT}",
             )
     return AcceptedPeer(connection, hello, rejection, transcript, is_challenged)
 
@@ -315,7 +315,7 @@ async def dial_handshake(
     is_proven = is_challenged and transcript.is_proven(await _receive(connection), Role.ACCEPTOR)
     if credentials.secret_file is not None and not is_proven:
         return Rejection(
-            RejectionCause.SECRET, f"the peer does not know the ensemble's secret: {SAME_FILE_HINT}"
+            RejectionCause.SECRET, f"the peer has the wrong peer secret: {SAME_FILE_HINT}"
         ), True
     return response, False
 

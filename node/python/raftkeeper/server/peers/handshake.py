@@ -217,13 +217,13 @@ def check_dialer(
     if hello.cluster_id != local.cluster_id:
         return Rejection(
             RejectionCause.CLUSTER,
-            f"the dialed node is a member of cluster {local.cluster_id.hex()}, not of "
+            f"the remote node is a member of cluster {local.cluster_id.hex()}, not of "
             f"{hello.cluster_id.hex()}; check the peer addresses",
         )
     if hello.to_member != local.member_id:
         return Rejection(
             RejectionCause.MEMBER,
-            f"the dialed node is member {local.member_id}, not {hello.to_member}; correct the "
+            f"the remote node is member {local.member_id}, not {hello.to_member}; correct the "
             f"address in the membership or, if member {local.member_id} was removed, restart it "
             "with an empty data directory",
         )
@@ -235,12 +235,13 @@ def check_dialer(
         )
     if hello.member_id in {NO_MEMBER, local.member_id}:
         return Rejection(
-            RejectionCause.MEMBER, f"the dialing node has the invalid member ID {hello.member_id}"
+            RejectionCause.MEMBER,
+            f"the connecting node has the invalid member ID {hello.member_id}",
         )
     if expected_incarnation and hello.incarnation != expected_incarnation:
         return Rejection(
             RejectionCause.INCARNATION,
-            f"dialing member {hello.member_id} has a different data directory than the "
+            f"connecting member {hello.member_id} has a different data directory than the "
             "membership records; remove the member and add it again with an empty data "
             "directory",
         )

@@ -210,7 +210,7 @@ class LinkTable:
         if is_crossed(self._local.member_id, hello, link_state):
             return Rejection(
                 RejectionCause.CROSSED,
-                "both members dialed simultaneously; using the other connection",
+                "both members connected at the same time; using the other connection",
             )
         return None
 

@@ -402,7 +402,7 @@ class PeerTransport:
         self._on_adopted = None
         log.info("peer.adopted", cluster=hello.cluster_id.hex(), member=hello.to_member)
         on_adopted(hello.cluster_id, hello.to_member)
-        return Rejection(RejectionCause.ADOPTED, "this node is joining the ensemble; dial again")
+        return Rejection(RejectionCause.ADOPTED, "this node is joining the ensemble; try again")
 
     # ---- outgoing connections ----
 

@@ -118,7 +118,7 @@ def read_users(file: Path) -> dict[str, str]:
         if not line.strip():
             continue
         if not user or not colon or not password:
-            raise ValueError(f"{file}, line {number}: must look like user:password")
+            raise ValueError(f"{file}, line {number}: expected user:password")
         users[user] = password
     return users
 

@@ -154,7 +154,7 @@ class Client(Section):
     def check_address(cls, value: str) -> str:
         """Validate the address, which is stored in the membership and advertised to clients."""
         if value and not is_address(value):
-            raise ValueError("must look like host:2181")
+            raise ValueError("must have the form host:port, such as node-a:2181")
         return value
 
     @model_validator(mode="after")
@@ -352,7 +352,7 @@ class Auth(Section):
         bits = SHA1_BITS if algorithm == "SHA1" else int(algorithm[-3:])
         if not user or len(hashed) * 8 != bits:
             raise ValueError(
-                f"must look like user:base64({algorithm}(user:password)), {bits // 8} bytes in base64"
+                f"must have the form user:base64({algorithm}(user:password)), {bits // 8} bytes in base64"
             )
         return value
 

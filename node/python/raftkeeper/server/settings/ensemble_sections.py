@@ -142,7 +142,7 @@ def _member_id(item: str) -> int:
     """Return the ID in an entry such as `1=host:2888`, or raise ValueError if it is malformed."""
     number, equals, address = item.partition("=")
     if not (number.isdecimal() and equals and is_address(address)):
-        raise ValueError(f"{item!r} must look like 1=host:2888")
+        raise ValueError(f"{item!r} must have the form ID=host:port, such as 1=node-a:2888")
     if not 1 <= int(number) <= 255:
         raise ValueError(f"{item!r}: member ID must be between 1 and 255")
     return int(number)
@@ -227,7 +227,7 @@ class Peer(Section):
     def check_address(cls, value: str) -> str:
         """Validate the address, which is stored in the replicated membership."""
         if value and not is_address(value):
-            raise ValueError("must look like host:2888")
+            raise ValueError("must have the form host:port, such as node-a:2888")
         return value
 
     @model_validator(mode="after")

@@ -26,7 +26,7 @@ def parse_recovery(text: str) -> RecoverySetting | None:
     epoch, _, survivor = text.partition("@")
     host, colon, port = survivor.rpartition(":")
     if not (epoch.isascii() and epoch.isdigit() and host and colon and port.isdigit()):
-        raise ValueError(f"{text!r} must look like 1@host:2888")
+        raise ValueError(f"{text!r} must have the form EPOCH@host:port, such as 1@node-a:2888")
     if not 1 <= int(epoch) <= EPOCH_MAX or not 1 <= int(port) <= 65535:
         raise ValueError(
             f"{text!r}: the epoch must be between 1 and {EPOCH_MAX}, and the port between 1 and 65535"

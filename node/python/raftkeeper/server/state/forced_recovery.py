@@ -97,7 +97,7 @@ def is_due(identity: Identity | None, epoch: int) -> bool:
     if identity.recovery_epoch > epoch:
         raise RecoveryRejected(
             f"the data directory is already at recovery epoch {identity.recovery_epoch}, which "
-            f"is later than epoch {epoch}: use a greater one"
+            f"is later than epoch {epoch}: use a higher epoch"
         )
     return identity.recovery_epoch < epoch
 

@@ -155,7 +155,9 @@ class SnapshotInstaller:
         Return the index and term at which the log restarts.
         """
         if self._step is not Step.INSTALLING or self._snapshot is None:
-            raise RuntimeError("the core installed a snapshot that was not fetched")
+            raise RuntimeError(
+                "the Raft core asked to install a snapshot, but none has been downloaded"
+            )
         self._suspend("this member is too far behind the leader's log and is installing a snapshot")
         self._applier.clear()
         self._restore(self._snapshot)

@@ -70,7 +70,7 @@ class StorageHealth:
         """Why this member should not lead, or '' if it may. A disk that is only as slow as its peers' is no reason."""
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
-            return "a write to its disk is hanging"
+            return "a disk write is stalled"
         # If every write takes seconds, each member is behind at times. Leave such disks to
         # `DiskLatency`.
         return self.behind if patience < self._stall_samples else ""
