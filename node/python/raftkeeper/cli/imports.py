@@ -105,10 +105,8 @@ def ensemble(
     """Import a live ensemble into a new one.
 
     Unlike `migrate`, this command is safe to restart at any time, because its progress is recorded
-    in the target. A
-    later run resumes an incomplete import, and does nothing after a complete one.
-    Clients may
-    use the target once the import is complete.
+    in the target. A later run resumes an incomplete import, and does nothing after a complete one.
+    Clients may use the target once the import is complete.
 
     --auth, --ca, --certificate and --key apply to the source. Exits with 4 if the cutover could not
     be verified.

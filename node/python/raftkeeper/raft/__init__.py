@@ -3,35 +3,32 @@
 `examples/raft_in_memory.py` runs three cores in a few lines. The main modules, from the bottom up:
 
     state       state shared by all roles: term, vote, log, membership and outgoing messages
-    follower, candidate, leader (with replication, reads and transfer): the state and behavior of
-    each role
+    follower    the follower role
+    candidate   the candidate role
+    leader      the leader role, together with `replication`, `reads` and `transfer`
     elections   term and role transitions, and the voting rules
     core        `RaftCore`: the driver's API, which produces a `Ready`
 
 To drive a core:
 
 1.  Load the hard state, the newest snapshot and the log into an `InitialState`, and construct
-   `RaftCore`.
+    `RaftCore`.
 2.  On the bootstrap members of a new ensemble only, call `bootstrap` with the initial membership.
 3.  Call `tick` at a fixed interval. The driver supplies all randomness: a new `RaftConfig.nonce`
-   for each start, and
-    `set_election_timeout` (up to `longest_timeout_ticks`) at startup and on each
-    `Ready.reset_election_timeout`.
+    for each start, and `set_election_timeout` (up to `longest_timeout_ticks`) at startup and on
+    each `Ready.reset_election_timeout`.
 4.  Pass peer messages to `step`, and report broken connections to `leader_unreachable`.
 5.  Call `propose` with each batch while `may_propose` is true.
 6.  While `may_have_ready` is true, call `ready` and process the result in the order that `Ready`
-   documents, including
-    the calls to `persisted` and `applied`.
+    documents, including the calls to `persisted` and `applied`.
 7.  Call `read_index` for a linearizable read. A later Ready reports the grant or the failure.
 8.  Once a snapshot is durable, purge the log, preferably not past `first_needed_index`, and call
-   `compact`.
+    `compact`.
 9.  Call `change` and `transfer` on an administrator's request. On the leader, call
-   `mark_ineligible` for followers
-    that should not receive leadership.
+    `mark_ineligible` for followers that should not receive leadership.
 
 This package must not import clocks, randomness, asyncio, sockets, logging or the engine, so that
-the simulator can run
-it unmodified.
+the simulator can run it unmodified.
 """
 
 from raftkeeper.raft.checks import check_core

@@ -3,30 +3,24 @@
 Pre-vote
 --------
 A partitioned member times out repeatedly. If each timeout started a new term, the member would
-rejoin many terms ahead
-and force the healthy leader to step down, blocking writes until the next election ends.
+rejoin many terms ahead and force the healthy leader to step down, blocking writes until the next
+election ends.
 
 Ignoring vote requests while a leader is active, which `Elections` also does, is not enough. The
-rejoining member
-rejects the leader's messages as stale, and the newer term in its reply still deposes the leader.
-Nor can the member
-return to the older term: it has voted in the newer ones, and a member that forgets a vote can vote
-twice.
+rejoining member rejects the leader's messages as stale, and the newer term in its reply still
+deposes the leader. Nor can the member return to the older term: it has voted in the newer ones, and
+a member that forgets a vote can vote twice.
 
 So a member starts a new term only when it can win. It first asks whether the others *would* vote
-for it. A pre-vote
-changes no terms and is not binding, and members with an active leader reject it.
+for it. A pre-vote changes no terms and is not binding, and members with an active leader reject it.
 
-    FOLLOWER ──timeout──► PRE_CANDIDATE ──majority of pre-votes──► CANDIDATE ──majority of votes──►
-    LEADER
-     term 7                   term 7                                term 8
-     term 8
+    FOLLOWER ──timeout──► PRE_CANDIDATE ──majority of pre-votes──► CANDIDATE ──majority of votes──► LEADER
+     term 7                   term 7                                term 8                           term 8
 
 A leadership transfer skips the pre-vote, because the other members still have an active leader.
 
 See the Raft thesis, section 9.6, and `tests/scenarios/scenarios/pre_vote_partition.txt`.
-elections.py acts on the
-result.
+elections.py acts on the result.
 """
 
 from raftkeeper.raft.messages import MemberId, PreVoteRequest, Role, VoteRequest

@@ -1,12 +1,10 @@
 """Numbered invariants of a whole core.
 
 `check_core` is too slow to run on every message in production, where the core checks only what it
-is about to rely on.
-Core-level simulations and the tests call it after every step.
+is about to rely on. Core-level simulations and the tests call it after every step.
 
 The numbers are stable identifiers and imply no order. Invariants 12 to 15 concern only the log and
-are in
-`RaftLog.check`. The next free number is 29.
+are in `RaftLog.check`. The next free number is 29.
 """
 
 from raftkeeper.raft.core import RaftCore

@@ -223,8 +223,8 @@ class RaftCore(Elections):
             awaited_by: Followers whose clients are waiting for this batch. They are notified as
                 soon as it commits.
             in_stream: True if another proposal follows shortly. Commit notices for the other
-                followers are then
-                piggybacked on the next append, until `release_notices` is called.
+                followers are then piggybacked on the next append, until `release_notices` is
+                called.
 
         Returns:
             The index of the new entry. It is not committed yet, and may be lost if leadership

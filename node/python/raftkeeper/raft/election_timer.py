@@ -1,12 +1,10 @@
 """Election timing and leader preference. The driver supplies the ticks and the randomized timeouts.
 
 Priority never decides a vote. A lower-priority member only waits slightly longer before its first
-campaign, so the
-ensemble still elects a leader when the preferred members are down.
+campaign, so the ensemble still elects a leader when the preferred members are down.
 
 The configured timeout is a minimum. When timeouts end several terms in quick succession, it is too
-short for this
-network or CPU, and `Backoff` multiplies it until a leader is stable. See ADR 14.
+short for this network or CPU, and `Backoff` multiplies it until a leader is stable. See ADR 14.
 """
 
 from collections.abc import Iterable

@@ -1,13 +1,11 @@
 """Term and role transitions, and the voting rules.
 
-    FOLLOWER ──timeout──► PRE_CANDIDATE ──wins the pre-vote──► CANDIDATE ──wins the election──►
-    LEADER
+    FOLLOWER ──timeout──► PRE_CANDIDATE ──wins the pre-vote──► CANDIDATE ──wins the election──► LEADER
         ▲                       │                                  │                              │
         └── discovers a leader or a newer term, or loses the election or its quorum ──────────────┘
 
 There are three voting rules. The first two ensure that a term has at most one leader, and that this
-leader has every
-committed entry. The third prevents disruption of a healthy leader.
+leader has every committed entry. The third prevents disruption of a healthy leader.
 
 1.  A member votes once per term, and sends its vote only once it is durable.
 2.  It votes only for a candidate whose log is at least as up to date as its own.
@@ -16,36 +14,33 @@ committed entry. The third prevents disruption of a healthy leader.
 candidate.py explains the pre-vote.
 
 A vote can take longer than the election timeout to reach a slow disk or to cross a slow link. A new
-term would only
-restart that work. So a member that is persisting its vote neither times out nor responds to
-pre-votes, and a candidate
-that has timed out still counts late votes until its next pre-vote succeeds.
+term would only restart that work. So a member that is persisting its vote neither times out nor
+responds to pre-votes, and a candidate that has timed out still counts late votes until its next
+pre-vote succeeds.
 
 Voting with a truncated log
 ---------------------------
 Raft assumes that durable data stays durable. Bit rot, or restoring an old copy of a directory,
-breaks that assumption.
-Suppose that entry 9 is committed on members 1 and 2, and member 2 then loses it:
+breaks that assumption. Suppose that entry 9 is committed on members 1 and 2, and member 2 then
+loses it:
 
     member 1 (leader)   1 … 8 9         committed: 9
     member 2            1 … 8           had acknowledged 9
     member 3            1 … 8           never received 9
 
 If member 2 voted by its remaining log, it could elect member 3, and entry 9 would be lost. If it
-did not vote at all,
-no leader could be elected while member 1 is down. The same would be true if two members each lost a
-few entries, even
-though one of them might still have everything that was committed.
+did not vote at all, no leader could be elected while member 1 is down. The same would be true if
+two members each lost a few entries, even though one of them might still have everything that was
+committed.
 
 So member 2 votes as if it had lost nothing. Storage records where its log used to end
 (`lost_tail`), and the member:
 
 1.  Votes only for a log that reaches that position (`_is_up_to_date`): for member 1, but not for
-   member 3.
+    member 3.
 2.  Does not campaign until its own log reaches that position again (`may_campaign`).
 3.  Leaves the term in which it acknowledged the lost entries (`RaftState`). That term's leader
-   would never resend
-    them, whereas a new leader probes every follower.
+    would never resend them, whereas a new leader probes every follower.
 
 See "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018) and
 `tests/scenarios/scenarios/truncated_log.txt`. `storage/hard_state.py` explains how truncation is

@@ -1,8 +1,7 @@
 """The follower role: appends and commits the leader's entries, resolves conflicts and forwards reads.
 
 Append replies are queued in `messages_after_persist`, so they are sent only once the entries they
-acknowledge are
-durable. A committed entry is never removed.
+acknowledge are durable. A committed entry is never removed.
 """
 
 from raftkeeper.raft.election_timer import ElectionTimer

@@ -3,14 +3,11 @@
 A `Leader` exists for one term only, so no state leaks into the next.
 
 An entry on a majority is not necessarily committed (Raft, section 5.4.2 and figure 8). If it is
-from an earlier term, a
-member whose last entry has a later term can still win an election and overwrite it. That cannot
-happen to an entry from
-the leader's *own* term, because the majority that has it votes against any member that lacks it. So
-a leader counts
-replicas only for entries from its own term, and committing one commits everything before it. This
-is why each term
-starts with an empty entry.
+from an earlier term, a member whose last entry has a later term can still win an election and
+overwrite it. That cannot happen to an entry from the leader's *own* term, because the majority that
+has it votes against any member that lacks it. So a leader counts replicas only for entries from its
+own term, and committing one commits everything before it. This is why each term starts with an
+empty entry.
 
     leader in term 4:   index  1  2  3  4          entry 3 is on a majority, but is committed
                         term   1  2  2  4          only once entry 4 is too

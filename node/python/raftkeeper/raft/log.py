@@ -1,12 +1,10 @@
 """The core's in-memory view of the log: the terms of all entries and the payloads of recent ones.
 
 Terms are stored as (first index, term) runs, so millions of entries take a few numbers. A payload
-is cached until its
-entry is durable and has been passed to the driver as committed. After that, up to `cache_bytes_max`
-is retained for
-followers that lag slightly, and the driver reads older entries from disk. Eviction does not wait
-for entries to be
-applied, because nothing is applied while a snapshot loads.
+is cached until its entry is durable and has been passed to the driver as committed. After that, up
+to `cache_bytes_max` is retained for followers that lag slightly, and the driver reads older entries
+from disk. Eviction does not wait for entries to be applied, because nothing is applied while a
+snapshot loads.
 
     compacted │ on disk only          │ cached (in memory too)         │
               first_index             first_cached                     last_index

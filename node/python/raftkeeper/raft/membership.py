@@ -1,9 +1,8 @@
 """Ensemble membership: the value, its encoding in a CONFIG entry, and its history in the log.
 
 A membership takes effect as soon as its entry is appended, committed or not, and is reverted if
-that entry is
-truncated. The history is therefore kept by index. membership_change.py decides which changes are
-allowed.
+that entry is truncated. The history is therefore kept by index. membership_change.py decides which
+changes are allowed.
 """
 
 import json

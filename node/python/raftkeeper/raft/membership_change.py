@@ -3,27 +3,26 @@
 Joint consensus
 ---------------
 Members learn of a new membership at different times. If member 4 replaced member 3 in a single
-step, some members
-would briefly count the old voters and others the new ones, and one term could have two leaders:
+step, some members would briefly count the old voters and others the new ones, and one term could
+have two leaders:
 
     voters 1 2 3      members 2 and 3 are a majority, and elect member 2
     voters 1 2 4      members 1 and 4 are a majority, and elect member 1
 
 Changing one voter at a time is safe, because the old and new majorities always overlap, but it
-reduces availability.
-Adding first leaves four voters, and members 3 and 4 are often in the same zone, so losing that zone
-loses the quorum.
-Removing first leaves two voters, neither of which may fail.
+reduces availability. Adding first leaves four voters, and members 3 and 4 are often in the same
+zone, so losing that zone loses the quorum. Removing first leaves two voters, neither of which may
+fail.
 
 So a change of voters goes through a *joint* membership, in which every election and commit needs a
-majority of both
-the old and the new voters. The leader leaves the joint membership as soon as it is committed.
+majority of both the old and the new voters. The leader leaves the joint membership as soon as it is
+committed.
 
     1 2 3  ──►  1 2 3 and 1 2 4  ──►  1 2 4
 
 A change that does not affect the voters takes one step. Only one change runs at a time. Each
-request names the
-membership that it is based on, so a duplicate is rejected instead of being applied twice.
+request names the membership that it is based on, so a duplicate is rejected instead of being
+applied twice.
 
 See the Raft thesis, section 4.3, and `tests/scenarios/scenarios/replace.txt`.
 """

@@ -10,18 +10,13 @@
 Catching up
 -----------
 A learner may be promoted only when it keeps up with the leader, or commits would wait for it.
-Requiring every entry
-does not work, because under load there is always one more. A fixed entry count does not work
-either, because a thousand
-entries may take a millisecond or a minute.
+Requiring every entry does not work, because under load there is always one more. A fixed entry
+count does not work either, because a thousand entries may take a millisecond or a minute.
 
 So the leader measures time, in *catch-up rounds*. A round ends when the learner reaches the index
-at which the leader's
-log ended when the round began. Each round replicates only what was written during the previous one,
-so rounds shrink if
-the learner is faster than the clients. The learner has caught up after three consecutive rounds
-that each take at most
-an election timeout (10 ticks here):
+at which the leader's log ended when the round began. Each round replicates only what was written
+during the previous one, so rounds shrink if the learner is faster than the clients. The learner has
+caught up after three consecutive rounds that each take at most an election timeout (10 ticks here):
 
     target       90,000    90,400    90,410    90,415
     ticks            40         2         1         1

@@ -1,25 +1,20 @@
 """Linearizable reads without a log entry (ReadIndex, Raft thesis section 6.4).
 
 A read must see every write that was acknowledged before the read arrived. The leader has all such
-writes, but cannot
-respond immediately, for two reasons:
+writes, but cannot respond immediately, for two reasons:
 
 1.  It may have been deposed without knowing it, and a new leader may have acknowledged newer
-   writes. So a quorum must
-    confirm its leadership *after* the read arrived; an election could have followed any earlier
-    confirmation.
+    writes. So a quorum must confirm its leadership *after* the read arrived; an election could have
+    followed any earlier confirmation.
 2.  A new leader has every committed entry, but its commit index may be behind its predecessor's
-   until it commits an
-    entry in its own term.
+    until it commits an entry in its own term.
 
     read arrives ──► record the commit index ──► send heartbeats ──► a quorum replies ──► grant
                      (once 2. is satisfied)      (with a new round number)
 
 A granted read is served once the state machine has applied the recorded index. All reads that
-arrive between two Readys
-share one round, and rounds are pipelined. A sole voter is its own quorum. A follower requests the
-index from the leader
-and serves the read from its own state.
+arrive between two Readys share one round, and rounds are pipelined. A sole voter is its own quorum.
+A follower requests the index from the leader and serves the read from its own state.
 """
 
 from collections import deque

@@ -34,14 +34,11 @@ class Ready:
 
     1.  Send `messages` immediately. They do not depend on anything that is still being persisted.
     2.  Persist `hard_state`, `snapshot` and `entries`, in that order, and persist Readys in number
-       order. A crash then
-        never leaves a log entry with a later term than the hard state.
+        order. A crash then never leaves a log entry with a later term than the hard state.
     3.  Once this Ready and all earlier ones are durable, call `persisted(number)` and send
-       `messages_after_persist`.
-        One fsync may cover many Readys.
+        `messages_after_persist`. One fsync may cover many Readys.
     4.  Without waiting for step 3, apply `committed_on_disk` and then `committed`, which are
-       already durable. Call
-        `applied(index)`, and serve each read once its index is applied.
+        already durable. Call `applied(index)`, and serve each read once its index is applied.
 
     Unset fields fall back to class attributes, which keeps construction cheap: each batch creates
     two Readys. Treat a Ready as immutable.

@@ -1,26 +1,21 @@
 """Log replication: what the leader sends to each follower, and how it handles the replies.
 
 Messages are built when the driver takes a Ready, so everything proposed since the previous one is
-sent together. The
-data in flight to each follower is limited by count and by size. Uncached entries are requested from
-the driver, one
-range at a time.
+sent together. The data in flight to each follower is limited by count and by size. Uncached entries
+are requested from the driver, one range at a time.
 
 Commit notices
 --------------
 The leader could send each follower a heartbeat after every commit: a *commit notice*. Under a
-steady write load,
-however, the next append carries the same information half a millisecond later, and a notice costs
-about as much as an
-append. With one client, notices took a quarter of all CPU time. Without any notices, a follower's
-client would wait for
-its response until the next write or heartbeat.
+steady write load, however, the next append carries the same information half a millisecond later,
+and a notice costs about as much as an append. With one client, notices took a quarter of all CPU
+time. Without any notices, a follower's client would wait for its response until the next write or
+heartbeat.
 
 So under a steady load, the leader sends notices only to followers whose clients are waiting for the
-entry. The others
-learn of the commit from the next append. The batcher detects a steady load, and calls
-`RaftCore.release_notices` if no
-append follows. Notices are only an optimization, since Raft tolerates the loss of any message.
+entry. The others learn of the commit from the next append. The batcher detects a steady load, and
+calls `RaftCore.release_notices` if no append follows. Notices are only an optimization, since Raft
+tolerates the loss of any message.
 
     leader     append 7 ──► 7 commits ──► append 8, commit=7 ──► 8 commits ──► no further append
     follower                no message    applies 7              no message    notice: applies 8

@@ -1,13 +1,11 @@
 """State shared by all roles: the term, vote, log and membership, and the output for the next Ready.
 
 `Follower`, `Candidate` and `Leader` each own their role's state and share one `RaftState`. They
-read its fields, append
-to its lists, and make all other changes through its methods.
+read its fields, append to its lists, and make all other changes through its methods.
 
 `Elections` extends `RaftState` with role transitions, and `RaftCore` extends that with the driver's
-API. They use
-inheritance because the server reads these fields for every batch, and delegation would add a call
-to each read.
+API. They use inheritance because the server reads these fields for every batch, and delegation
+would add a call to each read.
 """
 
 from collections import deque

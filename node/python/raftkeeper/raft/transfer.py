@@ -1,10 +1,8 @@
 """Leadership transfer without an election timeout (Raft thesis, section 3.10).
 
 The leader stops accepting writes, waits for the transferee to catch up, and tells it to campaign.
-If the leadership has
-not ended after `CommitLatency.catch_up_ticks`, the leader aborts the transfer and resumes. Zone and
-priority
-preferences are enforced through transfers, not votes.
+If the leadership has not ended after `CommitLatency.catch_up_ticks`, the leader aborts the transfer
+and resumes. Zone and priority preferences are enforced through transfers, not votes.
 """
 
 from collections.abc import Iterator, Mapping

@@ -233,7 +233,7 @@ class Clients:
             command.cancel = self._scheduler.submit(lane, command.address, step)
 
     def _send_part(self, number: int) -> None:
-        """Pass the next part of a command's output to its I/O thread, which requests more when the client has read it."""
+        """Pass the next part of a command's output to its I/O thread, which asks for more once it is sent."""
         command = self._in_progress.get(number)
         if command is None or self._server is None:
             return

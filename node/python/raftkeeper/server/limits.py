@@ -124,7 +124,7 @@ SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 # ---- the ensemble -----------------------------------------------------------------------------
 
 BATCHES_IN_FLIGHT: Final = 2
-"""Batches in flight above which the next batch is delayed, for clients that pause between requests.
+"""Batches in flight at which the next batch is delayed, for clients that pause between requests.
 
 With three nodes on two cores, one or two give twice the throughput of four, because batches grow
 larger.

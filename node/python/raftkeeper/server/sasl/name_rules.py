@@ -3,8 +3,7 @@
 Rules use the `auth_to_local` syntax of Hadoop and ZooKeeper. The first matching rule yields the
 short name:
 
-    RULE:[2:$1@$0](.*@OTHER)s/@.*//     for name/host@REALM: a template, a condition and a
-    substitution
+    RULE:[2:$1@$0](.*@OTHER)s/@.*//     for name/host@REALM: a template, a condition and a substitution
     DEFAULT                             the name, if the principal is in this node's realm
 """
 
