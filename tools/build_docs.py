@@ -43,23 +43,26 @@ class Staging:
     def __init__(self, root: Path, target: Path) -> None:
         self._root = root
         self._target = target
-        self.pages: set[Path] = set()
+        self._pages: set[Path] = set()
 
     def add(self, source: Path) -> Path:
-        """Stage a file or directory with everything that it links to, and return its page's path."""
+        """Stage a file or directory with everything that it links to, and return its staged path."""
         if source.is_dir() and (source / "README.md").exists():
             source /= "README.md"
         page = _page_of(source)
-        if page in self.pages:
-            return page
-        self.pages.add(page)
-        staged = self._target / page.relative_to(self._root)
+        # Zensical ignores hidden directories, such as .github.
+        staged = self._target.joinpath(
+            *(part.lstrip(".") for part in page.relative_to(self._root).parts)
+        )
+        if page in self._pages:
+            return staged
+        self._pages.add(page)
         staged.parent.mkdir(parents=True, exist_ok=True)
         if source.suffix in IMAGES:
             shutil.copyfile(source, staged)
         else:
             staged.write_text(self._render(source, page), "utf-8")
-        return page
+        return staged
 
     def _render(self, source: Path, page: Path) -> str:
         title = f"{UNSEARCHED}# {source.relative_to(self._root)}\n\n"
@@ -80,7 +83,9 @@ class Staging:
                 raise DocumentationError(
                     f"{page.relative_to(self._root)}: broken link to {link[0]}"
                 )
-            return os.path.relpath(self.add(linked), page.parent)
+            return os.path.relpath(
+                self.add(linked), self._target / page.parent.relative_to(self._root)
+            )
 
         parts = CODE.split(text)
         parts[::2] = [LINK.sub(replace, prose) for prose in parts[::2]]

@@ -15,15 +15,18 @@ def build(root: Path, page: str, index: str = "- [Page](page.md)\n") -> Path:
     for name in ("site.yml", "site.css"):
         shutil.copyfile(ROOT / "docs" / name, root / "docs" / name)
     (root / "README.md").write_text("# Home\n\n## Usage\n")
-    (root / "example.yaml").write_text("replicas: 3\n")
+    (root / ".hidden").mkdir()
+    (root / ".hidden" / "example.yaml").write_text("replicas: 3\n")
     (root / "docs" / "README.md").write_text(f"# Contents\n\n## Guides\n\n{index}")
     (root / "docs" / "page.md").write_text(f"# Page\n\n{page}\n")
     return Path(SCRIPT["build"](root, root / "build"))
 
 
 def test_linked_files_outside_docs_become_pages(tmp_path: Path) -> None:
-    site = build(tmp_path, "[an example](../example.yaml), [usage](../README.md#usage), `[a](b)`")
-    assert "replicas" in (site / "example.yaml" / "index.html").read_text()
+    site = build(
+        tmp_path, "[an example](../.hidden/example.yaml), [usage](../README.md#usage), `[a](b)`"
+    )
+    assert "replicas" in (site / "hidden" / "example.yaml" / "index.html").read_text()
     assert "an example" in (site / "search.json").read_text()
 
 
