@@ -41,7 +41,7 @@ def render(helm: str) -> str:
 
 
 def main() -> None:
-    """Write the file."""
+    """Write install.yaml."""
     parser = argparse.ArgumentParser(description="write install.yaml")
     parser.add_argument("--helm", default="helm")
     TARGET.write_text(render(parser.parse_args().helm), encoding="utf-8")

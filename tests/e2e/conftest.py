@@ -95,7 +95,7 @@ def ensemble(operator: Operator, api: Api, namespace: str) -> Ensemble:
 
 @pytest.fixture
 def load(api: Api, namespace: str) -> Load:
-    """Return a write load that has not been started yet."""
+    """Return a background write workload that has not been started yet."""
     return Load(api, namespace)
 
 

@@ -9,10 +9,11 @@ from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider
 from e2e.load import Load
 
-# The operator restarts after each of about twenty actions, which takes some seconds each time.
+# The operator restarts after each of about twenty actions, and each restart takes several seconds.
 SCALE_TIMEOUT_S = 420
 ROLLOUT_TIMEOUT_S = 420
-# The minimum number of actions. Fewer restarts mean that the failpoint did not trigger.
+# The operator restarts once per action, so fewer restarts than this mean that the failpoint did not
+# trigger.
 SCALE_RESTARTS_MIN = 4
 ROLLOUT_RESTARTS_MIN = 4
 
@@ -75,7 +76,7 @@ def test_standby_operator_takes_over_during_scaling(
 def test_two_active_operators_do_not_corrupt_the_membership(
     ensemble: Ensemble, load: Load, operator: Operator, provider: Provider, api: Api
 ) -> None:
-    """A second release has its own Lease, so only the actions' preconditions prevent conflicts."""
+    """The second operator has its own Lease, so only the actions' preconditions prevent conflicts."""
     rival = Operator(provider, api, release="raftkeeper-rival")
     rival.install_operator_chart()
     try:

@@ -21,7 +21,7 @@ SECURED: Object = {
     "networkPolicy": {
         "enabled": True,
         "clients": [{"podSelector": {"matchLabels": {"app": "load"}}}],
-        # Without `monitoring`, any pod can read the metrics.
+        # Restrict `monitoring` too, because any pod can read the metrics if it is unset.
         "monitoring": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}],
     },
 }

@@ -97,7 +97,7 @@ class Disk:
 
 
 class Wakeup:
-    """A fake eventfd for the files thread."""
+    """A fake of the eventfd through which the log writer's background thread wakes the event loop."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
@@ -139,7 +139,7 @@ class PeerLinks:
     def client_address_of(self, member: int) -> str:
         return ""
 
-    # Use the real methods, so that they appear in traces.
+    # Use the real transport's methods, so that they appear in call traces.
     send = PeerTransport.send
     send_batch = PeerTransport.send_batch
     send_touches = PeerTransport.send_touches
@@ -229,7 +229,7 @@ class Node:
         if response:
             self.responses.append(response)
         if self.engine.pending_work:
-            self.disk.is_due = True  # the same eventfd
+            self.disk.is_due = True  # clients and the disk share one wakeup eventfd
 
     # Process lifecycle
 

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-# Generous, so that an overloaded CI machine does not fail a correct test.
+# The timeout is generous, so that an overloaded CI machine does not fail a correct test.
 TIMEOUT_S = 90.0
 
 

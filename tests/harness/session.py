@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 
 from raftkeeper.client import wire
 
-# Short, so that a client soon tries another member if this one hangs.
+# The connect timeout is short, so that a client soon tries another member if this one hangs.
 CONNECT_TIMEOUT_S = 2.0
 RESPONSE_TIMEOUT_S = 30.0
 
@@ -218,7 +218,7 @@ class ResumableSession:
             return
         try:
             self._dispatch(wire.parse_response(payload))
-        except Exception as error:  # Raised again in the task that is waiting.
+        except Exception as error:  # The task that awaits a response raises it again.
             self._error = error
             self.disconnect()
 

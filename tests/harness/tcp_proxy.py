@@ -15,7 +15,7 @@ from typing import Self, TypeAlias
 
 _CHUNK_BYTES = 64 * 1024
 _CHUNKS_ON_THE_WAY = 256
-"""The read-ahead limit, which bounds the delayed data to 16 MiB per direction of a connection."""
+"""The maximum number of chunks read ahead, which bounds delayed data to 16 MiB per direction of a connection."""
 _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
@@ -147,7 +147,7 @@ class TcpProxy:
     async def _read(
         self, connection: "_Connection", chunks: Chunks, source: socket.socket, way: Direction
     ) -> None:
-        """Read ahead up to the limit, so that a delay does not reduce throughput."""
+        """Read chunks ahead of their delivery time, so that a delay does not reduce throughput."""
         loop = asyncio.get_running_loop()
         data = b"first"
         while data:
@@ -167,7 +167,8 @@ class TcpProxy:
             await asyncio.sleep(max(0.0, due - loop.time()))
             await way.open.wait()
             if not data:
-                # One side closed the connection. Members never use half-open connections.
+                # One side closed the connection. Close both directions, since members never use
+                # half-open connections.
                 self._end(connection, reset=False)
                 return
             if way.bytes_per_s:

@@ -43,7 +43,7 @@ def node_image(build_image: Callable[[str], str]) -> str:
 
 @pytest.fixture
 def docker(docker_engine: Engine) -> Iterator[Engine]:
-    """Yield the engine, with published ports on 127.0.0.1. The test may have no other network access."""
+    """Yield the Docker engine, with published ports reachable on 127.0.0.1. Other network access may be unavailable."""
     with docker_engine.network():
         yield docker_engine
 

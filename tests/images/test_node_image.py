@@ -1,4 +1,4 @@
-"""The node's image, started as the documentation describes."""
+"""Tests of the node's image, started as the documentation describes."""
 
 import secrets
 from collections.abc import Callable, Iterator

@@ -87,7 +87,7 @@ def path_suffixes() -> set[str]:
 
 
 def looks_like_a_path(text: str) -> bool:
-    """Return False for absolute paths, uppercase placeholders and Kubernetes label names."""
+    """Return whether text looks like a repository path, rather than an absolute path, placeholder or label name."""
     if text.startswith(("/", ".")) or re.search(r"[A-Z]{4}|^\d+/\d+$|^[\w-]+\.[\w.-]+/", text):
         return False
     return "/" in text or Path(text).suffix in CODE_SUFFIXES

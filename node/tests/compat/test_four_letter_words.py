@@ -86,7 +86,7 @@ def test_mntr_reports_each_standard_key_once(servers: tuple[Server, Server]) -> 
 
 @pytest.mark.parametrize("word", ["xxxx", "RUOK", "rou\n"])
 def test_unknown_word_closes_connection(servers: tuple[Server, Server], word: str) -> None:
-    """Both servers parse an unknown word as an oversized frame length, so they close the connection without a response."""
+    """Both servers parse an unknown word as an oversized frame length, so they disconnect without a response."""
     for server in servers:
         assert server.four_letter(word) == ""
 

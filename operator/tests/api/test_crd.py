@@ -155,7 +155,8 @@ def test_every_rule_has_an_invalid_spec_in_the_e2e_suite() -> None:
         fragment for fragment in expected if not any(fragment in message for message in messages)
     ] == []
     uncovered = [text for text in messages if not any(fragment in text for fragment in expected)]
-    # A single case covers all operator-managed pod fields.
+    # Messages about operator-managed pod fields are exempt, because a single test case covers all
+    # of them.
     assert [
         text
         for text in uncovered

@@ -134,7 +134,7 @@ def test_operator_manages_a_cluster_lifecycle_and_exits_on_sigterm(
     )
     operator.wait_for(lambda: "plan" in cluster(api).get("status", {}))
 
-    # The operator gets an event for a change of the spec, and for a change of an owned object.
+    # Check that both a spec change and a change to an owned object trigger a reconcile.
     api.objects.merge(CLUSTER, {"spec": {"paused": True}}, status=False)
     operator.wait_for(lambda: cluster(api)["status"]["plan"]["reason"] == "Paused")
     api.objects.merge(CLUSTER, {"spec": {"paused": False}}, status=False)

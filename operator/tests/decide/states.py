@@ -39,7 +39,7 @@ def make_desired(**changes: Any) -> DesiredState:
 
 
 def make_member(member_id: int, pod: str, role: str = "voter", **changes: Any) -> Member:
-    """Return a healthy member with incarnation `life-<id>`."""
+    """Return a healthy member whose data directory ID (incarnation) is derived from its member ID."""
     values: dict[str, Any] = {
         "id": member_id,
         "role": role,

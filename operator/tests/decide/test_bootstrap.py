@@ -55,7 +55,7 @@ def plan_of(plan: Plan | None) -> Plan:
 
 
 def retained() -> ObservedState:
-    """Return a cluster with a closed bootstrap, retained volumes, and pods that have not responded yet."""
+    """Return a cluster that may not bootstrap, with retained volumes and pods that have not responded yet."""
     pods = tuple(make_pod(f"x-{at}", None, ready=False) for at in range(3))
     return replace(
         empty(),
@@ -102,7 +102,7 @@ def test_stateful_sets_are_created_with_all_initial_members() -> None:
 
 
 def test_adopted_cluster_starts_a_pod_for_every_volume() -> None:
-    """Members beyond spec.replicas are needed until they have been removed."""
+    """This includes members beyond spec.replicas, because they keep voting until they have been removed."""
     volumes = tuple(make_volume(f"x-{at}", 0) for at in range(5))
     state = replace(empty(), bootstrap=CLOSED, volumes=volumes)
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
@@ -118,7 +118,7 @@ def test_stateful_set_for_a_new_zone_starts_empty_on_the_current_revision() -> N
 
 
 def test_orphaned_pods_get_their_stateful_set_back() -> None:
-    """This applies even if the spec no longer requires it, so that its members can be removed safely."""
+    """The StatefulSet is recreated even if the spec no longer has it, so that its members can be removed safely."""
     state = want(
         replace(healthy_cluster(), stateful_sets=(make_stateful_set("x-a", 0),)), zones=("a",)
     )
@@ -145,7 +145,7 @@ def test_adopted_ensemble_id_is_recorded() -> None:
 
 
 def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
-    """The order was deleted with the previous cluster, but older disks must still be fenced."""
+    """The recovery order was deleted with the previous cluster, but disks from earlier epochs must stay locked out."""
     state = change_ensemble(replace(healthy_cluster(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")
@@ -191,7 +191,7 @@ def test_existing_member_keeps_bootstrap_closed() -> None:
 
 
 def test_pods_created_before_the_bootstrap_opened_are_restarted() -> None:
-    """A container reads the bootstrap ConfigMap only when it starts."""
+    """A restart is needed because a container reads the bootstrap ConfigMap only when it starts."""
     state = replace(retained(), bootstrap=replace(OPEN, opened_ms=NOW))
     assert plan_of(adopt_volumes(Facts(state))).action == DeletePod("x-0", "uid-x-0")
     state = change_pod(drop_pod(drop_pod(state, "x-1"), "x-2"), "x-0", terminating=True)

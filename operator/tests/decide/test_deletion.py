@@ -66,7 +66,7 @@ def test_delete_policy_deletes_retired_volumes() -> None:
 
 
 def test_delete_policy_deletes_volumes_without_an_owner() -> None:
-    """A StatefulSet does not own its volumes if Delete was set during hibernation."""
+    """Volumes have no owner if the policy was set to Delete during hibernation, so the operator must delete them."""
     state = replace(
         want(leaderless(healthy_cluster()), delete_volumes=True, hibernate=True), deleting=True
     )
@@ -101,7 +101,7 @@ def test_retain_policy_updates_stateful_set_then_removes_owners(state: ObservedS
 
 
 def test_owners_are_removed_only_after_the_new_policy_is_observed() -> None:
-    """Until then, the StatefulSet controller may add the owner reference again."""
+    """Until the StatefulSet controller has observed the new policy, it may add the owner references again."""
     early = change_stateful_set(
         owned_for_deletion(healthy_cluster()),
         "x",

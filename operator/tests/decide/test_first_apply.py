@@ -83,7 +83,7 @@ def test_plan_names_the_missing_storage_class() -> None:
     ],
 )
 def test_spec_correction_stops_the_pods_first(change: dict[str, Any]) -> None:
-    """The pods could otherwise bootstrap with the old spec at any time."""
+    """The pods must stop first, because they could bootstrap with the old spec at any time."""
     assert decide(want(stuck_pending(), **change)).action == ScaleStatefulSet("x", 0, "rv-x")
 
 
@@ -109,7 +109,7 @@ def test_initial_members_are_updated_when_no_volumes_exist() -> None:
 
 
 def test_bootstrap_closes_when_bound_volumes_differ_from_the_spec() -> None:
-    """The pods may have bootstrapped just before they were stopped."""
+    """Bound volumes must be inspected, because the pods may have bootstrapped just before they were stopped."""
     state = want(stopped(stuck_pending()), data_class="fast")
     bound = tuple(make_volume(f"x-{at}", 0, storage_class="fst") for at in range(3))
     assert decide(replace(state, volumes=bound)).action == CloseBootstrap("", "rv")

@@ -117,7 +117,7 @@ def test_recovery_is_rejected_while_a_majority_can_return() -> None:
 
 
 def test_recovery_is_rejected_while_a_logged_membership_has_a_majority() -> None:
-    """A leader that the operator never saw may have committed this membership."""
+    """The logged membership counts because a leader that the operator never saw may have committed it."""
     members = (make_member(4, "x-3"), make_member(5, "x-4"), make_member(6, "x-5"))
     state = with_request(change_node(lost(), "x-3", config=members, config_index=60))
     plan = decide(state)
@@ -128,7 +128,7 @@ def test_recovery_is_rejected_while_a_logged_membership_has_a_majority() -> None
 
 
 def test_membership_superseded_in_every_log_is_ignored() -> None:
-    """Three of five voters remain, but all three logs show that one of them was removed."""
+    """Three of five voters still have their disks, but all three logs show that one of those voters was removed."""
     members = tuple(make_member(at, f"x-{at - 1}") for at in (1, 2, 3, 4))
     state = lost()
     for pod in ("x-2", "x-3", "x-4"):
@@ -137,7 +137,7 @@ def test_membership_superseded_in_every_log_is_ignored() -> None:
 
 
 def test_recovery_is_rejected_without_acknowledgment() -> None:
-    """The API server also checks this, but the object may predate the rule."""
+    """The API server also requires the acknowledgment, but the object may predate that validation rule."""
     plan = decide(with_request(lost(), acknowledged=False))
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
     assert "acknowledgeDataLoss" in plan.message
@@ -303,7 +303,7 @@ def test_stale_member_of_the_old_ensemble_is_restarted() -> None:
 
 
 def test_waiting_pod_without_the_order_is_restarted_before_joining() -> None:
-    """Otherwise its next start would set aside the data that it got from the new ensemble."""
+    """Without the restart, the pod's next start would discard the data that it received from the new ensemble."""
     state = accepted(recovered(fenced(ordered(lost()), "x-1", "x-2", "x-4")))
     state = without_budget(state)
     informed = decide(state).action

@@ -52,7 +52,7 @@ def test_followers_are_evicted_first() -> None:
 
 
 def test_memory_alarm_does_not_block_a_rollout() -> None:
-    """A larger memory limit can only reach the pods through a rollout."""
+    """The alarm must not block rollouts, because a rollout is the only way to raise the pods' memory limit."""
     state = rolling()
     for pod in state.pods:
         state = change_node(state, pod.name, memory_level="alarm")
@@ -188,7 +188,7 @@ def test_crashed_pod_is_deleted_first_without_checks() -> None:
 
 
 def test_removed_member_is_not_restarted_until_the_removal_commits() -> None:
-    """Its vote may be needed to commit the removal."""
+    """The member must keep running, because its vote may be needed to commit its own removal."""
     state = drop_member(rolling("x-0", "x-1"), 3)
     plan = roll_out(Facts(state))
     assert plan is not None
@@ -253,7 +253,7 @@ def test_broken_pods_are_replaced_one_at_a_time() -> None:
 
 
 def test_running_pods_are_kept_while_they_may_be_serving() -> None:
-    """A pod may be ready although the operator cannot reach it, or an election may be in progress."""
+    """Not seeing a leader proves no outage: the pods may be unreachable, or an election may be in progress."""
     assert decide(rolling(base=leaderless(healthy_cluster()))).name != "DeletePod"
     none_ready = rolling(base=leaderless(healthy_cluster(), NOW - 1_000))
     for name in ("x-0", "x-1", "x-2"):

@@ -129,7 +129,7 @@ def test_volume_labeled_with_a_current_member_blocks_the_slot() -> None:
 
 
 def test_member_label_from_another_ensemble_does_not_protect_a_volume() -> None:
-    """Member IDs are unique only within an ensemble."""
+    """The label is ignored because member IDs are unique only within an ensemble."""
     state = add_volume(GROWING, make_volume("x-3", 2, cluster_id="other"))
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
 
@@ -165,7 +165,7 @@ def test_learner_is_promoted_once_caught_up_and_ready() -> None:
 
 
 def test_budget_is_raised_before_promotion() -> None:
-    """Otherwise a node drain could evict one of two voters and break quorum."""
+    """With the old budget, a node drain could evict one of two voters and break quorum."""
     state = want(healthy_cluster(replicas=1), replicas=3)
     state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
     state = add_member(state, make_member(2, "x-1", "learner"))
@@ -273,7 +273,7 @@ def test_leader_transfers_to_a_remaining_member_before_removal() -> None:
 
 
 def test_leader_transfers_to_an_outgoing_member_if_none_remains() -> None:
-    """This happens when all members move to other zones."""
+    """Every voter is due for removal when all members move to other zones."""
     state = want(healthy_cluster(replicas=5), zones=("a", "b", "c"), replicas=1)
     state = change_ensemble(state, leader_id=5)
     state = change_member(change_member(state, 5, role="leader"), 1, role="voter")

@@ -54,7 +54,7 @@ def test_all_stateful_sets_get_the_template_before_any_restart() -> None:
 
 
 def test_paused_upgrade_changes_no_template() -> None:
-    """Otherwise a pod that crashed would restart on the new template."""
+    """If the template changed, a pod that is recreated during the pause would be upgraded."""
     plan = decide(want(healthy_cluster(), revision="v2", strategy=Strategy.PAUSED))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")
 

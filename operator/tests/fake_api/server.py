@@ -94,7 +94,7 @@ class FakeApi:
     async def _close(self) -> None:
         assert self._runner is not None
         await self._runner.cleanup()
-        # Watches of killed clients may still be open.
+        # Cancel the remaining tasks, because watches of killed clients may still be open.
         others = asyncio.all_tasks() - {asyncio.current_task()}
         for task in others:
             task.cancel()

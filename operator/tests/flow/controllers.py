@@ -28,7 +28,7 @@ class Controllers:
     def __init__(self, api: FakeApi, servers: KeeperServers) -> None:
         self.api = api
         self.servers = servers
-        # Start at the real time, which OpenSSL uses to validate certificates.
+        # Start the simulated clock at the real time, which OpenSSL uses to validate certificates.
         self.now_ms = time.time_ns() // 1_000_000
         self._uids: dict[str, str] = {}
         self.disks: dict[str, Disk] = {}

@@ -41,7 +41,7 @@ class Crashed(BaseException):
 
 
 class World:
-    """A fake cluster, its Kubernetes, and an operator that is restarted after each failpoint."""
+    """A fake cluster, its fake Kubernetes, and an operator that is restarted after each simulated crash."""
 
     def __init__(self, controllers: Controllers, kube: Kube, keeper: KeeperClient) -> None:
         self.controllers = controllers
@@ -313,7 +313,7 @@ async def test_unused_topology_key_is_reported(world: World) -> None:
 
 @pytest.mark.slow
 async def test_service_ports_follow_the_running_pods(world: World) -> None:
-    """`World.check` verifies that the plaintext port stays open while any pod serves it."""
+    """The assertion is in `World.check`, which requires the plaintext port to stay open while any pod serves it."""
     await world.settle("")
     assert world.service_ports() == {2181}
     world.want(tls={"client": {"mode": "Required"}}, networkPolicy={"enabled": True})

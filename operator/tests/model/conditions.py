@@ -22,7 +22,8 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
     """Check the conditions computed from a fresh observation. Unknown conditions are skipped."""
     for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
         known = PREDICATES.get(ConditionType(kind))
-        # Another ensemble may serve clients, although Ready is False.
+        # With a cluster ID mismatch, Ready is False although a different ensemble may be serving
+        # clients.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:
             continue
         if reason in {Reason.IMPORTING, Reason.IMPORT_FAILED}:  # checked in tests/model/imports.py
@@ -99,7 +100,7 @@ PREDICATES = {
     C.STORAGE_HEALTHY: (_disks_intact, True),
     C.RECOVERY_REQUIRED: (_needs_recovery, True),
 }
-"""Each condition's predicate, and whether only a True status is checked.
+"""The predicate that gives each condition's true value, and whether only a status of True is checked against it.
 
 Most conditions may conservatively be False, but Ready=False must be accurate.
 """

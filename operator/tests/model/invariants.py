@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 def check_removal(world: "World", member: Member) -> None:
     """Check that removing a voter is safe.
 
-    A running voter may be removed only if all others are running, and a voter in a desired slot
-    only if its disk is lost or corrupt.
+    A running voter may be removed only if all other voters are running. A voter whose pod the spec
+    still requires may be removed only if its disk is lost or corrupt.
     """
     voters = {voter.id for voter in world.ensemble.members if voter.votes}
     down = voters - world.ensemble.up - {member.id}
@@ -82,7 +82,7 @@ def is_intact(world: "World", member: Member) -> bool:
 
 
 def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
-    """Check that a deleted volume neither belongs to a member nor must be retained."""
+    """Check that a deleted volume does not belong to a member, and that the retention policy allows its deletion."""
     ensemble = world.ensemble
     named = {member.id for member in ensemble.members}
     named |= {member.id for member in ensemble.before[0]} if ensemble.before else set()
@@ -95,7 +95,7 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
         if late:
             raise Rejected("the volume belongs to a member")
         raise InvariantViolation(f"volume {claim.name} of member {disk.member_id} is deleted")
-    # If the slot's voter has lost its disk, the volume may be deleted despite the Retain policy.
+    # If the pod's voter has lost its disk, the volume may be deleted despite the Retain policy.
     slot = claim.name.partition("-")[2]
     is_free = not any(member.pod == slot for member in ensemble.members)
     is_retained = is_free and world.desired.when_scaled is WhenScaled.RETAIN and not late
@@ -123,7 +123,7 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
 
 
 def is_corrupt(world: "World", claim: ModelClaim) -> bool:
-    """Return whether the slot's data and log volumes are inconsistent."""
+    """Return whether the data and log volumes of the claim's pod do not match each other."""
     slot = claim.name.partition("-")[2]
     data, log = world.kube.claims.get(f"data-{slot}"), world.kube.claims.get(f"log-{slot}")
     return (
@@ -134,7 +134,7 @@ def is_corrupt(world: "World", claim: ModelClaim) -> bool:
 
 
 def check_drains(world: "World") -> None:
-    """Check that a drain that the budget allows cannot cause quorum loss while all members are running."""
+    """Check that an eviction allowed by the disruption budget cannot break quorum while all members are running."""
     if world.kube.budget is None or not world.desired.pod_disruption_budget or not world.allowed():
         return
     ensemble = world.ensemble

@@ -18,7 +18,7 @@ from tests.model.world import World, first_desired
 
 PACKAGE = "raftkeeper_operator.decide"
 SHARED = f"{PACKAGE}.plan"
-"""The one module that is never reloaded, because the model must recognize its action classes."""
+"""The only decision module that is never reloaded, because the model must recognize its action classes."""
 LIST = Path(__file__).with_name("mutations.toml")
 SEEDS_TRIED = 1_500
 MOVES_MAX = 200

@@ -31,7 +31,7 @@ BUDGET_REJECTED, STATEFUL_SET_REJECTED, MONITOR_REJECTED = REJECTED = (
 """Key prefixes of the actions that the API server may reject persistently."""
 
 STATES_KEPT = 6
-"""The number of past states that a paused operator may act on. This is about the duration of the Lease."""
+"""The number of past states that a paused operator may act on, which spans about one Lease duration."""
 
 CONVERGENCE_STEPS_MAX = 600
 """The step limit for convergence. Moving nine members takes about 300 steps."""
@@ -81,7 +81,7 @@ VOLUMES: tuple[dict[str, object], ...] = (
     {"storage_bytes": 1},
     {"storage_bytes": 2},
 )
-"""Changes to the storage spec. The class `fst` does not exist."""
+"""The storage spec changes that scenarios apply. The class `fst` is a deliberate typo."""
 
 OBSERVERS: tuple[dict[str, object], ...] = (
     *({"observers": count} for count in range(4)),
@@ -91,7 +91,10 @@ OBSERVERS: tuple[dict[str, object], ...] = (
 )
 
 RELEASES: tuple[dict[str, object], ...] = ({"revision": "next"}, {"revision": "far"})
-"""Releases with other feature levels. Only some worlds use them, because they can mask other faults."""
+"""Spec changes that select a release with another feature level.
+
+Only some scenarios use them, because they can mask other faults.
+"""
 
 
 class Run:
@@ -126,7 +129,7 @@ class Run:
         return plan
 
     def step_late(self, age: int) -> None:
-        """Execute an action decided on an old state, as an operator that was paused would."""
+        """Execute an action that was decided on an old state, as an operator that resumes after a pause would."""
         if self.seen:
             self._act(self.decide(self.seen[-1 - age % len(self.seen)]), late=True, fresh=False)
 
@@ -351,19 +354,19 @@ class Run:
             stuck = plan.reason in {"VersionSkew", "UpgradeStalled"}
             if stuck and not self.can_start(world.desired.revision):
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            elif stuck and steps % 50 == 49:  # then use the leader's version
+            elif stuck and steps % 50 == 49:  # if it is still stuck, match the leader's version
                 want(world, revision=fitting(self.leaders_level(), steps + 10))
             if (
                 plan.reason in {"PermanentQuorumLoss", "RecoveryRejected"}
                 and world.majority_is_gone()
             ):
                 self.force()
-            if plan.reason == "RolledBack":  # because of the earlier faults
+            if plan.reason == "RolledBack":  # the earlier faults caused a rollback
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             if steps % 50 == 49 and not quiet and not self.can_start(world.desired.revision):
-                # The conditions must show it, even if the plan is about something else.
+                # Replace a revision that cannot start, even if the plan is about something else.
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            # the user deletes the volume, as the plan requests
+            # Act as the user, who deletes the retained volume when the plan requests it.
             if plan.reason == "VolumeRetained":
                 world.kube.claims[plan.target].terminating = True
             is_done = plan.idle or (world.rejected_actions and plan.reason == "ActionBackOff")

@@ -242,7 +242,7 @@ class World:
 
     def _probe(self, pod: ModelPod) -> None:
         member = self.member_of(pod)
-        # A learner serves when it has caught up.
+        # A learner becomes ready only once it has caught up.
         mine = any(
             m.id == member and (m.votes or self.ensemble.caught_up(member))
             for m in self.ensemble.members

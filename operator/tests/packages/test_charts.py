@@ -238,7 +238,7 @@ def test_runbook_base_adds_runbook_urls_to_alerts() -> None:
 
 
 def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
-    """The volumes of cluster `zoo-x` share a name prefix with those of `zoo`."""
+    """A prefix match would be wrong, because the volumes of cluster `zoo-x` share a prefix with those of `zoo`."""
     for spec, ours, others in (
         ({}, ["data-zoo-0", "log-zoo-12"], ["data-zoo-x-0", "data-zoo-a-0", "backups-zoo-0"]),
         ({"placement": {"zones": ["a", "b"]}}, ["data-zoo-a-0", "log-zoo-b-1"], ["data-zoo-x-0"]),

@@ -78,7 +78,7 @@ def test_ineffective_fields_are_reported(spec: dict[str, Any], words: str) -> No
     [
         {"services": {"client": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["::/0"]}}},
         {"networkPolicy": {"enabled": True, "clients": [{"podSelector": {}}]}},
-        # The corresponding spec field is unset or has the same value.
+        # In these cases, the spec field that `extra` overrides is unset or has the same value.
         {"keeper": {"extra": {"snapshot.retain": "5", "client.outstanding_max": "9"}}},
         {"raft": {"snapshotsRetained": 9}, "keeper": {"extra": {"snapshot.retain": "9"}}},
         {"logging": {"level": "debug"}, "keeper": {"extra": {"log.level": "debug"}}},

@@ -174,7 +174,7 @@ def test_members_still_trust_each_other_when_the_ca_is_lost(tmp_path: Path) -> N
     lost = start + PROPAGATION_MS
     ca = renew_authority({}, leaf, "c", lost)
     assert leaf_due(leaf, ca, NAMES).renew_ms == 0, "the bundle must be updated with the new CA"
-    # The operator stopped after it had written the first of the two Secrets.
+    # Simulate an operator that stopped after writing the first of the two Secrets.
     seen = lost + PROPAGATION_MS // 2
     waiting = renew_leaf(leaf, ca, [*NAMES, "new"], seen)
     assert waiting[CERTIFICATE] == leaf[CERTIFICATE]

@@ -27,10 +27,11 @@ INSERT_TIMEOUT_S = 120
 SESSION_TIMEOUT_MS = 15_000
 # Pause between batches, so that merges keep up with the new parts.
 PAUSE_S = 0.2
-# Enough batches for each replica to receive at least one.
+# The number of batches to wait for, which is enough for each replica to receive at least one.
 MORE_BATCHES = 4
 
-# Shared with the compatibility tests, so that both use RaftKeeper in the same way.
+# The configuration is shared with the compatibility tests, so that both use RaftKeeper in the same
+# way.
 CONFIGURATION = REPOSITORY / "node" / "tests" / "compat" / "clickhouse"
 
 

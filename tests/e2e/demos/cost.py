@@ -25,7 +25,7 @@ from harness.polling import wait_until
 NAMESPACE = "operator-cost"
 PAGE = REPOSITORY / "docs" / "internals" / "operator-cost.md"
 CLUSTERS = 50
-# Long enough to include several periodic reconciles.
+# The measurement period, which is long enough to include several periodic reconciles.
 MEASURED_S = 120
 # Time for the operator to finish processing earlier changes.
 SETTLE_S = 30
@@ -48,7 +48,7 @@ for pid in filter(str.isdecimal, os.listdir("/proc")):
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """The steady-state resource usage of the active replica."""
+    """The steady-state resource usage of the operator replica that holds the Lease."""
 
     clusters: int
     rss_mib: float
@@ -56,11 +56,11 @@ class Cost:
     threads: int
     cpu_percent: float
     requests_per_minute: float
-    """Requests to the API server."""
+    """The rate of requests to the Kubernetes API server."""
 
 
 def measure(provider: Provider) -> None:
-    """Measure both cases and write the page."""
+    """Measure the operator with one cluster and with fifty, and write the documentation page."""
     with api_of(provider.kubectl, provider.kubeconfig) as api, fresh_namespace(api, NAMESPACE):
         operator = Operator(provider, api)
         others = api.list(KIND)

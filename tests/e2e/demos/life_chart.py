@@ -1,4 +1,4 @@
-"""Draws a recorded cluster lifecycle: the write rate above, and one lane per pod below."""
+"""Draws a recorded cluster lifecycle: the write rate above, and one timeline per pod below."""
 
 from collections.abc import Sequence
 from math import ceil
@@ -57,7 +57,7 @@ def write(recording: Recording, path: Path = CHART) -> None:
 
 
 def writes_per_second(samples: Sequence[Sample]) -> tuple[list[int], list[float]]:
-    """Return whole seconds, and the writes acknowledged between each two, interpolated."""
+    """Return each whole second of the run, and the interpolated number of writes acknowledged in each second."""
     times, totals = zip(*((s.at, s.acknowledged) for s in samples if s.acknowledged), strict=True)
     seconds = list(range(ceil(times[0]), int(times[-1]) + 1))
     return seconds, np.diff(np.interp(seconds, times, totals)).tolist()

@@ -35,7 +35,7 @@ def layer_of(archive: Path, files: Mapping[str, Path]) -> Path:
 def write_layers(
     target: Path, name: str, layers: Sequence[Path], command: Sequence[str], user: str = "0"
 ) -> None:
-    """Write an image from layers, lowest first, and delete the temporary layer from `layer_of`."""
+    """Write an image from layers, lowest first, and delete the temporary layer that `layer_of` created."""
     config = {
         "architecture": "amd64",
         "os": "linux",
@@ -58,8 +58,8 @@ def renamed(source: Path, target: Path, name: str) -> None:
     """Copy an image under a new name. The upgrade tests use the copy as the next version."""
     with tarfile.open(source) as original, tarfile.open(target, mode="w") as tar:
         for entry in original:
-            # Newer engines also record the name in an OCI index. Drop it so that the manifest is
-            # used.
+            # Newer Docker engines also record the image name in an OCI index. Drop the index so
+            # that the name in manifest.json is used.
             if entry.name in {"index.json", "repositories", "oci-layout"}:
                 continue
             content = original.extractfile(entry)

@@ -12,7 +12,8 @@ KINDS = (
     *("statefulsets", "deployments", "services", "configmaps", "persistentvolumeclaims"),
     *("poddisruptionbudgets", "leases", "jobs", "events"),
 )
-# The cause is usually at the end of a log, and more lines would bury the other containers.
+# Show only the end of each log: the cause is usually there, and more lines would bury the other
+# containers' logs.
 SUMMARY_LOG_LINES = 15
 SUMMARY_EVENTS = 15
 
@@ -96,5 +97,5 @@ def _write_logs(api: Api, namespace: str, pod: str, directory: Path) -> None:
         try:
             output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
         except (ApiError, OSError):
-            continue  # the container has not started or has not restarted
+            continue  # this run of the container has no log
         (directory / f"{pod}{suffix}").write_text(output)

@@ -30,7 +30,8 @@ class Engine:
         self._pid = pid
         self.is_temporary = pid is not None
         self._environment = {} if address is None else {"DOCKER_HOST": address}
-        # The Dockerfile does not require BuildKit.
+        # Fall back to the classic builder without buildx, since the Dockerfile does not require
+        # BuildKit.
         if not succeeds("docker", "buildx", "version"):
             self._environment["DOCKER_BUILDKIT"] = "0"
 
@@ -123,6 +124,6 @@ def engine(name: str = "engine") -> Iterator[Engine]:
 
 
 def _enter_namespace(fd: int) -> None:
-    # os.setns requires Python 3.12.
+    # Call libc directly, because os.setns requires Python 3.12.
     if ctypes.CDLL(None, use_errno=True).setns(fd, 0) != 0:
         raise OSError(ctypes.get_errno(), "cannot enter the network namespace")

@@ -18,13 +18,13 @@ PORT = 8000
 TLS_PORT = 2281
 CLIENTS = 4
 START_TIMEOUT_S = 90
-# The pod allows 120 s per member, and reading all writes back takes about 30 s.
+# The workload pod allows 120 s to verify each member, and reading all writes back takes about 30 s.
 FINISH_TIMEOUT_S = 300
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The load's counters at one point in time."""
+    """The counters of the write workload at one point in time."""
 
     counts: dict[str, Any]
 
@@ -51,7 +51,7 @@ class Report:
 
 
 class Load:
-    """The client pod of one test."""
+    """The pod that runs the write workload of one test."""
 
     def __init__(
         self, api: Api, namespace: str, name: str = "load", *, clients: int = CLIENTS

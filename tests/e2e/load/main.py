@@ -1,4 +1,4 @@
-"""The load pod's program: several writers and an HTTP server that controls them.
+"""The program in the workload pod: several writers and an HTTP server that controls them.
 
 `GET /report` returns the counters. `POST /finish?at=host:port,…` stops the writers and verifies
 their acknowledged writes at each address; the report then has `finished` set and lists any
@@ -41,7 +41,7 @@ class Load:
         self._tasks = [asyncio.create_task(writer.run()) for writer in self.writers]
 
     def report(self) -> dict[str, object]:
-        """Return the totals over all writers, and the longest gap that any of them saw."""
+        """Return the totals over all writers, and the longest time that any writer went without an acknowledgement."""
         records = [writer.record for writer in self.writers]
         died = [task.exception() for task in self._tasks if task.done() and not task.cancelled()]
         errors = [text for record in records for text in record.errors]
@@ -105,13 +105,13 @@ class Load:
 
 
 async def check(client: Client, writer: Writer, *, full: bool) -> list[str]:
-    """Return the violations on one member. With `full`, also check the data and the order."""
+    """Return one writer's lost or unexpected writes on one member. With `full`, also check data and order."""
     code, names = await client.children(writer.directory)
     if code != OK:
         return [f"{writer.directory}: {code}"]
     acknowledged = writer.record.acknowledged
     found = [f"lost: {writer.directory}/{name}" for name in sorted(acknowledged - names)]
-    # Every ambiguous write has been resolved by now, so no other znodes may exist.
+    # Every write that got no response has been resolved by now, so no other znodes may exist.
     found += [f"unexpected: {writer.directory}/{name}" for name in sorted(names - acknowledged)]
     last_zxid = 0
     for name in sorted(acknowledged & names) if full else ():
@@ -156,7 +156,7 @@ async def serve(load: Load, reader: asyncio.StreamReader, writer: asyncio.Stream
         writer.write(head.encode() + b"\r\nConnection: close\r\n\r\n" + body)
         await writer.drain()
     except (ValueError, OSError):
-        pass  # a TCP probe that sends no request
+        pass  # ignore TCP probes, which send no request
     finally:
         writer.close()
 

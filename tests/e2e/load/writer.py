@@ -24,7 +24,7 @@ ERRORS_KEPT_MAX = 20
 
 @dataclass(slots=True)
 class Record:
-    """What a client has observed."""
+    """The outcomes of one client's writes."""
 
     acknowledged: set[str] = field(default_factory=set)
     sent: int = 0

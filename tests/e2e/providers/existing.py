@@ -40,7 +40,7 @@ class ExistingCluster:
 
     @property
     def enforces_policies(self) -> bool:
-        """Set with RAFTKEEPER_E2E_POLICIES=1, because it cannot be detected."""
+        """Whether NetworkPolicies are enforced. It cannot be detected, so set RAFTKEEPER_E2E_POLICIES=1 if they are."""
         return os.environ.get("RAFTKEEPER_E2E_POLICIES", "") == "1"
 
     @property

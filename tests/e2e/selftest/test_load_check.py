@@ -1,4 +1,4 @@
-"""Tests that the load's checker detects each kind of violation."""
+"""Tests that the checker of the write workload detects each kind of violation."""
 
 import asyncio
 

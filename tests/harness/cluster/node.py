@@ -58,7 +58,7 @@ class Node(Server):
             "four_letter_whitelist": "*",
             "log_format": "json",
         }
-        """The flags for the next launch."""
+        """The command-line flags for the node's next launch."""
         if membership:
             self._configure_membership(membership)
         if tls:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 HOST = "127.0.0.1"
 FIRST, LAST = 10_000, 32_000
-"""A range below the ephemeral ports, which start at 32,768 on Linux and 49,152 elsewhere."""
+"""The range of test ports. It is below the ephemeral ports, which start at 32,768 on Linux."""
 
 
 def _ports() -> Iterator[int]:

@@ -46,7 +46,7 @@ class MemberPorts:
     client: int
     quorum: int
     election: int
-    """Used only by ZooKeeper."""
+    """The leader election port, which only ZooKeeper uses."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ class Server(Process):
             return ""
         return found[1] if found else ""
 
-    # The remaining members mirror `Ensemble`, so that a test can run against either.
+    # The remaining methods mirror those of `Ensemble`, so that a test can run against either class.
 
     @property
     def pids(self) -> tuple[int, ...]:
@@ -118,7 +118,7 @@ class Server(Process):
             raise ProcessError(f"unknown endpoint {endpoint}, expected {self.address}")
 
     def reached(self, endpoint: tuple[str, int]) -> int:
-        """Return 0, because there is no other server that would have to catch up."""
+        """Return 0, because a standalone server has no peers that would have to catch up with it."""
         self.catch_up(endpoint, 0)
         return 0
 

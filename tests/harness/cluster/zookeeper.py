@@ -43,7 +43,8 @@ class ZooKeeper(Server):
     def command(self) -> Sequence[str]:
         profile = self.profile
         configuration = self.directory / "zoo.cfg"
-        # ZooKeeper rewrites a member's file, so do not overwrite it.
+        # ZooKeeper rewrites an ensemble member's zoo.cfg itself, so do not overwrite an existing
+        # file.
         if not configuration.exists():
             configuration.write_text(self._configuration())
         if self.membership:
@@ -103,7 +104,8 @@ class ZooKeeper(Server):
             # The values from ZooKeeper's sample configuration, in ticks.
             lines |= {"initLimit": 10, "syncLimit": 5}
             lines["reconfigEnabled"] = str(profile.reconfig).lower()
-            # Without a quorum, a member can only grant local sessions.
+            # Read-only mode needs local sessions, because a member without a quorum cannot create
+            # global ones.
             lines["localSessionsEnabled"] = str(profile.read_only_mode).lower()
             lines["localSessionsUpgradingEnabled"] = str(profile.read_only_mode).lower()
             for number, ports in enumerate(self.membership.members, 1):

@@ -1,1 +1,1 @@
-"""Fault injection against real node processes. Run `python -m harness.faults --help` for the schedules."""
+"""Fault injection against real node processes. `python -m harness.faults --help` lists the test schedules."""

@@ -27,11 +27,11 @@ LIMIT_MIB = 256
 SAMPLES = 360
 WINDOWS = 6
 WARM_UP_WINDOWS = 2
-"""Caches and the retained log reach their steady size during these."""
+"""The number of measurement windows to ignore while caches and the retained log reach their steady size."""
 GROWTH_MIB_MAX = 4
 GROWTH_DESCRIPTORS_MAX = 4
 FAILED_RATIO_MAX = 0.01
-"""An overloaded machine may cause an election, which interrupts a few operations."""
+"""The tolerated fraction of failed operations. An overloaded machine may cause an election, which fails a few."""
 
 
 class Sample(NamedTuple):
@@ -143,7 +143,7 @@ class Workload:
 
 
 def limit_memory(node: Node, cleanup: contextlib.ExitStack) -> str:
-    """Limit the node to LIMIT_MIB with a cgroup or, if that is not permitted, a setting. Returns which."""
+    """Limit the node's memory with a cgroup or, if that is not permitted, a setting. Return the method used."""
     lines = Path("/proc/self/cgroup").read_text().splitlines()
     own = {name: path for _, name, path in (line.split(":", 2) for line in lines)}
     if "memory" in own:

@@ -44,7 +44,8 @@ def main(arguments: list[str] | None = None) -> int:
         return _run_single(options)
     levels = LEVELS if options.level == "both" else (options.level,)
     seeds = range(options.first, options.first + options.seeds)
-    # Alternate between the levels, so that an interrupted run has covered both.
+    # Alternate between core-only and full-node simulations, so that an interrupted run has covered
+    # both.
     jobs = [(seed, levels[seed % len(levels)], options.mutation) for seed in seeds]
     started = time.monotonic()
     failures = _run_many(jobs, options.jobs, options.keep_going)

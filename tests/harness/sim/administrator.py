@@ -65,7 +65,7 @@ class Administrator:
         leader.loop.soon(self._transfer, leader, to)
 
     def may_wipe(self, machine: "Machine") -> bool:
-        """Return whether the other machines together still hold every acknowledged entry.
+        """Return whether this machine's disk can be wiped without losing an acknowledged entry.
 
         A second disk may be lost only once the first is absent from every member's view of the
         membership.
@@ -119,7 +119,7 @@ class Administrator:
     def _wipe_removed(self) -> None:
         """Wipe the disks of removed members, so that they can rejoin under a new ID.
 
-        This happens after a random delay, so that removed members can disrupt the others for a
+        This happens after a random delay, so that removed members can disrupt the ensemble for a
         while.
         """
         leader = self._world.leader()
@@ -134,14 +134,14 @@ class Administrator:
                 machine.wipe()
 
     def _wipe_corrupt(self) -> None:
-        """Wipe machines that reject their corrupt data, as the error message advises."""
+        """Wipe machines whose node refuses to start on corrupt data, as the error message advises."""
         for machine in self._world.machines:
             if machine.is_rejected and self._rng.happens(300):
                 machine.trace("wiped", f"the corrupt disk of member {machine.member}")
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Start each unbound machine under the ID that a committed membership assigns to its incarnation."""
+        """Start each empty machine under the member ID that a committed membership assigns to its disk."""
         for machine in self._world.machines:
             if machine.member:
                 continue

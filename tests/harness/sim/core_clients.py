@@ -1,4 +1,4 @@
-"""Clients for the core level, which propose unique payloads and request reads.
+"""Clients for simulations of the Raft core alone, which propose unique payloads and request reads.
 
 A write counts as acknowledged when the node that proposed it applies that entry.
 """
@@ -17,7 +17,7 @@ CALM_WRITES = 5
 
 
 class CoreClients:
-    """Generates all client load at the core level."""
+    """Generates all client requests in a simulation of the Raft core."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

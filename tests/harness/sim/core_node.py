@@ -64,7 +64,7 @@ class ChecksumState:
 
 
 def core_config(machine: "Machine") -> RaftConfig:
-    """Return the Raft configuration for a node of either level, with a new nonce."""
+    """Return the Raft configuration for a core-only or full node, with a new nonce."""
     options = machine.world.options
     return RaftConfig(
         machine.member,
@@ -79,7 +79,7 @@ def core_config(machine: "Machine") -> RaftConfig:
 
 
 class CoreNode:
-    """One core-level process."""
+    """One simulated process that runs only the Raft core and storage."""
 
     core: RaftCore
     writer: Writer
@@ -93,9 +93,9 @@ class CoreNode:
         self.member = machine.member
         self.state = ChecksumState()
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
-        self._reads: list[tuple[int, int]] = []  # (index, token) granted and waiting
+        self._reads: list[tuple[int, int]] = []  # (index, token) of granted reads not yet served
         self.unresolved_reads: set[int] = set()
-        """The tokens that the core has neither granted nor failed. It must resolve each exactly once."""
+        """The read tokens that the core has neither granted nor failed. It must resolve each exactly once."""
         self._last_written = 0
         self._snapshot_index = 0
         self._snapshot_busy = False
@@ -264,7 +264,8 @@ class CoreNode:
 
     def _read_from_disk(self, disk_read: DiskRead) -> None:
         if self.core.role is not Role.LEADER or disk_read.term != self.core.term:
-            # the read is from an earlier leadership, and its entries may have been replaced
+            # The read was requested in an earlier term as leader, and its entries may have been
+            # replaced since.
             return
         entries: list[Entry] = []
         size = 0
@@ -282,7 +283,7 @@ class CoreNode:
     # Snapshots
 
     def take_snapshot(self) -> None:
-        """Capture the state now, and write it on the files thread."""
+        """Capture the state now, and write the snapshot on the simulated background thread."""
         index = self.core.applied_index
         if self._snapshot_busy or index <= self._snapshot_index:
             return

@@ -1,8 +1,7 @@
-"""Simulated disk and files threads, which add latency to `FaultyFiles`.
+"""Simulated storage threads, which add latency to `FaultyFiles`.
 
 When a write becomes durable, its bytes are decoded and reported to an observer. Checkers thus know
-what is on disk
-without asking the node.
+what is on disk without asking the node.
 """
 
 from collections import deque
@@ -33,14 +32,14 @@ class DiskOptions:
     sync_min_us: int = 100
     sync_jitter_us: int = 300
     slow_per_mille: int = 0
-    """The share of jobs that take up to `slow_us` longer."""
+    """The number of disk jobs per thousand that take up to `slow_us` longer."""
     slow_us: int = 200_000
     file_us: int = 2_000
-    """The mean duration of one task on the files thread, such as creating a segment."""
+    """The mean duration of one background file task, such as creating a segment."""
 
 
 class DurableVote(NamedTuple):
-    """The term and vote in a durable hard state slot."""
+    """A term and vote that have reached the hard state file."""
 
     term: int
     vote: int
@@ -179,7 +178,7 @@ class SimWakeup:
 
 
 class SimExecutor(Executor):
-    """A simulated files thread, which runs tasks one at a time with random latency."""
+    """A simulated background thread for file tasks, which runs them one at a time with random latency."""
 
     def __init__(
         self, loop: MachineLoop, rng: RandomStream, options: Callable[[], DiskOptions]

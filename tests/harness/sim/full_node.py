@@ -62,7 +62,7 @@ class FakeLoop:
 
 
 class FakeSnapshots:
-    """Implements `server.write_path.interfaces.Snapshots` on a machine's disk and files thread."""
+    """Implements `server.write_path.interfaces.Snapshots` on a machine's simulated disk and background thread."""
 
     def __init__(self, node: "FullNode") -> None:
         self._node = node
@@ -77,7 +77,7 @@ class FakeSnapshots:
 
 
 class FullNode:
-    """One node-level process."""
+    """One simulated process that runs a full node."""
 
     core: ObservedCore
     driver: Driver
@@ -217,7 +217,7 @@ class FullNode:
 
     def _next_chunk(self, meta: SnapshotMeta) -> None:
         if not self._snapshot_busy:
-            return  # abandoned
+            return  # the snapshot was abandoned
         chunk = self.engine.snapshot_next(CHUNK_BYTES)
         if chunk:
             self._then(self.executor.submit(self._job.add, chunk), self._on_chunk, meta)
@@ -335,7 +335,7 @@ class FullNode:
         )
 
     def _on_wake(self) -> None:
-        """Wake the driver. This indirection is needed because the writer is created first."""
+        """Wake the driver. The writer cannot call the driver directly, because the writer is created first."""
         self.driver.runner.guarded(self.driver.on_wake)
 
     def _maybe_snapshot(self) -> None:

@@ -15,7 +15,7 @@ class EventKind(Enum):
     SENT = "sent"
     RESPONDED = "responded"
     UNKNOWN = "unknown"
-    """The connection was lost before the response, so the operation took effect at most once."""
+    """The connection was lost before the response, so the operation may or may not have taken effect."""
     EVENT = "event"
     EXPIRED = "expired"
 
@@ -48,7 +48,7 @@ class Operation:
 
     @property
     def is_read(self) -> bool:
-        """Whether the response reflects the state. A rejected write does not, whatever its zxid."""
+        """Whether the response reflects the tree at its zxid. The response to a rejected write does not."""
         return not self.is_write and not self.is_rejected
 
     @property

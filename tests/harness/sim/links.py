@@ -28,7 +28,7 @@ SILENCE_US = 400_000
 FETCH_US = 30_000
 DROP_PER_MILLE = 5
 RESET_PER_MILLE = 1
-"""The chance, per poll, that a link is reset at random."""
+"""The chance in a thousand, at each poll, that a link is reset at random."""
 
 
 @dataclass(slots=True)
@@ -103,7 +103,7 @@ class LinkManager:
         options = self._world.network.options
         delay_us = options.delay_min_us + self._rng.below(options.delay_jitter_us)
         if self._rng.happens(options.loss_per_mille):
-            delay_us += 200_000  # TCP retransmission
+            delay_us += 200_000  # a lost packet costs one TCP retransmission
         now_us = self._world.loop.now_us
         at_us = max(link.free_at_us.get(me.number, 0), now_us + delay_us)
         link.free_at_us[me.number] = at_us
@@ -165,7 +165,10 @@ class LinkManager:
             self.end(link, reset=True)
 
     def _is_retransmitting(self, link: Link) -> bool:
-        """Return whether a large message is being lost, so that TCP times out. A stalled proxy still acknowledges."""
+        """Return whether the network is dropping a large message, so that the TCP connection will time out.
+
+        A stalled proxy does not count, because it still acknowledges packets.
+        """
         limits = self._world.network.size_limits
         one, two = link.ends[0].machine.number, link.ends[1].machine.number
         return any(link.parked[a] and limits.get((a, b)) for a, b in ((one, two), (two, one)))

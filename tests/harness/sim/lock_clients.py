@@ -1,7 +1,7 @@
 """Clients that compete for one ephemeral lock, for the `SessionLease` checker.
 
-A holder only pings, and never times out. A client that also writes would notice a broken member by itself, and hide a
-missing lease.
+A holder only pings, and never times out. A client that also wrote would notice a broken member on
+its own, which would hide a member that keeps serving an expired session.
 """
 
 from collections import deque
@@ -19,10 +19,10 @@ LOCK = "/lock"
 
 
 class LockClient:
-    """Tries to create the lock, and then keeps it. After a disconnect it starts over with a new session."""
+    """A client that tries to create the lock znode and then holds it. After a disconnect it opens a new session."""
 
     def __init__(self, world: "World", name: str, *, competes: bool = True) -> None:
-        """Create a client. One that does not compete only pings."""
+        """Create a client. If `competes` is False, it only pings and never tries to acquire the lock."""
         self._competes = competes
         self._world = world
         self._name = name

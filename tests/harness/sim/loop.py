@@ -37,7 +37,7 @@ class SimLoop:
         self.steps = 0
         self._order = 0
         self._heap: list[tuple[int, int, Timer]] = []
-        """Ordered by due time, then by the order of scheduling."""
+        """The pending timers, ordered by due time and then by the order in which they were scheduled."""
 
     def at(self, when_us: int, step: Step, *arguments: Any) -> Timer:
         return self.after(when_us - self.now_us, step, *arguments)

@@ -1,4 +1,4 @@
-"""A simulated machine: a persistent disk, and at most one node process of either level."""
+"""A simulated machine: a persistent disk, and at most one process, which runs a core-only or a full node."""
 
 import traceback
 from typing import TYPE_CHECKING, Any, Protocol
@@ -14,13 +14,13 @@ if TYPE_CHECKING:
 
 
 CORRUPTION_HINT_TEXT = "rejoins without data loss"
-"""Text from the corruption hint. A node that rejects corrupt data must include it in its error."""
+"""Text that a node's error message must include when it rejects corrupt data."""
 TRUNCATION_HINT_TEXT = "the original log files"
-"""Text from the hint that a sole voter with a truncated log must include in its error."""
+"""Text that a sole voter's error message must include when it rejects a truncated log."""
 
 
 class Node(Protocol):
-    """The interface of a simulated process at either level."""
+    """The interface of a simulated process, whether it runs only the Raft core or a full node."""
 
     @property
     def core(self) -> RaftCore:
@@ -71,11 +71,11 @@ class Machine:
         self.is_diverged = False
         """Whether the state built from this disk has diverged from the other members."""
         self.is_rejected = False
-        """Whether the node has rejected this disk, so that it must be wiped."""
+        """Whether the node has refused to start on this disk, so that it must be wiped."""
         self.sync_delay_us = 0
         """The delay added to every fsync of the log."""
         self.link_bytes_per_s = 0
-        """The bandwidth of each of its links; 0 for unlimited."""
+        """The bandwidth of each of the machine's links, or 0 for unlimited."""
         self.node: Node | None = None
         self.loop: MachineLoop | None = None
         self.wipe()
@@ -107,7 +107,7 @@ class Machine:
         self.world.by_member[member] = self
 
     def start(self) -> None:
-        """Start a process, unless one is running or the disk is unbound or rejected."""
+        """Start a process, unless one is running, or the disk has no member ID or has been found unusable."""
         if self.node is not None or not self.member or self.is_rejected:
             return
         self.runs += 1

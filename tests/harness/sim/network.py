@@ -23,7 +23,7 @@ class NetworkOptions:
     loss_per_mille: int = 0
     repeat_per_mille: int = 0
     late_per_mille: int = 0
-    """The share of messages that are delayed by up to `late_us`, and so arrive far out of order."""
+    """The number of messages per thousand that are delayed by up to `late_us`, and so arrive far out of order."""
     late_us: int = 100_000
 
 

@@ -66,7 +66,7 @@ class ObservedEngine:
         self._machine.world.checks.serves(self._machine)
         return self._engine.connect(address, now_us)
 
-    # Plain pass-through methods, which mutations replace.
+    # These methods only forward to the engine. They exist so that mutations can replace them.
 
     def feed(self, conn: int, data: bytes, now_us: int) -> bytes:
         return self._engine.feed(conn, data, now_us)
@@ -88,7 +88,7 @@ class ObservedEngine:
         index, zxid, digest = self._engine.digest()
         meta = SnapshotMeta(index=index, term=0, zxid=zxid, membership=b"", cluster_id=CLUSTER_ID)
         self._machine.world.checks.restored(self._machine, meta, digest)
-        # a snapshot from another member, not the one loaded at startup
+        # The driver exists only after startup, so this snapshot came from another member.
         if hasattr(self._machine.node, "driver"):
             self._machine.is_diverged = False
             self._machine.world.checks.replaced(self._machine)

@@ -19,7 +19,7 @@ WINDOW_BYTES = 4 * 1024 * 1024
 
 SEGMENT_BYTES = 8192
 RECORD_BYTES_MAX = 1500
-"""Small, so that a short simulation goes through many segments, snapshots and purges."""
+"""The maximum size of a log record. It is small so that a short simulation uses many segments and snapshots."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,22 +38,22 @@ class FaultIntervals:
     change: int = 0
     snapshot: int = 0
     leader_fault: int = 0
-    """A crash, partition or stall that targets the leader."""
+    """The mean interval between crashes, partitions or stalls that target the leader."""
     slow: int = 0
-    """A slow disk, limited bandwidth or CPU throttling."""
+    """The mean interval between slow disks, bandwidth limits or CPU throttling."""
     full_disk: int = 0
     rot: int = 0
     rollback: int = 0
-    """A rollback of a data directory. Core level only."""
+    """The mean interval between rollbacks of a data directory. Used only in core-only simulations."""
     lost_tail: int = 0
-    """A truncated log."""
+    """The mean interval between log truncations."""
     divergence: int = 0
-    """A state divergence. Node level only."""
+    """The mean interval between state divergences. Used only in simulations of full nodes."""
     one_way_stall: int = 0
     size_loss: int = 0
     hung_disk: int = 0
     disruption: int = 0
-    """A priority change, a demotion or a spurious connection reset. Core level only."""
+    """The mean interval between priority changes, demotions or spurious resets. Used only in core-only simulations."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,12 +79,12 @@ class Options:
     append_bytes_max: int
     window_count: int
     window_bytes: int
-    """The payload bytes in flight to one follower. Core level only."""
+    """The maximum payload bytes in flight to one follower. Used only in core-only simulations."""
     clients: int
-    """The number of client sessions. Node level only."""
+    """The number of client sessions. Used only in simulations of full nodes."""
     linearizable_reads: bool
     mixed_releases: bool
-    """Whether some machines start on an older release and are upgraded. Node level only."""
+    """Whether some machines start on an older release and are upgraded. Used only in simulations of full nodes."""
     mark_ticks: int
     """The interval between syncs of the log mark, in writer ticks. 0 disables them."""
     compare_every: int
@@ -94,7 +94,7 @@ class Options:
 
     @property
     def storage(self) -> StorageOptions:
-        """The storage options for the core level."""
+        """The storage options for core-only simulations."""
         return self.storage_of(SEGMENT_BYTES, RECORD_BYTES_MAX)
 
     def storage_of(self, segment_bytes: int, record_bytes_max: int) -> StorageOptions:
@@ -142,7 +142,8 @@ def draw_options(seed: int) -> Options:
         payload_bytes_max=rng.pick([20, 200, RECORD_BYTES_MAX]),
         snapshot_every=rng.pick([15, 40, 120]),
         tail_entries=rng.pick([0, 5, 40]),
-        # Options that were added later use separate streams, so that existing seeds are unaffected.
+        # Options that were added later use separate random streams, so that existing seeds are
+        # unaffected.
         tail_bytes=catching_up.pick([2_000, 20_000, 1 << 20]),
         catch_up_bytes_per_s=catching_up.pick([0, 1 << 20, 16 << 20]),
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),
@@ -168,7 +169,7 @@ def _draw_comparing(rng: RandomStream) -> tuple[int, int]:
 
 
 def _add_disk_faults(intervals: FaultIntervals, seed: int, voters: int) -> FaultIntervals:
-    """Add the disk faults, from separate streams so that seeds without them are unaffected."""
+    """Add the disk faults, drawing from separate random streams so that seeds without them are unaffected."""
     rng = RandomStream(seed).stream("options of disk faults")
     return replace(
         intervals,

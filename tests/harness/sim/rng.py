@@ -51,5 +51,5 @@ class RandomStream:
         return self.bits(8 * count).to_bytes(count, "little") if count else b""
 
     def twister(self) -> random.Random:
-        """Return a `random.Random` for `FaultyFiles`, which uses only the equally stable `random()`."""
+        """Return a `random.Random` for `FaultyFiles`, which calls only `random()`, whose output is also stable."""
         return random.Random(self.bits(62))

@@ -18,7 +18,7 @@ from harness.sim.world import World
 
 LAST_LINES = 60
 LEVELS = ("core", "node")
-"""`core`: Raft core and storage. `node`: whole nodes, with the real driver and engine, and clients."""
+"""The simulation levels: `core` runs only the Raft core and storage, and `node` runs full nodes with clients."""
 
 
 @dataclass(slots=True)

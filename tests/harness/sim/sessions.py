@@ -214,7 +214,7 @@ class Session:
 
 
 class SessionClients:
-    """All node-level clients and their shared history."""
+    """All clients of a full-node simulation, and their shared history."""
 
     def __init__(self, world: "World") -> None:
         self.world = world
@@ -261,7 +261,7 @@ class SessionClients:
         self.world.checks.client(event)
 
     def _read_final_state(self) -> str:
-        """Read the final state through one session for the checkers. Return '' once that is complete."""
+        """Read the final state through one session for the checkers. Return what is pending, or '' when done."""
         session = self.sessions[0]
         if not self._final_reads:
             paths = ["/", QUEUE]
@@ -270,7 +270,7 @@ class SessionClients:
             for operation in self._final_reads:
                 session.send(operation)
         if any(operation.zxid == 0 for operation in self._final_reads) and not session.is_waiting:
-            self._final_reads = []  # its connection was lost
+            self._final_reads = []  # the connection was lost, so start over
             return "the final read was interrupted"
         root, queue = self._final_reads[1:3]
         if not root.zxid or not queue.zxid:

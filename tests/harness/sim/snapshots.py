@@ -1,4 +1,4 @@
-"""Snapshot transfer without a network, shared by both levels."""
+"""Snapshot transfer without a network, shared by core-only and full-node simulations."""
 
 from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageError, StorageFailed
 

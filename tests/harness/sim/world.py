@@ -36,18 +36,18 @@ from raftkeeper.raft.membership import Member
 CALM_MAX_US = 20_000_000
 """The time allowed for progress after the last fault: enough for dozens of elections."""
 SLOW_MAX_US = 180_000_000
-"""The time allowed for progress under slow faults.
+"""The time allowed for progress while disks, links or CPUs are slowed down.
 
 Simulated segments are tiny, so a follower may need hundreds of slow fsyncs to acknowledge one large
 append.
 """
 CALM_STEP_US = 100_000
 RESET_PER_MILLE = 800
-"""The chance that peers see a process exit as a connection reset rather than a timeout."""
+"""The chance in a thousand that peers see a process exit as a connection reset rather than a timeout."""
 
 
 class Clients(Protocol):
-    """The client workload at either level."""
+    """The interface of the client workload, for both core-only and full-node simulations."""
 
     def start(self) -> None:
         """Start sending requests."""
@@ -151,7 +151,7 @@ class World:
         self.trace.add(self.loop.now_us, "--", what, details)
 
     def announce_gone(self, machine: Machine) -> None:
-        """Reset a dead process's connections, for those peers that notice."""
+        """Send a connection reset for a dead process to the peers that are to notice its exit."""
         if self.level == "node":
             noticed = machine.rng.happens(RESET_PER_MILLE)
             self.links.process_gone(machine, noticed=noticed)
@@ -193,7 +193,8 @@ class World:
         while reason := pending():
             if self.loop.now_us >= deadline_us:
                 self.fail(Kind.LIVENESS, "progress", reason)
-            # Restart repeatedly, because a process may detect the last fault only later.
+            # Keep restarting stopped processes, because one may detect the last fault and exit only
+            # later.
             for machine in self.machines:
                 machine.start()
             self.loop.run_until(self.loop.now_us + CALM_STEP_US)

@@ -5,8 +5,8 @@ millisecond of work, heartbeats stop for a second and the leader is deposed. Suc
 steps. Consensus, the log and session expiry run directly on the loop.
 
 - One step runs per loop iteration. After REMOTE_SLICE_US of steps, the scheduler pauses for as long as they took.
-- Lanes (kinds of work) share time equally: the one that has used the least goes next. A flood on one port cannot starve another
-  port or the health probes, however many addresses it comes from.
+- Lanes (kinds of work) share time equally: the one that has used the least goes next. A flood on one port cannot
+  starve another port or the health probes, however many addresses it comes from.
 - Within a lane, remote addresses are served round-robin. The steps of one address run in order.
 
 A connection queues at most one step per lane and cancels it when it closes, so the connection limits of the ports bound

@@ -120,7 +120,8 @@ def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
     result = _parse_result(job.termination_message)
     if job.succeeded and "sha256" in result:
         return FinishBackup(backup.name, backup.uid, result)
-    # Kubernetes deletes the pod at the deadline, which leaves only the problem in the status.
+    # Kubernetes deletes the pod when the Job's deadline passes. The only record of the cause is
+    # then the message in the backup's status.
     cause = result.get("error") or job.problem or job.termination_message or backup.message
     message = "; ".join(str(part) for part in (cause, job.failure) if part)
     return FinishBackup(
@@ -155,7 +156,7 @@ def _create_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterat
     since_ms = max(schedule.last_scheduled_ms, schedule.created_ms)
     try:
         # If several runs were missed, for example while the operator was down, create only the
-        # latest.
+        # latest backup.
         due_ms = parse_schedule(schedule.spec.schedule).latest(since_ms, observed.now_ms)
     except InvalidSchedule:
         return

@@ -29,7 +29,7 @@ class Schedule:
 
     def latest(self, after_ms: int, until_ms: int) -> int:
         """Return the last scheduled time in (`after_ms`, `until_ms`], or 0 if there is none."""
-        # CronSim excludes its starting point.
+        # Start one second later, because CronSim excludes its starting point from the results.
         found = self._first(until_ms // 1000 + 1, reverse=True)
         return found if found > after_ms else 0
 
@@ -46,7 +46,7 @@ def parse_schedule(expression: str) -> Schedule:
         InvalidSchedule: The expression is malformed, or matches no date.
     """
     schedule = Schedule(SHORTHANDS.get(expression, expression))
-    # CronSim would also accept a sixth field, for seconds.
+    # Check the field count here, because CronSim would also accept a sixth field for seconds.
     if (fields := len(schedule.expression.split())) != 5:
         raise InvalidSchedule(f"cron expression {expression!r} has {fields} fields, expected 5")
     try:

@@ -93,7 +93,7 @@ def detach_volumes(facts: Facts) -> Plan | None:
             target=late[0],
             recheck_ms=RECHECK_MS,
         )
-    # Our StatefulSet may own a previous cluster's volume that has not been adopted yet.
+    # Check unadopted volumes too, because one of this cluster's StatefulSets may already own them.
     stateful_sets = {stateful_set.uid for stateful_set in state.stateful_sets}
     return facts.first_possible(
         act(

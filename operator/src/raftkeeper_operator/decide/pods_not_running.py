@@ -69,7 +69,8 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         for pod in facts.state.pods
         if pod.unschedulable
         and not pod.terminating
-        # Timestamps have one-second resolution, so equal times may be in either order.
+        # Use >= because timestamps have one-second resolution, so two equal times may be in either
+        # order.
         and (
             latest_ms >= pod.created_ms or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
         )

@@ -109,8 +109,8 @@ def _why_disk_unavailable(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]
         if zone and zone not in facts.state.live_zones:
             return "", 0
         if volume.lost:
-            # Count from the loss, not from when the pod became unready: the Node may just be
-            # getting recreated.
+            # Count from the loss of the volume, not from when the pod became unready, because the
+            # Kubernetes Node may be about to be recreated.
             since_ms = max(since_ms, volume.lost_since_ms)
             return f"its volume {volume.name} is lost, or its node has been deleted", since_ms
     return "", 0

@@ -52,7 +52,8 @@ def roll_out(facts: Facts) -> Plan | None:
         if pod.revision != target == stateful_sets.get(pod.stateful_set)
     ]
     if facts.state.ensemble is None or len(facts.state.ensemble.voters) < facts.desired.replicas:
-        # Releasing the bootstrap claims can wait until it causes no outage.
+        # Do not restart a pod only to release its bootstrap volumes until the ensemble has all its
+        # voters, since the restart could cause an outage.
         outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
     if not outdated:
         return None

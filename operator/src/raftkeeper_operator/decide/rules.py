@@ -107,22 +107,23 @@ EXCLUSIVE: tuple[Rule, ...] = (
 """Rules whose plan, even a waiting one, ends the evaluation."""
 
 RULES: tuple[Rule, ...] = (
-    # Members cannot be observed until their pods exist.
+    # These rules come first, because members cannot be observed until their pods exist.
     create_stateful_sets,
     wake,
     adopt_volumes,
     force_recovery,
     explain_leaderless,
-    # The remaining rules find a member's slot by its address.
+    # The address is corrected early, because the remaining rules find a member's pod by its
+    # address.
     update_sole_address,
-    # Finish changes in progress, then repair.
+    # Finish membership changes that are in progress before starting repairs.
     finish_learners,
     shrink_stateful_sets,
     repair_lost_volumes,
     wipe_removed,
     remove_members_with_lost_disks,
     reconcile_budget,
-    # User-requested changes must not delay certificate renewal.
+    # Certificates are renewed before user-requested changes, so that those cannot delay a renewal.
     renew_certificates,
     # User-requested changes. Templates come last, because pods depend on the supporting objects.
     handle_transfer_request,

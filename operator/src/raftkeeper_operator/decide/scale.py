@@ -65,7 +65,7 @@ def grow(
     An ordinal that is blocked by a retained volume does not block other StatefulSets.
     """
     blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
-    # A StatefulSet creates pods in order, so slots after a blocked one must wait too.
+    # A StatefulSet creates pods in order, so ordinals after a blocked one must wait too.
     first = {
         slot.stateful_set: slot.ordinal for slot in reversed(blocked) if facts.pod_at(slot) is None
     }
@@ -101,7 +101,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         # Poll, because a rejected pod produces only an Event, which is not watched.
         return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
     if not stateful_set.current and not stateful_set.deleting:
-        # New pods must not inherit volumes that only the first pod needed for bootstrap.
+        # Update the template first, so that new pods do not mount volumes that only the first pod
+        # needed for bootstrap.
         return act(
             UpdateStatefulSet(stateful_set.name, stateful_set.resource_version),
             "ApplyingResources",
@@ -120,8 +121,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 target=slot.pod,
             )
         if facts.desired.when_scaled is WhenScaled.RETAIN:
-            # Adopt this volume: it has no member, since those slots were filtered out above. If it
-            # holds another ensemble's data, the pod will report that.
+            # Adopt this volume. It belongs to no member, because ordinals with a member were
+            # filtered out above. If it holds another ensemble's data, the pod will report that.
             if volume.retired_ms:
                 why = f"adopting retained volume {volume.name} for {slot.pod}; it belongs to no member"
                 return act(

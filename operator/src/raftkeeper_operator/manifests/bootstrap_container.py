@@ -34,7 +34,8 @@ def add_bootstrap_container(
     tool, user_volumes = build_tool_container(
         cluster, node_container(template), container | {"volumeMounts": mounts}
     )
-    # Run last, because a native sidecar such as a mesh proxy may provide the network.
+    # Run this init container last, because a native sidecar such as a mesh proxy may have to
+    # provide the network first.
     spec.setdefault("initContainers", []).append(tool)
     taken = {volume["name"] for volume in spec["volumes"]}
     spec["volumes"] += [*(item for item in user_volumes if item["name"] not in taken), *volumes]

@@ -33,7 +33,8 @@ class Alert:
 ALERTS: Final = (
     Alert(
         "RaftKeeperNoLeader",
-        # Suppressed during hibernation, provided that the operator's metrics are scraped too.
+        # The alert is suppressed during hibernation, provided that the operator's metrics are
+        # scraped too.
         "(max(raft_has_leader{SERIES}) == 0 or absent(raft_has_leader{SERIES}))"
         " unless on () max(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}) == 1",
         "1m",
@@ -85,8 +86,8 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemoryAlarm",
-        # Use a time window, because at the limit each delete clears the alarm until the next
-        # create.
+        # Use a time window, because the alarm flaps at the memory limit: each delete clears it
+        # until the next create.
         "max(max_over_time(memory_alarm{SERIES}[2m])) == 1",
         "0m",
         "critical",

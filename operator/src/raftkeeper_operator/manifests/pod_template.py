@@ -184,7 +184,8 @@ def _spread(cluster: ClusterContext) -> Object:
         "topologyKey": placement.topology_key,
         "whenUnsatisfiable": "DoNotSchedule" if placement.requires_zones else "ScheduleAnyway",
         "labelSelector": _voters(cluster),
-        # Exclude tainted nodes, or a zone outage would prevent pods from being scheduled anywhere.
+        # Exclude tainted nodes from the spread calculation, or a zone outage would prevent pods
+        # from being scheduled anywhere.
         "nodeTaintsPolicy": "Honor",
     }
 
@@ -239,7 +240,8 @@ def _environment(cluster: ClusterContext) -> list[Object]:
             "name": "RAFTKEEPER__PEER__ADDRESS",
             "value": cluster.names.peer_address("$(POD_NAME)"),
         },
-        # Override the image's default, which would take precedence over the configuration file.
+        # The image sets this variable too, and it takes precedence over the configuration file, so
+        # it must be overridden here.
         {"name": "RAFTKEEPER__STORAGE__DATA_DIR", "value": DATA_DIR},
         *_tool_environment(cluster),
     ]

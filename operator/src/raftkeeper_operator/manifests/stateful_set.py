@@ -63,11 +63,12 @@ def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str
     spec = stateful_set["spec"]
     restore = None
     if cluster.restore is not None:
-        # A workload identity is injected when a pod is created, so correcting it needs a new pod.
+        # Include the workload identity in the digest. It is injected when a pod is created, so
+        # correcting it needs a new pod.
         identity = cluster.spec.service_account.annotations
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement
-    # The node affinity for the zone is not part of the common template.
+    # Include the zone pinning in the digest, because it is not part of the shared template.
     pin: object = [placement.topology_key, placement.requires_zones] if placement.zones else None
     if stateful_set["metadata"]["labels"][labels.ZONE] == OBSERVERS:
         pin = placement_digest(cluster)

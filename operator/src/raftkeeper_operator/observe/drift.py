@@ -78,7 +78,7 @@ def is_up_to_date(desired: Object, actual: Object | None, applied: Applied) -> b
     """Return whether the object exists, has all desired fields, and has no obsolete ones."""
     if actual is None or not was_applied(desired, actual):
         return False
-    # Items of a list response do not include their kind.
+    # Ignore apiVersion and kind, because the items of a list response do not include them.
     content = {key: value for key, value in desired.items() if key not in {"apiVersion", "kind"}}
     return contains(actual, content) or applied.is_untouched(actual)
 

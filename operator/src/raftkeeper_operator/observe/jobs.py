@@ -45,7 +45,7 @@ async def read_job(kube: Kube, job: Object, container: str) -> ObservedJob:
 
 def terminal_condition(job: Object) -> Mapping[str, Any]:
     """Return the condition that makes a Job's outcome final, or an empty mapping."""
-    # FailureTarget precedes Failed while Kubernetes deletes the pods.
+    # Kubernetes sets FailureTarget while it is still deleting the pods, and Failed only afterwards.
     conditions = (condition(job, kind) for kind in ("Complete", "Failed", "FailureTarget"))
     return next((item for item in conditions if item.get("status") == "True"), {})
 

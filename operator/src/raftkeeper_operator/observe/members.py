@@ -139,7 +139,7 @@ def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:
         incarnation=text("incarnation"),
         zone=text("zone"),
         priority=number("priority"),
-        # The leader does not track replication to itself.
+        # The leader does not track replication to itself, so treat it as caught up and active.
         caught_up=leads or bool(row.get("caught_up")),
         active=leads or bool(row.get("active")),
         match_index=number("match_index"),

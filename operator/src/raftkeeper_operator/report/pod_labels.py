@@ -39,7 +39,8 @@ async def label_members(kube: Kube, observation: Observation) -> None:
             wanted[labels.ROLE] = _role(Facts(observation.state), ensemble, member)
         changes.append(_label(kube, PODS, observation.objects.get(PODS, pod.name), wanted))
         if node.corruption:
-            # One of the volumes may be a replacement that holds none of this member's data.
+            # Do not label the volumes, because one of them may be a replacement that holds none of
+            # this member's data.
             continue
         for volume in observation.state.volumes_of(pod.stateful_set, pod.ordinal):
             if not volume.owned or volume.terminating:

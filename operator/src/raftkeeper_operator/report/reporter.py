@@ -134,7 +134,8 @@ class Reporter:
             "metadata": {
                 "namespace": get_field(body, "metadata", "namespace"),
                 "name": name_of(body),
-                # A new cluster with the same name has its own status.
+                # Include the UID, so that this status is never written to a new cluster with the
+                # same name.
                 "uid": uid_of(body),
             },
             "status": status,
@@ -195,7 +196,7 @@ def _event_subject(observation: Observation, plan: Plan) -> Object | None:
     stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None
-    # Items of a list response do not include their kind.
+    # Add apiVersion and kind, because the items of a list response do not include them.
     return {**stateful_set, "apiVersion": STATEFUL_SETS.api_version, "kind": STATEFUL_SETS.kind}
 
 

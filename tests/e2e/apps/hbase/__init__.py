@@ -49,7 +49,7 @@ PROPERTIES = {
     "hbase.tmp.dir": "/data/tmp",
     "hbase.unsafe.stream.capability.enforce": "false",
     "hbase.wal.provider": "filesystem",
-    # The jars do not contain their web pages.
+    # Disable the web UIs, because the jars do not contain their pages.
     "hbase.master.info.port": "-1",
     "hbase.regionserver.info.port": "-1",
     "hbase.master.hostname": "localhost",
@@ -152,7 +152,7 @@ class HBase:
         )
 
     def _try(self, args: Sequence[str]) -> bool:
-        # Time out inside the pod too, or a stuck client would use the memory that the next one
+        # Time out inside the pod too, or a stuck client would hold memory that the next client
         # needs.
         command = ["timeout", "--signal=KILL", str(CLIENT_TIMEOUT_S)]
         command += [

@@ -199,7 +199,7 @@ class LocalCluster:
     def _clean_up(self) -> None:
         """Remove everything left by a complete or interrupted run. Idempotent."""
         for name in reversed(self._processes.names()):
-            self._processes.stop(name, force=True)  # their state is discarded
+            self._processes.stop(name, force=True)  # their state is discarded anyway
         network.down()
         for item in NODES:
             node.kill_node_processes(item)

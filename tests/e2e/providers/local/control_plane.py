@@ -44,7 +44,7 @@ def _commands() -> dict[str, list[str]]:
             f"--listen-peer-urls=http://{CONTROL_PLANE_ADDRESS}:{ETCD_PEER_PORT}",
             f"--initial-advertise-peer-urls=http://{CONTROL_PLANE_ADDRESS}:{ETCD_PEER_PORT}",
             f"--initial-cluster=default=http://{CONTROL_PLANE_ADDRESS}:{ETCD_PEER_PORT}",
-            # A test cluster does not need to survive a machine crash.
+            # Skip fsync, because a test cluster does not need to survive a machine crash.
             "--unsafe-no-fsync",
             "--log-level=warn",
         ],
@@ -81,7 +81,7 @@ def _commands() -> dict[str, list[str]]:
             f"--cluster-signing-key-file={pki / 'ca.key'}",
             "--use-service-account-credentials",
             "--leader-elect=false",
-            # The CNI configuration of each node has a fixed pod network.
+            # Do not allocate CIDRs, because each node's CNI configuration has a fixed pod network.
             "--allocate-node-cidrs=false",
             f"--node-monitor-grace-period={NODE_GRACE}",
             f"--node-monitor-period={NODE_CHECK}",
@@ -106,7 +106,7 @@ def _client(user: str) -> list[str]:
 
 
 def _write_proxy_config() -> str:
-    """Write the configuration of the single kube-proxy, which all nodes share with the host network."""
+    """Write the kube-proxy configuration. One instance serves all nodes, because they share the host network."""
     content = {
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",

@@ -49,7 +49,7 @@ class Node:
 
     @property
     def socket(self) -> Path:
-        """The socket of its containerd."""
+        """The socket of the node's containerd."""
         return self.directory / "containerd.sock"
 
     @property

@@ -18,7 +18,7 @@ from e2e.providers.local.layout import (
 )
 
 CHAIN = "RAFTKEEPER-E2E"
-# Filters traffic between pods. `policies.py` maintains its rules.
+# The chain that filters traffic between pods. `policies.py` maintains its rules.
 POLICY_CHAIN = f"{CHAIN}-POLICY"
 # The prefix of kube-proxy's chains. This assumes that no other Kubernetes runs on the host.
 PROXY_CHAINS = ("KUBE-",)
@@ -38,7 +38,7 @@ def up() -> None:
     if not succeeds("iptables", "-w", "-n", "-L", POLICY_CHAIN):
         run("iptables", "-w", "-N", POLICY_CHAIN)
     _ensure("filter", f"{CHAIN}-FORWARD", ["-j", POLICY_CHAIN])
-    # Docker may have set the policy of FORWARD to DROP, so our packets are accepted here.
+    # Accept pod traffic explicitly, because Docker may have set the FORWARD policy to DROP.
     for direction in ("-s", "-d"):
         _ensure("filter", f"{CHAIN}-FORWARD", [direction, POD_NETWORK, "-j", "ACCEPT"])
     _hook("nat", "POSTROUTING")
@@ -97,7 +97,7 @@ def _cut_rules(node: Node) -> list[list[str]]:
 
 
 def _hook(table: str, parent: str) -> None:
-    """Create our chain and insert it at the top of `parent`."""
+    """Create the test cluster's iptables chain and insert a jump to it at the top of `parent`."""
     chain = f"{CHAIN}-{parent}"
     if not succeeds("iptables", "-w", "-t", table, "-n", "-L", chain):
         run("iptables", "-w", "-t", table, "-N", chain)
@@ -126,7 +126,7 @@ def _remove_pod_links() -> None:
         try:
             ours = ip_address(args[0]) in inside
         except ValueError:
-            continue  # a network, or `default`
+            continue  # not a single address: a network or `default`
         if ours and "dev" in args:
             # The link may already have disappeared with its network namespace.
             succeeds("ip", "link", "delete", args[args.index("dev") + 1])

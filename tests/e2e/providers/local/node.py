@@ -18,7 +18,7 @@ from e2e.providers.local.processes import Processes, kill_cgroup
 
 PAUSE_IMAGE = "localhost/pause:1"
 CONTAINERD_TIMEOUT_S = 30.0
-# A path of a Unix socket has at most 107 characters; containerd adds ".ttrpc".
+# A Unix socket path has at most 107 characters, and containerd appends ".ttrpc" to this one.
 SOCKET_PATH_MAX = 100
 
 

@@ -15,7 +15,7 @@ ROW_S_MAX = 330
 
 
 class Mark(NamedTuple):
-    """A fault, from its injection until the ensemble had recovered."""
+    """The time span of one fault, from its injection until the ensemble had recovered."""
 
     name: str
     began_s: float

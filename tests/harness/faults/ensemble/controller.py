@@ -33,7 +33,10 @@ class UnhealthyError(Exception):
 
 
 class Ensemble:
-    """The nodes in all slots. `members` holds the slots of current and joining members."""
+    """The nodes of the testbed, each identified by its slot: a numbered network namespace and disk.
+
+    `members` holds the slots of current and joining members.
+    """
 
     def __init__(self, testbed: Testbed, recorder: Recorder, http: aiohttp.ClientSession) -> None:
         self.testbed = testbed
@@ -50,7 +53,7 @@ class Ensemble:
         }
         self.members: set[int] = set()
         self.serving: set[int] = set()
-        """The slots that clients connect to."""
+        """The testbed slots of the nodes that clients connect to."""
 
     async def bootstrap(self, slots: Collection[int]) -> None:
         """Start the initial members and wait until they are healthy."""

@@ -36,7 +36,7 @@ async def roll_back_majority(context: FaultContext) -> None:
         ensemble.nodes[slot].boot()
     await ensemble.progress()
     # The third node would detect the rollback, so remove it. An initial member's ID equals its
-    # slot.
+    # testbed slot number.
     await ensemble.admin("member", "remove", str(slots[2]))
 
 

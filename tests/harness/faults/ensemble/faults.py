@@ -18,10 +18,10 @@ from .slow_link import Impairment, SlowLink
 
 HOLD_S = (1.0, 6.0)
 FULL_DEADLINE_S = 90.0
-"""The time allowed for the node to use up its preallocated log segments."""
+"""The time allowed for a node with a full disk to use up its preallocated log segments."""
 TRANSFERS = 5
 GRAY_HOLD_S = (6.0, 12.0)
-"""Gray failures are detected by timeouts, so they last longer than the shortest session."""
+"""The range of durations for a gray failure. It outlasts the shortest session, since detection relies on timeouts."""
 HUNG_MS = 3_600_000
 
 
@@ -32,15 +32,15 @@ class FaultContext:
     ensemble: Ensemble
     rng: random.Random
     note: Callable[[str], None]
-    """Adds a detail to the fault's line in the output."""
+    """A callback that adds a detail to the fault's line in the output."""
     renew_clients: Callable[[], None]
-    """Makes all clients open new sessions."""
+    """A callback that makes all clients open new sessions."""
 
     async def hold(self) -> None:
         await asyncio.sleep(self.rng.uniform(*HOLD_S))
 
     async def hold_with_progress(self) -> None:
-        """Hold a gray failure, and require acknowledged writes before it is repaired."""
+        """Keep a gray failure in place for a while, and require writes to be acknowledged before it is repaired."""
         await asyncio.sleep(self.rng.uniform(*GRAY_HOLD_S))
         await self.ensemble.progress()
 
@@ -148,7 +148,7 @@ async def slow_links(context: FaultContext) -> None:
 
 
 async def limit_bandwidth(context: FaultContext) -> None:
-    """Give the leader's links less bandwidth than the load needs, behind a queue that holds several seconds."""
+    """Give the leader's links less bandwidth than the workload needs, behind a queue that holds several seconds."""
     impairment = Impairment(0.015, bytes_per_s=context.rng.choice((40_000, 80_000)))
     await _degrade_links(
         context, await context.pick_leader(), impairment, context.hold_with_progress
@@ -176,7 +176,7 @@ async def stall_one_way(context: FaultContext) -> None:
 
 
 async def drop_large_packets(context: FaultContext) -> None:
-    """Act as an MTU black hole. The limit is low because the load's writes are small."""
+    """Simulate an MTU black hole. The size limit is low because the workload's writes are small."""
     await _drop_one_way(context, "-m", "length", "--length", "400:65535")
 
 

@@ -18,7 +18,7 @@ NO_RESPONSE = 1
 NONE = -1
 OK, NO_NODE, BAD_VERSION, NODE_EXISTS = 0, -101, -103, -110
 SYSTEM_ERROR = -1
-"""The node is rejecting writes. The write was not applied, and the zxid is merely the node's latest."""
+"""The error code of a node that rejects writes. The write was not applied, and the zxid is the node's latest."""
 
 
 class Kind(IntEnum):
@@ -31,7 +31,7 @@ class Kind(IntEnum):
     """A sequential create. `number` is the sequence number that the server assigned."""
     GET = 4
     PARENT = 5
-    """A read of the latches' parent. `version` holds its cversion and `mzxid` its pzxid."""
+    """A read of the latch znodes' parent. `version` holds its cversion and `mzxid` its pzxid."""
     CLOSE = 6
     """The client closed the session."""
     EXPIRED = 7
@@ -43,7 +43,7 @@ class Space(IntEnum):
 
     REGISTER = 0
     LATCH = 1
-    """Created and deleted by all clients, and never set."""
+    """Znodes that all clients create and delete, but never set."""
     QUEUE = 2
     """Sequential znodes, never deleted."""
     EPHEMERAL = 3
@@ -58,11 +58,11 @@ class Record(NamedTuple):
     """The session's sequence number within the run."""
     node: int
     number: int
-    """The znode's number within its space."""
+    """The znode's number within its family (see `Space`)."""
     value: int
     """For a write, its unique value. For a read, the value returned, or NONE."""
     partner: int
-    """The value of the other half of a multi, or NONE."""
+    """The value of the other write in the same multi, or NONE."""
     expected: int
     """The expected version of a conditional write, or NONE."""
     invoked_us: int

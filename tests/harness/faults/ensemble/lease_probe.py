@@ -1,7 +1,8 @@
 """Check from the client's side that no member responds to a session that has expired.
 
-One probe per member owns an ephemeral znode, and keeps listing the znodes of all probes. It neither writes nor moves
-to another member, as the workload's clients do: either would hide a missing lease.
+One probe per member owns an ephemeral znode, and keeps listing the znodes of all probes. Unlike the
+workload's clients, a probe neither writes nor moves to another member, because either would hide a
+member that keeps serving an expired session.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ RESPONSE_DEADLINE_S = 15.0
 
 
 class LeaseChecker:
-    """Once any client has seen a session's znode gone, no later request of that session may get a response."""
+    """Checks that a session gets no more responses once any client has seen its ephemeral znode disappear."""
 
     def __init__(self) -> None:
         self.violations: dict[str, str] = {}
@@ -38,7 +39,7 @@ class LeaseChecker:
     def listed(
         self, owner: str, names: Collection[str], *, zxid: int, sent_us: int, received_us: int
     ) -> None:
-        """Record a listing that the session with the znode `owner` received."""
+        """Record a listing of the probes' znodes. `owner` is the znode of the session that received it."""
         for name, created_zxid in tuple(self._created_zxid.items()):
             if created_zxid <= zxid and name not in names:
                 self.fault_us[name] = received_us
@@ -51,7 +52,7 @@ class LeaseChecker:
 
 
 async def probe(checker: LeaseChecker, slot: int, nodes: Nodes) -> None:
-    """Hold one session after another at the member in `slot`, until cancelled."""
+    """Keep a session open on the member in testbed `slot`, replacing it whenever it ends, until canceled."""
     while True:
         await asyncio.sleep(PAUSE_S)
         if host := dict(nodes()).get(slot):

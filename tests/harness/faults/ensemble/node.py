@@ -16,17 +16,18 @@ from .testbed import Testbed, address_of
 CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
 STOP_TIMEOUT_S = 20.0
-# Frequent enough that members need a snapshot after an outage, and that kills interrupt snapshots.
+# Snapshots are frequent, so that members need one after an outage and kills interrupt some of them.
 SNAPSHOT_EVERY_ENTRIES = 3_000
-# Small, because a full disk is only noticed after the two preallocated segments are used up.
+# Segments are small, because a full disk is noticed only after the two preallocated segments are
+# used up.
 SEGMENT_BYTES = 1 << 20
-# A segment must hold four times the sum of these two.
+# A segment must be at least four times as large as the frame and batch limits combined.
 FRAME_BYTES_MAX = 64 << 10
 BATCH_BYTES_MAX = 128 << 10
 
 
 class SlotNode(Node):
-    """The node in one slot. It becomes a different member when its disk is wiped."""
+    """The node in one testbed slot. It becomes a different member when its disk is wiped."""
 
     def __init__(self, testbed: Testbed, slot: int, token_file: Path, secret_file: Path) -> None:
         super().__init__(testbed.directory / f"node{slot}", port=CLIENT_PORT)

@@ -13,7 +13,7 @@ from .history import History, Record
 
 ROOT = "/faults"
 REGISTERS = 24
-"""Few enough to cause contention, and enough for a batch to touch several."""
+"""The number of register znodes: few enough to cause contention, but enough for a batch to touch several."""
 LATCHES = 12
 PARENT = f"{ROOT}/latches"
 QUEUE = f"{ROOT}/queue"
@@ -74,7 +74,7 @@ class Recorder:
     last_write_us: int = 0
     """When the last write was acknowledged."""
     longest_gap_us: int = 0
-    """The longest interval between acknowledged writes since `mark_gap`."""
+    """The longest interval between acknowledged writes since the last call to `mark_gap`."""
     recent_ephemerals: deque[int] = field(
         default_factory=lambda: deque[int](maxlen=RECENT_EPHEMERALS)
     )
@@ -82,7 +82,8 @@ class Recorder:
     """The second at which the workload stopped and the final checks began."""
     reconnects: int = 0
     lost_sessions: list[LostSession] = field(default_factory=list)
-    # The kazoo threads also use these counters. `next` on a count is atomic.
+    # The kazoo threads also use these counters, which is safe because `next` on `itertools.count`
+    # is atomic.
     _values: Iterator[int] = field(default_factory=lambda: count(1))
     _sessions: Iterator[int] = field(default_factory=lambda: count(1))
     _ephemerals: Iterator[int] = field(default_factory=lambda: count(1))
@@ -111,7 +112,7 @@ class Recorder:
             second.reads += 1
 
     def mark_gap(self) -> None:
-        """Restart the measurement of the longest gap."""
+        """Restart the measurement of the longest interval between acknowledged writes."""
         self.longest_gap_us = 0
         self.last_write_us = now_us()
 

@@ -14,7 +14,7 @@ from .recorder import PARENT, QUEUE, Recorder, ephemeral_path, latch_path, regis
 
 PARENT_NUMBER = NONE
 PAD = b" " + b"." * 90
-"""Padding to about 100 bytes, a typical size for coordination data."""
+"""Padding that extends values to about 100 bytes, a typical size for coordination data."""
 _NO_STAT = (0, 0, 0)
 
 TimedHandler = Callable[["wire.Response | None", int], None]

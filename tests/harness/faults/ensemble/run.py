@@ -95,8 +95,8 @@ class Run:
 
     async def execute(self) -> Outcome:
         """Run all faults and check the history. The disks are kept if a fault caused a failure."""
-        # The history's millions of objects live until the end, and scanning them would stall the
-        # workload.
+        # Disable garbage collection. The history's millions of objects live until the end, and
+        # scanning them would stall the workload.
         gc.disable()
         self._testbed.build()
         async with aiohttp.ClientSession() as http:
@@ -225,7 +225,7 @@ class Run:
             raise UnhealthyError(f"{fault.name}: no write was acknowledged for {one.gap_s:.1f} s")
 
     async def _finish(self, ensemble: Ensemble) -> tuple[list[FinalState], str]:
-        """Determine the fate of every session, then read each node's final state after a sync."""
+        """Wait until every session has been closed or has expired, then read each node's final state after a sync."""
         await ensemble.wait_healthy(progress=False)
         for client in self._clients:
             await ensemble.until(client.connect_somewhere, "every client is connected")
@@ -269,7 +269,8 @@ class Run:
             return True
         except ConnectionLostError:
             return False
-        # Expiry may be late. Wait without contacting the session, which would keep it alive.
+        # The session has not expired yet. Wait without contacting it, since any contact would keep
+        # it alive.
         session.disconnect()
         due_us = now_us() + TIMEOUT_MS * 1000 * 3 // 2
         while now_us() < due_us:

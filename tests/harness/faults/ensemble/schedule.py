@@ -14,7 +14,8 @@ from .data_loss import DATA_LOSS
 from .faults import FAULTS, Fault
 from .run import Run
 
-# High enough that requests are always in flight, and low enough for five nodes on two CPUs.
+# The request rate is high enough that requests are always in flight, and low enough for five nodes
+# on two CPUs.
 RATE = 1_500.0
 
 

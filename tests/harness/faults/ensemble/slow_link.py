@@ -1,8 +1,7 @@
-"""Emulate delay, jitter, loss and limited bandwidth between two slots, in user space.
+"""Emulate delay, jitter, loss and limited bandwidth between two testbed nodes, in user space.
 
 This avoids depending on the kernel's netem. Packets are routed through a TUN device on each side
-and forwarded on the
-run's event loop. Existing connections are affected too.
+and forwarded on the run's event loop. Existing connections are affected too.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ class Impairment:
 
 
 class SlowLink:
-    """An async context manager that impairs the link between two slots."""
+    """An async context manager that impairs the link between two testbed nodes."""
 
     def __init__(self, one: int, other: int, impairment: Impairment, rng: random.Random) -> None:
         self._slots = (one, other)
@@ -81,7 +80,7 @@ class SlowLink:
         self._devices.clear()
 
     def _open(self, slot: int) -> None:
-        """Create a TUN device that this process owns, and move it into the slot's namespace."""
+        """Create a TUN device that this process owns, and move it into the network namespace of a testbed node."""
         name = f"slow{self._slots[0]}{self._slots[1]}at{slot}"
         file = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
         fcntl.ioctl(file, _TUNSETIFF, struct.pack("16sH14x", name.encode(), _TUN_WITHOUT_HEADER))

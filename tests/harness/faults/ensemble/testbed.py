@@ -124,27 +124,28 @@ class Testbed:
         return self.directory / f"disk{slot}"
 
     def inside(self, slot: int) -> list[str]:
-        """Return the command prefix that enters the slot's network namespace."""
+        """Return the command prefix that runs a program in the network namespace of the node in `slot`."""
         return ["nsenter", f"--net=/run/netns/{namespace_of(slot)}", "--"]
 
     def environment(self, slot: int) -> dict[str, str]:
-        """Return the variables that make a process subject to `delay_syncs`."""
+        """Return the environment variables that make a process subject to `delay_syncs`."""
         return {
             "LD_PRELOAD": str(self.directory / "sync_delay.so"),
             "FAULTS_SYNC_DELAY_FILE": str(self.directory / f"sync_delay{slot}"),
         }
 
     def delay_syncs(self, slots: Collection[int], delay_ms: int) -> None:
-        """Delay every fsync in these slots.
+        """Delay every fsync of the nodes in these slots.
 
-        Freezing the file system instead would leave unkillable processes behind if the run were interrupted.
+        Freezing the file system instead would leave unkillable processes behind if the run were
+        interrupted.
         """
         for slot in slots:
             with (self.directory / f"sync_delay{slot}").open("ab") as file:
                 file.truncate(delay_ms)
 
     def count_dropped(self, slot: int) -> int:
-        """Return how many incoming packets the slot has dropped since `heal`."""
+        """Return how many packets to the node in `slot` have been dropped since the last `heal`."""
         rules = run(*self.inside(slot), "iptables", "-w", "-nvxL", "INPUT").splitlines()
         return sum(int(rule.split()[0]) for rule in rules if "DROP" in rule)
 
@@ -164,7 +165,7 @@ class Testbed:
             self.drop(slot, side)
 
     def partition_atomically(self, slot: int, others: Collection[int]) -> None:
-        """Partition one slot in a single iptables transaction, for timing measurements."""
+        """Partition one node from `others` in a single iptables transaction, so that timing measurements are exact."""
         rules = [
             rule
             for other in map(address_of, others)
@@ -179,7 +180,7 @@ class Testbed:
             self._iptables(slot, "-F")
 
     def fill(self, slot: int) -> None:
-        """Use up all free space on the slot's disk."""
+        """Use up all free space on the disk of the node in `slot`."""
         with (self.disk(slot) / "ballast").open("ab") as file:
             for piece in (1 << 20, 4096):
                 with contextlib.suppress(OSError):

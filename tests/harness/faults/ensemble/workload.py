@@ -32,7 +32,7 @@ from .requests import PAD, Requests
 
 CLIENT_PORT = 2181
 TIMEOUT_MS = 10_000
-"""The session timeout. It exceeds any loss of quorum, so an expiry indicates a bug."""
+"""The session timeout. It exceeds the longest loss of quorum that a run injects, so an expiry indicates a bug."""
 STALL_S = 3.0
 """The response timeout after which a client tries another node: about a third of the session timeout."""
 RETRY_S = (0.02, 0.2)
@@ -41,10 +41,10 @@ CLOSE_SHARE = 0.002
 """The probability that the session is closed and replaced after a batch."""
 ABANDON_SHARE = 0.001
 EPHEMERALS_MAX = 4
-"""The limit per session."""
+"""The maximum number of ephemeral znodes per session."""
 
 Address = tuple[int, str]
-"""Slot and host of a node."""
+"""The testbed slot and host of a node."""
 Nodes = Callable[[], Sequence[Address]]
 
 

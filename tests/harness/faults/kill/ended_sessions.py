@@ -1,6 +1,7 @@
 """Check the ephemeral znodes of closed and abandoned sessions.
 
-They must disappear atomically, no earlier than the session timeout, and never reappear.
+They must disappear atomically and never reappear. Those of an abandoned session must not disappear
+before its timeout.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ class EndedSession:
     directory: str
     paths: frozenset[str]
     earliest_s: float
-    """The monotonic time until which its ephemeral znodes must exist."""
+    """The monotonic time until which the session's ephemeral znodes must exist."""
     gone: bool = False
 
 

@@ -30,13 +30,13 @@ PROFILE = ServerProfile(
         "RAFTKEEPER__STORAGE__SEGMENT_BYTES": str(9 << 20),
     },
 )
-"""Frequent snapshots and small segments, so that kills also interrupt snapshots and segment rotation."""
+"""Server settings with frequent snapshots and small segments, so that kills also interrupt those operations."""
 
 WRITERS = 6
 SESSION_TIMEOUT_MS = 12_000
-"""A timeout that outlasts any restart."""
+"""A session timeout that outlasts any restart."""
 SHORT_TIMEOUT_MS = 6_000
-"""A timeout that expires sooner when abandoned, but still outlasts a restart on a busy machine."""
+"""A shorter session timeout, so that abandoned sessions expire sooner. It still outlasts a slow restart."""
 LOAD_S = (0.05, 1.0)
 LONG_LOAD_S = (1.0, 3.0)
 LONG_LOAD_SHARE = 0.2
@@ -134,7 +134,8 @@ class Run:
         await asyncio.sleep(self.rng.uniform(*START_KILL_S))
         self.server.kill()
         self.kills += 1
-        # Startup fails unless it finished before the kill.
+        # The interrupted startup raises ProcessError, unless it had already finished before the
+        # kill.
         with contextlib.suppress(ProcessError):
             await starting
 

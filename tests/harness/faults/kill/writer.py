@@ -26,7 +26,7 @@ from .model import Create, Delete, Multi, Observed, Op, Reconciled, SetData, Zno
 
 ROOT = "/kill"
 ZNODES_MAX = 60
-"""The limit per writer, low enough to read all znodes after each crash."""
+"""The maximum number of znodes per writer, low enough to read all of them after each crash."""
 VALUE_BYTES_MAX = 2_000
 LARGE_VALUE_BYTES = 60_000
 LARGE_VALUE_SHARE = 0.01

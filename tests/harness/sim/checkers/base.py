@@ -75,10 +75,13 @@ class Checker:
         """Handle a write being acknowledged to a client."""
 
     def client(self, event: ClientEvent) -> None:
-        """Handle an event in a client session. Only the node level has sessions."""
+        """Handle an event in a client session. Only simulations of full nodes have sessions."""
 
     def responded(self, session: int, zxid: int, sent_us: int) -> None:
-        """Handle a lock client's response to a request sent at `sent_us`. `zxid` is its lock's, or 0 if it has none."""
+        """Handle a response to a lock client's request that was sent at `sent_us`.
+
+        `zxid` is the zxid at which the client acquired the lock, or 0 if it does not hold it.
+        """
 
     def at_end(self) -> None:
         """Run the final checks, after all faults have ended and all members have caught up."""
@@ -124,7 +127,7 @@ class CheckerDispatcher:
     def step(self, machine: "Machine") -> None:
         """Check the core's invariants, and emit events if its role, term or commit index changed.
 
-        To save time, the node level checks the invariants only after such a change.
+        To save time, simulations of full nodes check the invariants only after such a change.
         """
         node = machine.node
         core = getattr(node, "core", None)

@@ -13,7 +13,7 @@ class DivergedMemberFencing(Checker):
 
     def __init__(self) -> None:
         self._diverged: set[int] = set()
-        """Member IDs. A wiped machine gets a new one."""
+        """The IDs of the members that have diverged. A wiped machine gets a new ID, so it is not affected."""
 
     def diverged(self, machine: "Machine") -> None:
         self._diverged.add(machine.member)

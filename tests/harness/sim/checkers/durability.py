@@ -38,7 +38,7 @@ class DiskState:
     ever: int = 0
     """The highest index that was ever durable."""
     lost: dict[int, int] = field(default_factory=dict)
-    """Entries that were reported as lost. They still count, because the member votes as if it had them."""
+    """Entries that the member reported as lost. They still count as held, because it votes as if it had them."""
     waiting: deque[tuple[int, int]] = field(default_factory=deque)
     """The (index, term) of entries and log restarts that are not yet known to be durable.
 
@@ -54,7 +54,7 @@ class DiskState:
         self.ever = max(self.ever, self.last)
         for position in positions:
             while self.waiting and self.waiting.popleft() != position:
-                pass  # never written; a later check fails if it is needed
+                pass  # skip entries that never reached the disk
 
     def holds(self, index: int, term: int) -> bool:
         return index <= self.base or term in (self.terms.get(index), self.lost.get(index))
@@ -108,7 +108,8 @@ class Durability(Checker):
         if ready.snapshot is not None:
             configs[:] = [(ready.snapshot.index, ready.snapshot.membership)]
             disk = self._disks[machine.member]
-            # The snapshot now covers everything, and the log on disk will be discarded.
+            # The snapshot now covers every entry up to its index, and the log on disk will be
+            # discarded.
             disk.base = max(disk.base, ready.snapshot.index)
             disk.waiting.append((ready.snapshot.index, ready.snapshot.term))
         if ready.entries:
@@ -156,7 +157,8 @@ class Durability(Checker):
         if term is None or index <= core.first_index - 1:
             return
         holders = {member for member, disk in self._disks.items() if disk.holds(index, term)}
-        # The commit was decided under the latest membership either before or after this step.
+        # The leader may have decided the commit under the membership from before this step or the
+        # one after it, so a quorum of either is enough.
         newest = self._configs[machine.number][-1][1]
         if not any(is_quorum(membership, holders) for membership in (newest, previous)):
             self.fail(
@@ -184,8 +186,8 @@ class Durability(Checker):
     def _check_match(self, machine: "Machine", reply: AppendReply) -> None:
         disk = self._disks[machine.member]
         index = reply.match_index
-        # A reply from an earlier term only had to be true when it was created, like a delayed
-        # message.
+        # A reply from an earlier term is like a delayed message: it only had to be true when it was
+        # created.
         last = disk.last if reply.term == disk.vote[0] else disk.ever
         if index > max(disk.base, last):
             self.fail(
@@ -217,7 +219,7 @@ class Durability(Checker):
             )
 
     def _accept_loss(self, machine: "Machine", old: DiskState, new: DiskState) -> None:
-        """Accept a reported log truncation, provided that one was injected."""
+        """Accept a log truncation that a member reported, provided that the simulator injected one."""
         if machine.files_before_loss is None:
             self.fail(f"{machine.name} reported a truncated log, but none was injected")
         new.lost = {**old.lost, **old.terms}

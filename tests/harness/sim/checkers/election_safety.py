@@ -10,7 +10,10 @@ if TYPE_CHECKING:
 
 
 class ElectionSafety(Checker):
-    """A restarted member counts as a different leader, because it may have lost part of its log."""
+    """Checks that each term has one leader, counting a restarted member as a different one.
+
+    A restarted member may have lost part of its log, so it must not lead the same term again.
+    """
 
     def __init__(self) -> None:
         self._leaders: dict[int, tuple[int, int]] = {}
@@ -38,7 +41,8 @@ class ElectionSafety(Checker):
             self.fail(
                 f"members {leader[0]} (run {leader[1]}) and {me[0]} (run {me[1]}) both lead term {core.term}"
             )
-        # See `Elections.may_campaign`: a learner may lead if it blocks an election, or its demotion is not committed.
+        # A learner may lead if it would otherwise block an election, or if its demotion is not
+        # committed. See `Elections.may_campaign`.
         was_voter = any(
             core.membership_at(index).may_vote(me[0])
             for index in range(core.commit_index, core.config_index)

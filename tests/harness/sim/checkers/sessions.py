@@ -58,8 +58,8 @@ class LinearizableWrites(Checker):
 class SessionLife(Checker):
     """Checks that a session does not expire shortly after a successful response.
 
-    A partitioned node may serve reads briefly, but closes its connections early enough to satisfy
-    this bound.
+    A partitioned node may serve reads briefly, but must close its connections well before their
+    sessions can expire.
     """
 
     def __init__(self) -> None:
@@ -88,7 +88,7 @@ class SessionLease(Checker):
 
     def __init__(self) -> None:
         self._acquired_us: dict[int, int] = {}
-        """When each holder learned that it has the lock, by the zxid of the acquisition."""
+        """The time at which each client learned that it holds the lock, keyed by the zxid of the acquisition."""
         self._index = 0
         self._live: set[int] = set()
         self._expired_us: dict[int, int] = {}

@@ -19,7 +19,7 @@ class StateMachineSafety(Checker):
         self._digests: dict[int, int] = {}
 
     def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
-        if entry.term < 0:  # already compacted, so only the digest can be compared
+        if entry.term < 0:  # the entry was compacted, so compare only the digest
             self._compare(machine, entry.index, digest)
             return
         content = (entry.term, entry.kind, zlib.crc32(entry.payload))

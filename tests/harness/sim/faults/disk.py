@@ -25,7 +25,7 @@ _SALT = slice(16, 24)
 
 
 class DiskFaults:
-    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
+    """Injects full disks and bit rot. It has its own random stream, so seeds without these faults are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

@@ -1,6 +1,7 @@
 """Gray failures: one-way stalls, size-dependent loss and hung disks.
 
-Unlike a crash or a partition, they leave a member looking healthy to some of the others, or to itself.
+Unlike a crash or a partition, they leave a member looking healthy to itself or to some of its
+peers.
 """
 
 from collections.abc import Callable
@@ -13,20 +14,20 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 DURATION_MAX_US = 2_000_000
-"""Longer than a lock holder's session, and than a simulated log may stall."""
+"""The longest gray failure. It exceeds both a lock holder's session timeout and the log stall threshold."""
 SIZE_LIMITS = (20, 100, 300)
-"""Payload bytes. Heartbeats have none, and a report of one active session has 24."""
+"""Payload sizes from which messages are blocked. A heartbeat has no payload, and a session report 24 bytes or more."""
 
 
 class GrayFaults:
-    """Injects the faults, at random or as a test directs."""
+    """Injects gray failures, either at random or as a test directs."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("gray faults")
 
     def enabled(self) -> list[tuple[int, Callable[[], None]]]:
-        """Return the random faults of this seed, each with its mean pause in milliseconds."""
+        """Return the gray failures that this seed enables, each with the mean milliseconds between injections."""
         intervals = self._world.options.intervals
         kinds: list[tuple[int, Callable[[], None]]] = [
             (intervals.one_way_stall, lambda: self._restrict_any(0)),
@@ -56,7 +57,7 @@ class GrayFaults:
         duration_us = self.rng.between(DURATION_MAX_US // 2, DURATION_MAX_US)
         clients = self._world.clients
         if isinstance(clients, SessionClients):
-            # Leases matter only at a member that has sessions.
+            # Prefer a member that has a client session, because session leases matter only there.
             machine = self.rng.pick(
                 [c.machine for c in clients.lock_clients if c.session] or [machine]
             )

@@ -25,14 +25,14 @@ Block = tuple[Path, int, int]
 
 
 class TruncationFaults:
-    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
+    """Injects log truncations. It has its own random stream, so seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("lost ends")
 
     def lose(self) -> None:
-        """Truncate the log of a running machine that is the sole voter, or whose entries the others still hold."""
+        """Truncate the log of a running machine that is the sole voter, or whose entries other members still hold."""
         running = [machine for machine in self._world.running() if self._may_lose(machine)]
         if not running:
             return
@@ -67,8 +67,8 @@ class TruncationFaults:
         if kind == 0:
             path, start, end = blocks[-1]
             files.rot(path, self.rng.between(start, end - 1), self.rng.below(8))
-            # A torn write in a later segment would make this corruption in the middle of the log,
-            # which prevents startup. The bit rot fault covers that case.
+            # Zero the later segments too. A torn write in one of them would put the corruption in
+            # the middle of the log, which prevents startup. The bit rot fault covers that case.
             for later in segments[segments.index(path) + 1 :]:
                 if any(files.content(later)[HEADER_BYTES:]):
                     _zero_from(files, later, HEADER_BYTES)

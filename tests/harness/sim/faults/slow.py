@@ -1,7 +1,7 @@
-"""Components that work, but slowly: disks, links and CPUs.
+"""Faults in which disks, links and CPUs keep working, but slowly.
 
-Ending every fault before checking for progress would hide a livelock. So these faults outlast all others, and are
-lifted only after the ensemble has committed a new entry under them.
+Ending every fault before checking for progress would hide a livelock. So these faults outlast all
+other kinds, and are lifted only after the ensemble has committed a new entry despite them.
 """
 
 from typing import TYPE_CHECKING
@@ -12,9 +12,9 @@ if TYPE_CHECKING:
 
 SYNC_DELAYS_US = (30_000, 150_000, 400_000)
 BYTES_PER_S = (4_000, 20_000)
-"""Simulated entries are small. At the lower rate a full batch takes two election timeouts."""
+"""The bandwidth limits of slow links. At the lower one, sending a full batch takes two election timeouts."""
 CPU_PERIODS_US = (100_000, 400_000)
-"""The kernel's default cgroup period, and one whose pauses exceed the election timeout."""
+"""CPU throttling periods: the kernel's cgroup default, and one whose pauses exceed the election timeout."""
 CPU_QUOTA_PERCENT = 25
 
 
@@ -27,7 +27,7 @@ class SlowFaults:
         self._active = ""
         self._generation = 0
         self._goals: dict[int, int] = {}
-        """By term: the index that its leader must commit to prove progress."""
+        """The index that each term's leader must commit to prove progress, keyed by term."""
 
     def inject(self) -> None:
         """Replace the current fault with a random one."""
@@ -35,7 +35,7 @@ class SlowFaults:
         world, rng = self._world, self.rng
         one = rng.pick(world.machines)
         machines = rng.pick([world.machines, [one], [world.leader() or one]])
-        kind = rng.below(3 if world.level == "node" else 2)  # the core level has no links
+        kind = rng.below(3 if world.level == "node" else 2)  # core-only runs have no links
         if kind == 0:
             self.slow_disks(machines, rng.pick(SYNC_DELAYS_US))
         elif kind == 1:
@@ -70,7 +70,7 @@ class SlowFaults:
             machine.sync_delay_us = machine.link_bytes_per_s = 0
 
     def pending(self) -> str:
-        """Return what is missing to prove progress under the current fault, or '' if nothing is."""
+        """Describe the progress that the ensemble has yet to make under the current fault, or return '' if none."""
         leader = self._world.leader()
         if leader is not None and leader.node is not None:
             core = leader.node.core

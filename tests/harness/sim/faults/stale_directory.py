@@ -26,7 +26,7 @@ class Copy(NamedTuple):
 
 
 class RollbackFaults:
-    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
+    """Injects directory rollbacks. It has its own random stream, so seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

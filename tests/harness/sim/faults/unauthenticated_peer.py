@@ -68,7 +68,7 @@ class ScriptedConnection:
 
 
 class Attacker:
-    """Attacks repeatedly. It uses a separate random stream, so the rest of the simulation is unaffected."""
+    """Attacks the peer ports repeatedly. It has its own random stream, so the rest of the simulation is unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

@@ -1,4 +1,4 @@
-"""Injected bugs for the node level, in the driver or the engine.
+"""Injected bugs in the driver or the engine, for simulations of full nodes.
 
 The engine cannot be patched, so its bugs are emulated by altering its inputs and outputs.
 """
@@ -36,7 +36,7 @@ def dedupe_table_dropped(replace: Replace) -> None:
         if sequence == 0 or sequence > proposed.get((member, run, origin), 0):
             proposed[member, run, origin] = sequence
             return batch
-        # The first batch of a new run bypasses deduplication.
+        # Relabel the batch as the first of a new process run, which bypasses deduplication.
         return _GROUP.pack(member, run + 1, origin, 1) + batch[_GROUP.size :]
 
     def propose(
@@ -91,7 +91,7 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
         self.__dict__["_runs"] = set()
 
     def take(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
-        """Skip batches from unknown runs, which now look like a sequence gap."""
+        """Skip batches from senders that the restored engine has forgotten, as if they followed a gap."""
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
         if runs is not None and payload:

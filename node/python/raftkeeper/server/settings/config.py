@@ -214,7 +214,7 @@ class Config(Section):
     @computed_field  # type: ignore[prop-decorator]
     @property
     def large_write_bytes_max(self) -> int:
-        """Maximum size of one ClickHouse write, chosen to leave a quarter of a log segment for the rest of its entry."""
+        """Maximum size of one ClickHouse write. It leaves a quarter of a log segment for the rest of its entry."""
         return self.storage.segment_bytes // 4 * 3
 
     @computed_field  # type: ignore[prop-decorator]

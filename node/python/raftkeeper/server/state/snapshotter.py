@@ -174,7 +174,7 @@ class Snapshotter:
         )
 
     def _purge(self) -> int:
-        """Compact the log, but keep the entries that an active follower needs unless that follower is too far behind."""
+        """Compact the log, but keep the entries that an active follower needs unless that follower lags too far."""
         keep_bytes = limits.FOLLOWER_LOG_FACTOR * self._settings.every_log_bytes
         index = self._data.snapshots.purge_index(self._writer.before_tail)
         if self._writer.metrics()["log_disk_bytes"] < keep_bytes:

@@ -105,7 +105,7 @@ def test_corrupt_member_is_not_ignored(
 def test_member_without_writes_since_synchronization_converts(
     tmp_path: Path, zxid: int, epoch: int, *, has_log: bool
 ) -> None:
-    """ZooKeeper logs neither an election nor a snapshot received from the leader, so this member's log has no sign of them."""
+    """This is an edge case because ZooKeeper logs neither an election nor a snapshot received from the leader."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, epoch)
     file = directory / f"snapshot.{zxid:x}"
@@ -142,7 +142,7 @@ def test_omitted_log_directory_is_an_error(
 
 
 def test_old_member_without_a_log_is_an_error(tmp_path: Path) -> None:
-    """A member whose log is in a separate dataLogDir differs from a new member only by the age of its first snapshot."""
+    """A member with a separate dataLogDir differs from a new member only by the age of its first snapshot."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)
     (directory / "log.100000001").unlink()

@@ -20,7 +20,7 @@ from .registers import check_registers
 from .sessions import check_ephemerals, check_queue
 
 SHOWN_MAX = 20
-"""The number of violations whose messages are kept."""
+"""The maximum number of violations whose messages are kept."""
 
 
 @dataclass(slots=True)

@@ -38,7 +38,7 @@ class _Latch:
 
 
 def check_latches(records: Iterable[Record], seen: Observations) -> Iterator[str]:
-    """Yield the violations of all latches and their parent."""
+    """Yield the consistency violations of all latch znodes and their parent."""
     latches: defaultdict[int, _Latch] = defaultdict(_Latch)
     parents: list[Record] = []
     for record in records:
@@ -82,7 +82,7 @@ def _take(latch: _Latch, record: Record, seen: Observations) -> Iterator[str]:
 
 
 def _check_latch(name: str, latch: _Latch) -> Iterator[str]:
-    """Replay the steps in order. Each inconsistency must be explained by a hidden create or delete."""
+    """Replay a latch's history in order. Each inconsistency must be explained by a write whose outcome is unknown."""
     creates_us, deletes_us = sorted(latch.hidden_creates_us), sorted(latch.hidden_deletes_us)
     creates = deletes = 0
     exists, czxid = False, NONE

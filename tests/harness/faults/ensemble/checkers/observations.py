@@ -21,23 +21,23 @@ class FinalState(NamedTuple):
 
 
 class ObservedWrite(NamedTuple):
-    """An indeterminate write that a read observed."""
+    """A write that got no response, but whose value a later read returned."""
 
     record: Record
     zxid: int
     version: int
-    """The resulting version, or NONE if only the other half of its multi was observed."""
+    """The znode's resulting version, or NONE if only the other write of the same multi was observed."""
     seen_us: int
     """A time by which the write had been applied."""
 
 
 @dataclass(slots=True)
 class Observations:
-    """The result of one pass over the history."""
+    """The result of matching the reads in a history to its writes."""
 
     history: History
     revealed: dict[int, ObservedWrite] = field(default_factory=dict)
-    """The observed indeterminate writes, by value."""
+    """The writes that got no response but were observed by a read, keyed by the value written."""
     violations: list[str] = field(default_factory=list)
     acknowledged_writes: int = 0
     indeterminate: int = 0

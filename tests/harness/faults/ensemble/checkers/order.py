@@ -78,7 +78,7 @@ def _is_done(record: Record, seen: Observations) -> bool:
 
 
 def _is_second_half(record: Record) -> bool:
-    """The two halves of a multi share a zxid and are recorded consecutively."""
+    """Return whether the record is the second write of a multi, which shares its zxid with the first."""
     return record.partner != NONE and record.partner < record.value
 
 

@@ -34,7 +34,7 @@ class _Register:
 
 
 def check_registers(records: Iterable[Record], seen: Observations) -> Iterator[str]:
-    """Yield the violations of all registers."""
+    """Yield the consistency violations of all register znodes."""
     registers: defaultdict[int, _Register] = defaultdict(_Register)
     for record in records:
         yield from _take(registers[record.number], record, seen)
@@ -69,7 +69,7 @@ def _take(register: _Register, record: Record, seen: Observations) -> Iterator[s
 
 
 def _check_versions(name: str, register: _Register) -> Iterator[str]:
-    """Check that each write increments the version, and that hidden writes explain any gap."""
+    """Check that each write increments the version, and that writes with an unknown outcome explain any gap."""
     hidden_us = sorted(register.hidden_us)
     used = 0
     unseen = 0
