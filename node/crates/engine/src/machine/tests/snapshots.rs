@@ -261,8 +261,10 @@ fn snapshot_of_a_deep_tree_needs_no_deep_stack() {
             assert_eq!(world.create(&"/d".repeat(depth)), ErrorCode::OK);
         }
         let bytes = snapshot(&mut world.machine, 4096).concat();
-        world.machine = restore(&bytes, 4096).unwrap();
-        assert!(world.stat(&"/d".repeat(3_000)).is_some());
+        let Ok(restored) = restore(&bytes, 4096) else { return false };
+        world.machine = restored;
+        world.stat(&"/d".repeat(3_000)).is_some()
     };
-    std::thread::Builder::new().stack_size(128 << 10).spawn(check).unwrap().join().unwrap();
+    let thread = std::thread::Builder::new().stack_size(128 << 10).spawn(check);
+    assert!(thread.is_ok_and(|thread| matches!(thread.join(), Ok(true))));
 }
