@@ -62,7 +62,7 @@ PROPERTIES = {
 
 
 DISCOVERY_DIR = "/etc/hbase/keeper"
-KEYTAB_SECRET = "hbase-keytab"  # noqa: S105  # a name, not a password
+KEYTAB_SECRET = "hbase-keytab"
 KEYTAB = "/keytab/keytab"
 PRINCIPAL = f"hbase/localhost@{kerberos.REALM}"
 KERBEROS_PROPERTIES = {

@@ -154,11 +154,9 @@ class Link(MessageStream, asyncio.Protocol):
                 )
 
     def _on_malformed(self, reason: str) -> None:
-        self._context.metrics.links_reset_malformed += 1
         self.end(reason)
 
     def _on_too_long(self, frame_bytes: int) -> None:
-        self._context.metrics.frames_too_long += 1
         self.end(
             f"a frame of {frame_bytes - FRAME_HEAD_BYTES} bytes exceeds the limit of member "
             f"{self.member_id} ({self.hello.frame_bytes_max}); use the same "

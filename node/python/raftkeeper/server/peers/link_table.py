@@ -312,7 +312,6 @@ class LinkTable:
 
     def _report_lost(self, entry: LinkEntry, *, reset: bool) -> None:
         entry.reset_reported = entry.reset_reported or reset
-        self._metrics.links_lost += 1
         self._handler.on_link_lost(entry.member.id, reset=reset)
 
 

@@ -10,20 +10,13 @@ class PeerMetrics:
 
     messages_sent: int = 0
     messages_received: int = 0
-    messages_unlinked: int = 0
-    """Messages dropped because there was no link."""
     messages_dropped: int = 0
     """Messages dropped because the link's queue was full."""
     window_waits: int = 0
     """Times that queued appends or batches had to wait for a link's send window."""
-    frames_too_long: int = 0
-    """Frames not sent because they exceeded the receiver's size limit."""
     links_established: int = 0
-    links_lost: int = 0
     links_reset_full: int = 0
     """Links closed locally because the batch queue was full."""
-    links_reset_malformed: int = 0
-    """Links closed locally because the peer sent invalid data."""
     connects_failed: int = 0
     handshakes_failed: int = 0
     """Incoming handshakes that failed because of malformed data, a timeout or a TLS error."""
@@ -33,7 +26,6 @@ class PeerMetrics:
     """Handshakes rejected by either side, by cause."""
     snapshots_sent: int = 0
     snapshot_bytes_sent: int = 0
-    snapshots_fetched: int = 0
     snapshot_fetches_failed: int = 0
     snapshot_bytes_fetched: int = 0
 

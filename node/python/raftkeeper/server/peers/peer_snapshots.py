@@ -303,7 +303,6 @@ class SnapshotFetcher:
         meta: SnapshotMeta | None = None
         try:
             meta = await self._fetch(sender, covers_index)
-            self._metrics.snapshots_fetched += 1
             log.info("peer.snapshot_fetched", member=sender, index=meta.index)
         except SnapshotUnavailable as error:
             if self._is_new_failure(str(error), sender):

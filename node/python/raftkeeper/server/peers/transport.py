@@ -238,15 +238,11 @@ class PeerTransport:
         link = self._link_table and self._link_table.links.get(message.to)
         if link:
             link.send(message)
-        else:
-            self.metrics.messages_unlinked += 1
 
     def send_batch(self, to: MemberId, batch: ForwardedBatch) -> None:
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send_batch(batch)
-        else:
-            self.metrics.messages_unlinked += 1
 
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
         link = self._link_table and self._link_table.links.get(to)
@@ -301,7 +297,6 @@ class PeerTransport:
     def drop(self, member: MemberId, reason: str) -> None:
         link = self._link_table and self._link_table.links.get(member)
         if link:
-            self.metrics.links_reset_malformed += 1
             link.end(reason)
 
     # ---- status and discovery ----
