@@ -79,3 +79,13 @@ def test_observer_with_the_newest_log_does_not_count_as_a_candidate() -> None:
     for pod in ("x-1", "x-2"):
         state = drop_volume(break_pod(state, pod), f"data-{pod}")
     assert majority_is_lost(Facts(leaderless(state)))
+
+
+def test_majority_is_not_lost_while_only_an_observer_responds() -> None:
+    state = with_observer()
+    assert state.ensemble is not None
+    state = change_node(state, POD, config=state.ensemble.members)
+    for pod in ("x-0", "x-1", "x-2"):
+        state = break_pod(state, pod)
+    without_status = replace(state, previous=replace(state.previous, members=()))
+    assert not majority_is_lost(Facts(leaderless(without_status)))

@@ -51,7 +51,7 @@ def check_observer_removal(world: "World", member: Member) -> None:
 
 def check_observer_restart(world: "World", pod: ModelPod) -> None:
     """Check that a serving observer is stopped only while the other desired observers serve."""
-    if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or not world.ensemble.leader_id:
+    if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return
     wanted = {slot.pod for slot in Facts(world.observe()).observer_slots}
     for name in sorted(wanted & {member.pod for member in world.ensemble.members}):

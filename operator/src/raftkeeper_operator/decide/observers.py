@@ -104,9 +104,9 @@ def restart_observers(facts: Facts) -> Plan | None:
         )
     if why := missing_prerequisite(facts):
         return wait("ObjectMissing", f"rollout is blocked: {why}")
-    if facts.state.ensemble is None or facts.state.revisions.good != target:
+    pod = min(outdated, key=lambda pod: (pod.running, pod.ready))
+    if facts.state.ensemble is None or (pod.running and facts.state.revisions.good != target):
         return None
-    pod = min(outdated, key=lambda pod: pod.ready)
     if any(member.votes for member in facts.state.ensemble.at(pod.name)):
         return None  # promoted manually, and about to be removed as a surplus voter
     if pod.ready and (unsettled := _unsettled(facts, facts.state.ensemble, pod)):

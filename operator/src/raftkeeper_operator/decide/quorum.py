@@ -100,7 +100,8 @@ def majority_is_lost(facts: Facts) -> bool:
     See the module docstring for the algorithm.
     """
     nodes = _logs(facts)
-    previous = previous_voters(facts)
+    # A recreated cluster has no status, and perhaps only an observer is responding.
+    previous = previous_voters(facts) or logged_voters(facts)
     reporting = {node.member_id for node in nodes}
     any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)
     if any_unreachable and len(_remaining(facts, previous)) >= quorum(len(previous)):

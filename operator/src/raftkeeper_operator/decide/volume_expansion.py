@@ -61,14 +61,14 @@ def _recreate_stateful_sets(facts: Facts) -> Plan | None:
     """Orphan-delete a StatefulSet whose claim templates are outdated, so that it is recreated.
 
     A lost pod is not replaced while the StatefulSet is absent, so all its pods must be ready first,
-    except those waiting for a claim from the old template.
+    except those that cannot run: their claim is from the old template and unbound, or is lost.
     """
     blocked = None
     for stateful_set in facts.state.stateful_sets:
         if stateful_set.deleting or not _has_outdated_claim_templates(facts, stateful_set):
             continue
         if all(
-            _is_ready_or_unbound(facts, Slot(stateful_set.name, ordinal))
+            _is_ready_or_without_volume(facts, Slot(stateful_set.name, ordinal))
             for ordinal in range(stateful_set.replicas)
         ):
             return act(
@@ -99,11 +99,11 @@ def _has_outdated_claim_templates(facts: Facts, stateful_set: StatefulSet) -> bo
     )
 
 
-def _is_ready_or_unbound(facts: Facts, slot: Slot) -> bool:
+def _is_ready_or_without_volume(facts: Facts, slot: Slot) -> bool:
     pod = facts.pod_at(slot)
     if pod is None or pod.terminating:
         return False
-    return pod.ready or any(volume.unbound for volume in facts.volumes_at(slot))
+    return pod.ready or any(volume.unbound or volume.lost for volume in facts.volumes_at(slot))
 
 
 def replace_unbound(facts: Facts) -> Plan | None:
