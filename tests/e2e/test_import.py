@@ -36,7 +36,7 @@ def test_clickhouse_moves_from_zookeeper_and_keeps_inserting(
     server.start(source.host)
     with Inserter(server, api) as before:
         before.wait_for_progress()
-        ensemble.apply(bootstrap=example_bootstrap("import.yaml"))
+        ensemble.apply(bootstrap=example_bootstrap("import.yaml"), placement=SHARED_NODES)
         ensemble.wait_for_import("ReadyForCutOver")
         before.wait_for_progress()
         (first,) = import_pods(ensemble)
@@ -55,7 +55,7 @@ def test_clickhouse_moves_from_zookeeper_and_keeps_inserting(
 
     with Inserter(server, api, batches=before.batches) as inserter:
         inserter.wait_for_progress()
-        ensemble.change(replicas=5, placement=SHARED_NODES)
+        ensemble.scale(5)
         ensemble.wait_settled(5, ROLLOUT_TIMEOUT_S)
         inserter.wait_for_progress()
 
