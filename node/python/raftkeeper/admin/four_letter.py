@@ -15,11 +15,10 @@ from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRejected
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.system import release_free_memory
+from raftkeeper.server.startup_responder import NOT_SERVING
 from raftkeeper.server.view import NodeParts, NodeView
 
 log = get_logger(__name__)
-
-NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 
 READ_ONLY_MODE = "READ-ONLY mode; serving only read-only clients\n"
 
@@ -77,6 +76,8 @@ class FourLetter:
             return None
         if report is None or not is_command_enabled(self._view.config.four_letter.whitelist, name):
             return f"{name} is not executed because it is not in the whitelist.\n"
+        if name == "ruok" and self._view.config.four_letter.ruok_while_starting:
+            return "imok"
         parts = self._view.parts
         if parts is None or self._view.not_serving():
             return "null" if name == "isro" else NOT_SERVING

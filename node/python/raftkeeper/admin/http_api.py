@@ -35,12 +35,14 @@ log = get_logger(__name__)
 class HttpApi:
     """Serves the HTTP port of one node."""
 
-    def __init__(self, view: NodeView) -> None:
+    def __init__(self, view: NodeView, *, metrics_only: bool = False) -> None:
         self._view = view
         application = web.Application(client_max_size=64 * 1024)
+        application.router.add_get("/metrics", self._metrics)
         application.add_routes(
-            [
-                web.get("/metrics", self._metrics),
+            []
+            if metrics_only
+            else [
                 web.get("/health/live", self._live),
                 web.get("/health/ready", self._ready),
                 web.get("/commands", self._index),
@@ -94,9 +96,14 @@ class HttpApi:
             return _json({"command": name, "error": f"Unknown command: {name}"}, status=404)
         full_name, command = found
         view = self._view
-        if not is_command_enabled(view.config.four_letter.whitelist, command.word):
+        four_letter = view.config.four_letter
+        if not (
+            view.config.http.all_commands or is_command_enabled(four_letter.whitelist, command.word)
+        ):
             error = f"{full_name} is disabled: add {command.word} to four_letter.whitelist"
             return _json({"command": full_name, "error": error}, status=403)
+        if full_name == "ruok" and four_letter.ruok_while_starting:
+            return _json({"command": full_name, "error": None})
         if view.parts is None or (command.needs_data and view.not_serving()):
             error = "This ZooKeeper instance is not currently serving requests"
             return _json({"command": full_name, "error": error})

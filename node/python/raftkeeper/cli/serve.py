@@ -6,6 +6,7 @@ module stays in memory.
 
 import sys
 from typing import TYPE_CHECKING
+from functools import partial
 
 from raftkeeper.__main__ import DEV
 from raftkeeper.admin.four_letter import FourLetter
@@ -29,11 +30,11 @@ def main() -> int:
 
 
 def _serve(config: "Config") -> int:
-    http = admin = reconfig = None
+    http = metrics = admin = reconfig = None
     if config.http.enabled:
         from raftkeeper.admin.http_api import HttpApi
 
-        http = HttpApi
+        http, metrics = HttpApi, partial(HttpApi, metrics_only=True)
     if config.admin.enabled:
         from raftkeeper.admin.admin_server import AdminServer
 
@@ -42,4 +43,7 @@ def _serve(config: "Config") -> int:
         from raftkeeper.admin.reconfig_command import open_reconfig
 
         reconfig = open_reconfig
-    return run(config, Surfaces(commands=FourLetter, http=http, admin=admin, reconfig=reconfig))
+    return run(
+        config,
+        Surfaces(commands=FourLetter, http=http, admin=admin, reconfig=reconfig, metrics=metrics),
+    )

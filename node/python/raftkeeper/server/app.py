@@ -77,6 +77,7 @@ class Surfaces:
     http: Callable[[NodeView], HttpSurface] | None
     admin: Callable[[NodeView], HttpSurface] | None = None
     reconfig: Callable[[NodeView], ReconfigCommand] | None = None
+    metrics: Callable[[NodeView], HttpSurface] | None = None
 
 
 def run(config: "Config", surfaces: Surfaces) -> int:
@@ -147,6 +148,7 @@ class Node:
         )
         started: list[HttpSurface] = []
         try:
+            clients.start_responder()
             for surface, sock in surfaces:
                 await surface.start(sock)
                 started.append(surface)
@@ -168,6 +170,7 @@ class Node:
         except CorruptData as error:
             return await self._report_corruption(error, [], stop)
         finally:
+            await clients.stop_responder()
             clients.stop()
             if self._authenticator is not None:
                 self._authenticator.close()
@@ -185,6 +188,9 @@ class Node:
         if self._surfaces.http is not None and config.http.enabled:
             sock = bind(config.http.listen, config.http.port, "http")
             bound.append((self._surfaces.http(view), sock))
+        if self._surfaces.metrics is not None and config.http.metrics_port:
+            sock = bind(config.http.listen, config.http.metrics_port, "http", "metrics_port")
+            bound.append((self._surfaces.metrics(view), sock))
         if self._surfaces.admin is not None and config.admin.enabled:
             sock = bind(config.admin.listen, config.admin.port, "admin")
             bound.append((self._surfaces.admin(view), sock))
@@ -322,6 +328,7 @@ class Node:
         Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
             return False
+        await parts.clients.stop_responder()
         # Objects created by imports never become garbage, and scanning them costs 13 ms per full
         # collection. Freeze them, so that future collections skip them.
         gc.collect()

@@ -18,6 +18,7 @@ from raftkeeper.server.clock import Clock
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
+from raftkeeper.server.startup_responder import StartupResponder
 from raftkeeper.server.tls import ClientTls
 from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 
@@ -63,6 +64,7 @@ class Clients:
         self._sockets: list[socket.socket | None] = [None, None]
         """The plaintext and TLS sockets, until `serve` hands them to the I/O threads."""
         self._server: ClientServer | None = None
+        self._responder: StartupResponder | None = None
         self._admits = False
         self._notices = CLOSED
         self._woken = asyncio.Event()
@@ -75,6 +77,18 @@ class Clients:
         except BaseException:
             self._close_sockets()
             raise
+
+    def start_responder(self) -> None:
+        """Respond to `ruok` on the plaintext port until `stop_responder`, if the configuration asks for it."""
+        settings, sock = self._config.four_letter, self._sockets[0]
+        if settings.ruok_while_starting and sock is not None:
+            self._responder = StartupResponder(sock, settings.whitelist)
+
+    async def stop_responder(self) -> None:
+        """Release the plaintext port for `serve` or `stop`. New connections wait in its backlog."""
+        responder, self._responder = self._responder, None
+        if responder is not None:
+            await responder.stop()
 
     def serve(
         self,

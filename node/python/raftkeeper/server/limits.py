@@ -22,8 +22,14 @@ RESPONSE_CHUNK_PIECES: Final = 200
 RESPONSE_CHUNK_BYTES: Final = 64 * 1024
 """Size at which a chunk of a long admin response ends. The next one is generated only after it has been sent."""
 
+STARTUP_CONNECTIONS_MAX: Final = 32
+"""Connection limit of the client port before the node serves. A new connection evicts the oldest."""
+
+STARTUP_COMMAND_TIMEOUT_S: Final = 5.0
+"""Time for a client to send a four-letter command before the node serves."""
+
 HTTP_CONNECTIONS_MAX: Final = 32
-"""Connection limit for each of the HTTP and admin ports. Scrapers, probes and the operator need one or two each."""
+"""Connection limit for each HTTP listener. Scrapers, probes and the operator need one or two each."""
 
 HTTP_IDLE_TIMEOUT_S: Final = 75.0
 """Idle timeout on the HTTP and admin ports. Most monitoring systems scrape at least once a minute."""
@@ -47,7 +53,7 @@ A longer step means that the process was descheduled, which is not the lane's fa
 SPARE_DESCRIPTORS: Final = 256
 """File descriptors reserved for non-client use.
 
-64 are for the HTTP and admin ports, 64 for peer handshakes, 50 for peer links, and the rest for files and libraries.
+96 are for the HTTP listeners, 64 for peer handshakes, 50 for peer links, and the rest for files and libraries.
 
 """
 

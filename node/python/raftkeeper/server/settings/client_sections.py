@@ -216,6 +216,12 @@ class FourLetter(Section):
         "authentication. ClickHouse Keeper enables csnp, rqld and ydld by default, so add them if your "
         "scripts use them. The list also applies to the equivalent commands under /commands on the HTTP port.",
     )
+    ruok_while_starting: bool = Field(
+        False,
+        description="Respond to `ruok` even while the node waits for its ensemble, loads its data or cannot serve "
+        "for another reason, as ZooKeeper does. Enable it if a liveness probe uses `ruok`. If false, client.port "
+        "accepts connections only once the node serves. client.tls_port always opens at that point.",
+    )
 
     @field_validator("whitelist", mode="before")
     @classmethod

@@ -131,6 +131,18 @@ class Http(Section):
         8080,
         description="Port of the HTTP server. The default is the same as for ZooKeeper's AdminServer.",
     )
+    metrics_port: int = Field(
+        0,
+        ge=0,
+        le=65535,
+        description="Additional port that serves only /metrics; 0 disables it. Equivalent to ZooKeeper's "
+        "metricsProvider.httpPort.",
+    )
+    all_commands: bool = Field(
+        False,
+        description="Enable every command under /commands regardless of four_letter.whitelist, as ZooKeeper's "
+        "AdminServer does. They are read-only, but some list all sessions, ephemeral znodes and watches.",
+    )
     allowed_hosts: tuple[str, ...] = Field(
         (),
         description="Additional names that the HTTP and admin ports accept in the Host header when they listen on "
@@ -339,6 +351,7 @@ class Config(Section):
         ]
         if self.http.enabled:
             ports.append(("http", "http.port", self.http.port))
+            ports.append(("http_metrics", "http.metrics_port", self.http.metrics_port))
         if self.admin.enabled:
             ports.append(("admin", "admin.port", self.admin.port))
         if self.has_peer_port:

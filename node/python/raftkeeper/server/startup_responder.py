@@ -1,0 +1,60 @@
+"""Responds to `ruok` on the client port while a node cannot serve yet, as ZooKeeper does without a quorum."""
+
+import asyncio
+import socket
+from collections.abc import Collection
+from contextlib import suppress
+
+from raftkeeper.server import limits
+from raftkeeper.server.listening import accept
+
+NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
+
+WORD_BYTES = 4
+
+
+class StartupResponder:
+    """Accepts connections on a bound socket until `stop`, which leaves the socket listening."""
+
+    def __init__(self, sock: socket.socket, whitelist: Collection[str]) -> None:
+        self._allows_ruok = "ruok" in whitelist or "*" in whitelist
+        self._connections: dict[asyncio.Task[None], socket.socket] = {}
+        """Open connections, oldest first."""
+        sock.listen(limits.ACCEPT_BACKLOG)
+        self._accepting = asyncio.create_task(self._accept(sock))
+
+    async def stop(self) -> None:
+        """Stop accepting, and close the open connections."""
+        tasks = {self._accepting, *self._connections}
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+    async def _accept(self, sock: socket.socket) -> None:
+        while True:
+            connection, _ = await accept(sock, "client")
+            if len(self._connections) >= limits.STARTUP_CONNECTIONS_MAX:
+                oldest = next(iter(self._connections))
+                oldest.cancel()
+            connection.setblocking(False)
+            task = asyncio.create_task(self._respond(connection))
+            self._connections[task] = connection
+            task.add_done_callback(lambda done: self._connections.pop(done).close())
+
+    async def _respond(self, connection: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
+        with suppress(OSError):  # includes the timeout
+            async with asyncio.timeout(limits.STARTUP_COMMAND_TIMEOUT_S):
+                received = b""
+                # Read the newline too: closing with unread input resets the connection.
+                while len(received) < WORD_BYTES and (more := await loop.sock_recv(connection, 64)):
+                    received += more
+                await loop.sock_sendall(connection, self._response_to(received[:WORD_BYTES]))
+
+    def _response_to(self, word: bytes) -> bytes:
+        """Return nothing for a session request, so that the client tries its next server."""
+        if word == b"ruok" and self._allows_ruok:
+            return b"imok"
+        if word == b"isro":
+            return b"null"
+        return NOT_SERVING.encode() if word.isalpha() else b""
