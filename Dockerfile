@@ -55,6 +55,41 @@ COPY --from=node-packages /opt/raftkeeper /opt/raftkeeper
 # Kerberos writes a replay cache, and /dev/shm is writable even with a read-only root.
 ENV KRB5RCACHEDIR=/dev/shm
 
+# What both replacements for ZooKeeper's images share (docs/migrating/container-images.md). The
+# packages are the tools that existing health checks and start scripts use.
+FROM node-base AS variant-base
+RUN apt-install curl netcat-openbsd openssl procps wget \
+    && groupadd --gid 1000 zookeeper \
+    && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /nonexistent zookeeper
+COPY images/common /opt/zookeeper
+EXPOSE 2181 2888 8080
+
+FROM variant-base AS zookeeper
+COPY images/official/docker-entrypoint.sh /
+# Group 0 is for arbitrary UIDs, which belong to it.
+RUN install --directory --owner=1000 --group=0 --mode=0775 /conf /data /datalog /logs \
+    && ln -s /opt/zookeeper /apache-zookeeper-3.9.4-bin
+ENV RAFTKEEPER_IMAGE_VARIANT=official RAFTKEEPER_ADMIN_TOKEN_FILE=/data/raftkeeper/admin-token \
+    ZOO_CONF_DIR=/conf ZOO_DATA_DIR=/data ZOO_DATA_LOG_DIR=/datalog ZOO_LOG_DIR=/logs \
+    ZOOCFGDIR=/conf PATH=$PATH:/opt/zookeeper/bin
+VOLUME ["/data", "/datalog", "/logs"]
+WORKDIR /opt/zookeeper
+ENTRYPOINT ["tini", "-s", "--", "/docker-entrypoint.sh"]
+CMD ["zkServer.sh", "start-foreground"]
+
+FROM variant-base AS bitnami-zookeeper
+COPY images/bitnami /opt/bitnami/scripts/zookeeper
+RUN install --directory --mode=0775 /bitnami/zookeeper /bitnami/zookeeper/data \
+      /opt/bitnami/zookeeper/conf /opt/bitnami/zookeeper/logs \
+    && ln -s /opt/zookeeper/bin /opt/bitnami/zookeeper/bin \
+    && ln -s /opt/bitnami/scripts/zookeeper/entrypoint.sh /opt/bitnami/scripts/zookeeper/run.sh /
+ENV RAFTKEEPER_IMAGE_VARIANT=bitnami RAFTKEEPER_ADMIN_TOKEN_FILE=/bitnami/zookeeper/data/raftkeeper/admin-token \
+    ZOO_LOG_DIR=/opt/bitnami/zookeeper/logs ZOOCFGDIR=/opt/bitnami/zookeeper/conf \
+    PATH=$PATH:/opt/bitnami/zookeeper/bin
+USER 1001
+ENTRYPOINT ["tini", "-s", "--", "/opt/bitnami/scripts/zookeeper/entrypoint.sh"]
+CMD ["/opt/bitnami/scripts/zookeeper/run.sh"]
+
 # Keep this stage last: it is the default target.
 FROM node-base AS node
 # Any UID may create the data, and the node makes its files private to that UID.

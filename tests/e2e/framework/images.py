@@ -24,7 +24,10 @@ TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 DEFAULT_BASE = "debian:bookworm-slim"
 LOCAL_BASE = "localhost/raftkeeper-base"
 # Every package that the Dockerfile installs with WHEELS=prebuilt, since the build has no network.
-BASE_PACKAGES = ("ca-certificates", "python3", "python3-gssapi", "python3-venv", "tini")
+BASE_PACKAGES = (
+    *("ca-certificates", "python3", "python3-gssapi", "python3-venv", "tini"),
+    *("curl", "netcat-openbsd", "openssl", "procps", "wget"),
+)
 WHEELS_TIMEOUT_S = 1200
 
 

@@ -49,7 +49,7 @@ def build_help() -> str:
         "  --config FILE\n      A TOML file; see docs/reference/configuration.md.",
         (
             "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With",
-            "      --client-port 0, it uses a free port and logs it in node.serving."
+            "      --client-port 0, it uses a free port and logs it in node.serving.",
         ),
         "  --help\n      Show this message and exit.",
     ]

@@ -75,7 +75,7 @@ class Connector:
             self.client.close()
 
 
-def _connector(
+def build_connector(
     *,
     servers: ServersOption = DEFAULT_SERVERS,
     auth: AuthOption = None,
@@ -84,6 +84,7 @@ def _connector(
     key: KeyOption = None,
     timeout_s: TimeoutOption = 10.0,
 ) -> Connector:
+    """Create a client from the connection options."""
     try:
         client = KazooClient(
             servers,
@@ -99,7 +100,7 @@ def _connector(
     return Connector(client, servers, timeout_s)
 
 
-Connection = Annotated[Connector, OptionGroup(_connector)]
+Connection = Annotated[Connector, OptionGroup(build_connector)]
 PathArgument = Annotated[str, typer.Argument(help="Path of the znode.")]
 DataArgument = Annotated[str, typer.Argument(help="The data, or - to read standard input.")]
 VersionOption = Annotated[
@@ -121,7 +122,7 @@ def list_children(
 ) -> None:
     """List the children of a znode."""
     with connection.session(path) as client:
-        names = _descendants(client, path) if recursive else sorted(client.get_children(path))
+        names = list_descendants(client, path) if recursive else sorted(client.get_children(path))
         if as_json:
             print_json(list(names))
         else:
@@ -272,11 +273,12 @@ def _read_data(argument: str) -> bytes:
     return sys.stdin.buffer.read() if argument == "-" else argument.encode()
 
 
-def _descendants(client: KazooClient, path: str) -> Iterator[str]:
+def list_descendants(client: KazooClient, path: str) -> Iterator[str]:
+    """Yield the full paths of all descendants, depth first."""
     for name in sorted(client.get_children(path)):
         child = f"{path.rstrip('/')}/{name}"
         yield child
-        yield from _descendants(client, child)
+        yield from list_descendants(client, child)
 
 
 def _wait_for_signal() -> None:

@@ -8,7 +8,10 @@ from pathlib import Path
 
 from raftkeeper.migration.config.members import ALL_ADDRESSES, put_members, wildcard_address
 from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, Translation
-from raftkeeper.migration.config.zookeeper_effective import read_effective_settings
+from raftkeeper.migration.config.zookeeper_effective import (
+    read_java_properties,
+    select_effective_settings,
+)
 from raftkeeper.migration.config.zookeeper_members import (
     ServerLine,
     read_members,
@@ -45,8 +48,16 @@ WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp w
 def translate_zookeeper(file: Path, text: str) -> Translation:
     """Translate the text of a zoo.cfg, together with the Java properties that are set next to it."""
     translation = Translation(f"{file}, a ZooKeeper configuration")
-    reader = SettingReader(str(file), read_effective_settings(file, text, translation))
+    properties = read_java_properties(file, translation)
+    settings = select_effective_settings(file, text, properties, translation)
     translation.tasks.append(PROPERTIES_ELSEWHERE)
+    put_settings(translation, file, settings)
+    return translation
+
+
+def put_settings(translation: Translation, file: Path, settings: dict[str, str]) -> None:
+    """Translate the settings that `select_effective_settings` returned for `file`."""
+    reader = SettingReader(str(file), settings)
     data_dir = Path(reader.text("dataDir"))
     servers = read_members(reader, translation, file.parent)
     own_number = read_own_number(data_dir)
@@ -70,7 +81,6 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
         authenticates=reader.peek("quorum.auth.serverRequireSasl").lower() == "true",
     )
     translation.add_unused(reader, UNUSED, UNKNOWN)
-    return translation
 
 
 def _put_client_ports(
@@ -217,10 +227,13 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
     translation.put("http.listen", admin_host if has_admin else metrics_host, WILDCARD_ORIGIN)
     translation.put("http.port", admin_port if has_admin else metrics_port, origin)
     if has_admin and has_metrics:
-        translation.tasks.append(
-            f"scrape metrics on port {admin_port} instead of {metrics_port}; see "
-            "docs/operating/monitoring.md"
-        )
+        if metrics_host == admin_host:
+            translation.put("http.metrics_port", metrics_port, "metricsProvider.httpPort")
+        else:
+            translation.tasks.append(
+                f"scrape metrics at {admin_host}:{admin_port} instead of {metrics_host}:{metrics_port}; see "
+                "docs/operating/monitoring.md"
+            )
 
 
 def _put_auth(translation: Translation, reader: SettingReader) -> None:

@@ -57,10 +57,12 @@ _SECURITY = re.compile(
 """Properties that must not be silently dropped if their value cannot be determined from the scripts."""
 
 
-def read_effective_settings(file: Path, text: str, translation: Translation) -> dict[str, str]:
+def select_effective_settings(
+    file: Path, text: str, properties: dict[str, str], translation: Translation
+) -> dict[str, str]:
     """Return the settings that took effect, named without `zookeeper.`. Ignored ones are noted in `translation`."""
     settings: dict[str, str] = {}
-    for written, value in _read_java_properties(file, translation).items():
+    for written, value in properties.items():
         name = written.removeprefix(PREFIX)
         if _matches(name, FILE_ONLY) or written != _property_name(name):
             _note_ignored(translation, f"-D{written}", name)
@@ -75,7 +77,8 @@ def read_effective_settings(file: Path, text: str, translation: Translation) -> 
     return {name: value for name, value in normalized.items() if value is not None}
 
 
-def _read_java_properties(file: Path, translation: Translation) -> dict[str, str]:
+def read_java_properties(file: Path, translation: Translation) -> dict[str, str]:
+    """Return the properties that the environment scripts next to a zoo.cfg set."""
     environment = Environment({"ZOOCFGDIR": str(file.absolute().parent)})
     for script in filter(Path.is_file, map(file.with_name, ENVIRONMENT_FILES)):
         environment.read(script.read_text(encoding="utf-8", errors="replace"))

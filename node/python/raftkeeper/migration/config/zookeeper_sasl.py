@@ -24,13 +24,13 @@ UNSUPPORTED = {
 }
 
 _STRING_OR_COMMENT = re.compile(r'("(?:\\.|[^"\\])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
+_OPTION = re.compile(r'([^\s="]+)"?\s*=\s*(?:"((?:\\.|[^"\\])*)"|([^\s;]+))')
 _SECTION = re.compile(r'([\w$.-]+)"?\s*\{((?:"(?:\\.|[^"\\])*"|[^"}])*)\}')
 
 
 def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: bool) -> None:
     """Translate the SASL settings, if `is_enabled` or if there is a JAAS file."""
-    # The JVM also accepts `==path` and a file URL.
-    jaas = re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
+    jaas = _jaas_path(reader)
     if not (jaas or is_enabled):
         return
     reject_if_set(translation, reader, UNSUPPORTED)
@@ -52,6 +52,24 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
     if rules:
         translation.put("auth.kerberos_name_rules", rules, "security.auth_to_local")
     _put_super_user(translation, reader, server)
+
+
+def read_sasl_users(reader: SettingReader) -> dict[str, str]:
+    """Return the passwords by user name that DIGEST-MD5 clients could authenticate with."""
+    server = _read_section(_jaas_path(reader), reader.text("sasl.serverconfig", "Server")) or ""
+    users = {
+        name.removeprefix("user_"): bare or re.sub(r"\\(.)", r"\1", quoted)
+        for name, quoted, bare in _OPTION.findall(server)
+        if name.startswith("user_")
+    }
+    if password := reader.text(SUPER_PROPERTY):
+        users["super"] = password
+    return users
+
+
+def _jaas_path(reader: SettingReader) -> str:
+    # The JVM also accepts `==path` and a file URL.
+    return re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
 
 
 def _put_super_user(translation: Translation, reader: SettingReader, server: str) -> None:

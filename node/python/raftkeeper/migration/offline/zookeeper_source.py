@@ -88,6 +88,17 @@ class ZookeeperSource:
         return sum(path.stat().st_size for _, path in [*newest, *self._logs_from(first)])
 
     @property
+    def newest_snapshot_zxid(self) -> int:
+        return self._snapshots[-1][0] if self._snapshots else 0
+
+    def describe_log_end(self) -> str:
+        """Return the newest log's name and last zxid, or '' without a log. Any transaction changes the result."""
+        if not self._logs:
+            return ""
+        path = self._logs[-1][1]
+        return f"{path.name} up to zxid 0x{_find_last_zxid(path):x}"
+
+    @property
     def has_log(self) -> bool:
         """Whether the log reaches the newest snapshot, or that snapshot came from synchronizing with a leader."""
         return self._log_reaches_snapshot or self._ends_with_synchronization()

@@ -212,6 +212,7 @@ def test_translates_monitoring_and_purge_settings(server: ServerFiles) -> None:
     assert (result["http.port"], result["snapshot.retain"]) == (8080, 5)
     assert result["four_letter.whitelist"] == ["stat", "ruok", "srvr"]
     assert "unsupported commands: gtmk" in result.comment
+    assert result["http.metrics_port"] == 7000
     assert "also restricts /commands" in result.comment
     assert server.translate(f"{prometheus}admin.enableServer=false\n")["http.port"] == 7000
 

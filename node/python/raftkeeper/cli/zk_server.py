@@ -1,0 +1,74 @@
+"""The Python side of the image variants: `setup` for their entrypoints, and `start FILE` for zkServer.sh."""
+
+import os
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NoReturn
+
+from raftkeeper.__main__ import SERVES
+from raftkeeper.migration.container.variants import VARIANTS, Variant
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
+
+VARIANT_VARIABLE = "RAFTKEEPER_IMAGE_VARIANT"
+"""Set by the image. The two images give the same variables different meanings, so the variant is never guessed."""
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Run a step and return its exit code. A successful `start` replaces this process with the node."""
+    variant_type = VARIANTS.get(os.environ.get(VARIANT_VARIABLE, ""))
+    if variant_type is None:
+        _notify(f"{VARIANT_VARIABLE} must be one of: {', '.join(VARIANTS)}")
+        return EXIT_USAGE
+    try:
+        match arguments:
+            case ["setup"]:
+                variant_type(os.environ).write_files(_notify)
+                return EXIT_OK
+            case ["start", file]:
+                _start(Path(file), variant_type(os.environ))
+            case _:
+                _notify("expected `setup` or `start FILE`")
+    except NodeError as error:
+        _notify(f"cannot start: {error}")
+        return EXIT_FAILED
+    except OSError as error:
+        _notify(f"cannot start as user {os.getuid()}: {error}")
+        return EXIT_FAILED
+    return EXIT_USAGE
+
+
+def _start(file: Path, variant: Variant) -> NoReturn:
+    # Deferred, so that `setup` stays fast.
+    from raftkeeper.migration.container.settings import load_settings
+    from raftkeeper.migration.container.volume import CONVERT_FROM, Volume
+    from raftkeeper.migration.offline.content import ConversionError
+    from raftkeeper.server.logs import set_up_logging
+    from raftkeeper.server.settings.handover import exec_with
+    from raftkeeper.server.settings.sources import ConfigError
+    from raftkeeper.storage import StorageError
+
+    # The directory outlives this function only through exec, because the node reloads its files.
+    with tempfile.TemporaryDirectory(prefix="raftkeeper-") as private:
+        try:
+            settings = load_settings(file, variant, Path(private), _notify)
+            config = settings.config
+            set_up_logging("info", config.log.format)
+            may_bootstrap = Volume(config, settings.data_dir, settings.log_dir).prepare(
+                os.environ.get(CONVERT_FROM, ""), variant.start_options().root_users, _notify
+            )
+            if not may_bootstrap:
+                waiting = config.ensemble.model_copy(update={"bootstrap": False})
+                config = config.model_copy(update={"ensemble": waiting})
+        except (ConfigError, ConversionError, StorageError) as error:
+            raise NodeError(str(error)) from error
+        exec_with(config, SERVES, [str(file)])
+
+
+def _notify(message: str) -> None:
+    print(f"raftkeeper: {message}", file=sys.stderr, flush=True)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,16 @@
+"""The image variants that replace the official `zookeeper` image and Bitnami's. Their scripts are in images/.
+
+    variables ─► zoo.cfg, myid, JAAS file ─► RaftKeeper settings ─► data directory ─► node
+              └─ the entrypoint ─────────┘  └─ zkServer.sh start-foreground ──────────┘
+
+As in the original images, the two steps share only files, because deployments often replace the first with a script.
+
+| Module | Responsibility |
+|---|---|
+| `variants.py` | Writes ZooKeeper's files from the variables of each image |
+| `settings.py` | Translates those files, and performs the steps that `config translate` leaves to a person |
+| `credentials.py` | Converts JAAS users, keystores and the peer secret to the files that a node reads |
+| `own_address.py` | Finds the name of a member that lists itself as 0.0.0.0 |
+| `volume.py` | Decides what to do with ZooKeeper's data, and converts it |
+| `probes.py` | Responds to `ruok` during the conversion |
+"""

@@ -1,0 +1,52 @@
+"""Responds to liveness probes while the main thread converts data, before the node's process starts."""
+
+import asyncio
+import json
+import socket
+import threading
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, ExitStack, contextmanager
+
+from aiohttp import web
+
+from raftkeeper.server.listening import bind
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.startup_responder import StartupResponder
+
+
+@contextmanager
+def respond_to_probes(config: Config) -> Iterator[None]:
+    """Respond to `ruok` on the client and HTTP ports. Raise NodeError if one of them is in use."""
+    with ExitStack() as stack:
+        client = http = None
+        if config.client.plaintext:
+            client = stack.enter_context(bind(config.client.listen, config.client.port, "client"))
+        if config.http.enabled:
+            http = stack.enter_context(bind(config.http.listen, config.http.port, "http"))
+        done = threading.Event()
+        thread = threading.Thread(target=lambda: asyncio.run(_serve(config, client, http, done)))
+        thread.start()
+        stack.callback(thread.join)
+        stack.callback(done.set)
+        yield
+
+
+async def _serve(
+    config: Config, client: socket.socket | None, http: socket.socket | None, done: threading.Event
+) -> None:
+    async with AsyncExitStack() as stack:
+        if client is not None:
+            stack.push_async_callback(StartupResponder(client, config.four_letter.whitelist).stop)
+        if http is not None:
+            application = web.Application()
+            application.router.add_get("/commands/ruok", _ruok)
+            runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
+            await runner.setup()
+            stack.push_async_callback(runner.cleanup)
+            await web.SockSite(runner, http).start()
+        await asyncio.to_thread(done.wait)
+
+
+async def _ruok(_: web.Request) -> web.Response:
+    text = json.dumps({"command": "ruok", "error": None}, indent=2)
+    return web.Response(text=f"{text}\n", content_type="application/json")

@@ -1,0 +1,196 @@
+"""Translates a container's zoo.cfg, and performs the steps that `config translate` leaves to a person."""
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from raftkeeper.migration.config.members import ALL_ADDRESSES
+from raftkeeper.migration.config.translation import SettingReader, Translation
+from raftkeeper.migration.config.zookeeper import put_settings
+from raftkeeper.migration.config.zookeeper_effective import select_effective_settings
+from raftkeeper.migration.config.zookeeper_environment import Environment
+from raftkeeper.migration.config.zookeeper_members import read_members, read_own_number
+from raftkeeper.migration.config.zookeeper_sasl import KEYTAB
+from raftkeeper.migration.container.credentials import (
+    MISSING_PEER_SECRET,
+    convert_store,
+    find_peer_secret,
+    write_sasl_users,
+)
+from raftkeeper.migration.container.own_address import find_own_host
+from raftkeeper.migration.container.variants import Notify, Variables, Variant, write_file
+from raftkeeper.migration.container.volume import ADMIN_TOKEN, SUBDIRECTORY
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.sources import ConfigError, load_config, variable_name
+
+_PERFORMED_TASKS = re.compile(
+    r"create |add mntr |add the user super |four_letter\.whitelist |dataLogDir |install the node "
+    r"|make \S+ an absolute path|member \d+ had the wildcard"
+)
+"""The translator's manual steps that this module performs or that do not apply. All others are printed."""
+
+_STORES = {"keyStore": "tls_certificate", "trustStore": "tls_ca"}
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerSettings:
+    """A node's configuration, and the directories in which ZooKeeper kept its data."""
+
+    config: Config
+    data_dir: Path
+    log_dir: Path | None
+
+
+def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -> ContainerSettings:
+    """Translate a zoo.cfg and the JVM flags, and apply the `RAFTKEEPER__*` variables on top.
+
+    Args:
+        file: The zoo.cfg.
+        variant: The image, with the environment variables.
+        private: A directory for generated files, which include credentials.
+        notify: Receives a note for each setting that has no exact equivalent.
+
+    Raises:
+        ConfigError: The configuration is invalid, or a security setting cannot be honored.
+        OSError: A file is unreadable.
+    """
+    variables, translation = variant.variables, Translation(str(file))
+    # zkServer.sh has already run java.env, so every value is known.
+    found = Environment(dict(variables)).properties()
+    properties = {name: value or "" for name, value in found.items()}
+    text = file.read_text(encoding="utf-8", errors="replace")
+    settings = select_effective_settings(file, text, properties, translation)
+    if not settings.get("dataDir"):
+        raise ConfigError([f"{file}: dataDir is not set"])
+    data_dir = Path(settings["dataDir"]).absolute()
+    put_settings(translation, file, settings)
+
+    translation.put("storage.data_dir", str(data_dir / SUBDIRECTORY), "dataDir")
+    translation.put("log.level", variant.start_options().log_level, "ZOO_LOG_LEVEL")
+    if translation.get("log.audit_file"):
+        audit_file = Path(variables.get("ZOO_LOG_DIR") or data_dir, "zookeeper_audit.log")
+        translation.put("log.audit_file", str(audit_file), "audit.enable")
+    _put_listeners(translation, settings)
+    _put_credentials(translation, settings, variables, private)
+    if _put_ensemble(translation, file, settings, variables):
+        _put_peer_secret(translation, settings, variant, private)
+        _put_admin_api(translation, data_dir)
+
+    config = load_config(write_file(private / "node.toml", translation.finish()), variables, {})
+    for task in translation.tasks:
+        if not _PERFORMED_TASKS.match(task):
+            notify(f"WARNING: {task}")
+    for change in translation.changes:
+        notify(change)
+    log_dir = settings.get("dataLogDir")
+    return ContainerSettings(config, data_dir, Path(log_dir).absolute() if log_dir else None)
+
+
+def _put_listeners(translation: Translation, settings: dict[str, str]) -> None:
+    for setting in ("client.listen", "http.listen", "peer.listen"):
+        if translation.get(setting) in ALL_ADDRESSES:
+            translation.put(setting, "::", "the JVM listens on IPv4 and IPv6")
+    words = translation.values["four_letter"]["whitelist"]
+    assert isinstance(words, list)
+    translation.put_words(list(dict.fromkeys([*words, "ruok"])), "health checks use ruok")
+    translation.put("four_letter.ruok_while_starting", True, "as in ZooKeeper")
+    if settings.get("admin.enableServer") != "false":
+        translation.put("http.all_commands", True, "admin.enableServer")
+
+
+def _put_credentials(
+    translation: Translation, settings: dict[str, str], variables: Variables, private: Path
+) -> None:
+    for section, prefix in (("client", "ssl"), ("peer", "ssl.quorum")):
+        for store, key in _STORES.items():
+            setting = f"{section}.{key}"
+            if not translation.get(setting) or variables.get(variable_name(section, key)):
+                continue
+            if setting == "client.tls_ca" and translation.get("client.tls_client_auth") == "none":
+                del translation.values[section][key]
+                continue
+            pem = convert_store(settings, f"{prefix}.{store}", private)
+            translation.put(setting, str(pem), f"{prefix}.{store}.location")
+    if translation.get("auth.sasl_users_file"):
+        users = write_sasl_users(SettingReader(translation.source, settings), private)
+        translation.put("auth.sasl_users_file", str(users), "the JAAS file")
+    if translation.get("auth.kerberos_keytab") == KEYTAB and not Path(KEYTAB).exists():
+        overrides = [variable_name("auth", key) for key in ("sasl_users_file", "kerberos_keytab")]
+        if not any(map(variables.get, overrides)):
+            jaas = settings.get("java.security.auth.login.config") or "not set"
+            problem = (
+                f"SASL is enabled, but the JAAS file ({jaas}) is unreadable or has neither users nor a keytab. "
+                f"Pass it with -Djava.security.auth.login.config in JVMFLAGS, or set {' or '.join(overrides)}"
+            )
+            raise ConfigError([problem])
+        del translation.values["auth"]["kerberos_keytab"]
+
+
+def _put_ensemble(
+    translation: Translation, file: Path, settings: dict[str, str], variables: Variables
+) -> bool:
+    """Complete the membership settings, and return whether this node is part of an ensemble."""
+    if dynamic := settings.get("dynamicConfigFile"):
+        (file.parent / dynamic).read_bytes()  # without its list, a member would run standalone
+    lines = read_members(SettingReader(str(file), settings), Translation(""), file.parent)
+    members = [line.member for line in lines]
+    if len(members) < 2:
+        return False
+    myid = Path(settings["dataDir"], "myid")
+    own_number = read_own_number(myid.parent)
+    own = next((member for member in members if member.number == own_number), None)
+    if own is None:
+        listed = ", ".join(str(member.number) for member in members)
+        actual = "no member ID" if own_number is None else own_number
+        raise ConfigError([f"{myid} contains {actual}; expected one of {listed}"])
+    others = [member for member in members if member != own]
+    for other in others:
+        if other.host in ALL_ADDRESSES:
+            problem = f"server.{other.number} has the address {other.host}, but {myid} contains {own.number}"
+            raise ConfigError([f"{problem}; only a member's own entry can be a wildcard address"])
+    if own.host in ALL_ADDRESSES:
+        address = variables.get(variable_name("peer", "address"))
+        address = address or own._replace(host=find_own_host(own, others)).address
+        _replace_own_address(translation, address)
+    if own.votes:
+        translation.put("ensemble.bootstrap", True, "unless the volume has ZooKeeper's data")
+    return True
+
+
+def _replace_own_address(translation: Translation, address: str) -> None:
+    translation.put("peer.address", address, "this member's name")
+    listed = translation.values["ensemble"].get("members")
+    if isinstance(listed, list):
+        prefix = f"{translation.get('ensemble.member')}="
+        listed[:] = [prefix + address if item.startswith(prefix) else item for item in listed]
+
+
+def _put_peer_secret(
+    translation: Translation, settings: dict[str, str], variant: Variant, private: Path
+) -> None:
+    variables = variant.variables
+    translation.values["peer"].pop("secret_file", None)
+    if secret := find_peer_secret(variables, variant.start_options().quorum_password, private):
+        translation.put("peer.secret_file", secret, "the peer secret")
+        return
+    had_sasl = settings.get("quorum.auth.serverRequireSasl", "").lower() == "true"
+    has_tls = translation.get("peer.tls_ca") or variables.get(variable_name("peer", "tls_ca"))
+    has_kerberos = variables.get(variable_name("peer", "kerberos_keytab"))
+    if not has_kerberos and (had_sasl or not has_tls):
+        raise ConfigError([MISSING_PEER_SECRET])
+    # The translation is validated before the variables apply.
+    for key in ("tls_certificate", "tls_ca", "kerberos_keytab", "kerberos_principal"):
+        if value := variables.get(variable_name("peer", key)):
+            translation.put(f"peer.{key}", value, variable_name("peer", key))
+
+
+def _put_admin_api(translation: Translation, data_dir: Path) -> None:
+    """Enable the admin API on loopback, so that `docker exec` can change the membership."""
+    token = data_dir / SUBDIRECTORY / ADMIN_TOKEN
+    translation.put("admin.token_file", str(token), "enables the admin API")
+    ports = ("client.port", "client.tls_port", "http.port", "http.metrics_port", "peer.port")
+    taken = {translation.get(setting) for setting in ports}
+    port = Config().admin.port
+    while port in taken:
+        port += 1
+    translation.put("admin.port", port, "the first port from 8081 that zoo.cfg does not use")

@@ -1,0 +1,255 @@
+"""Writes the files that the original images generate from their environment variables."""
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from raftkeeper.server.node_error import NodeError
+
+Variables = Mapping[str, str]
+Notify = Callable[[str], None]
+"""Prints one line for the user."""
+
+GENERATED = "# Generated from environment variables. Delete this file to generate it again."
+
+OFFICIAL_SETTINGS = {
+    "ZOO_DATA_DIR": ("dataDir", "/data"),
+    "ZOO_DATA_LOG_DIR": ("dataLogDir", "/datalog"),
+    "ZOO_TICK_TIME": ("tickTime", "2000"),
+    "ZOO_INIT_LIMIT": ("initLimit", ""),
+    "ZOO_SYNC_LIMIT": ("syncLimit", ""),
+    "ZOO_AUTOPURGE_SNAPRETAINCOUNT": ("autopurge.snapRetainCount", "3"),
+    "ZOO_AUTOPURGE_PURGEINTERVAL": ("autopurge.purgeInterval", "0"),
+    "ZOO_MAX_CLIENT_CNXNS": ("maxClientCnxns", "60"),
+    "ZOO_STANDALONE_ENABLED": ("standaloneEnabled", ""),
+    "ZOO_ADMINSERVER_ENABLED": ("admin.enableServer", "true"),
+    "ZOO_4LW_COMMANDS_WHITELIST": ("4lw.commands.whitelist", ""),
+}
+"""The zoo.cfg key and default for each variable. Defaults that have no effect on RaftKeeper are left empty."""
+
+BITNAMI_SETTINGS = {
+    "ZOO_DATA_DIR": ("dataDir", "/bitnami/zookeeper/data"),
+    "ZOO_DATA_LOG_DIR": ("dataLogDir", ""),
+    "ZOO_PORT_NUMBER": ("clientPort", "2181"),
+    "ZOO_TICK_TIME": ("tickTime", "2000"),
+    "ZOO_INIT_LIMIT": ("initLimit", ""),
+    "ZOO_SYNC_LIMIT": ("syncLimit", ""),
+    "ZOO_PRE_ALLOC_SIZE": ("preAllocSize", ""),
+    "ZOO_SNAPCOUNT": ("snapCount", "100000"),
+    "ZOO_MAX_CNXNS": ("maxCnxns", ""),
+    "ZOO_MAX_CLIENT_CNXNS": ("maxClientCnxns", "60"),
+    "ZOO_MAX_SESSION_TIMEOUT": ("maxSessionTimeout", "40000"),
+    "ZOO_AUTOPURGE_INTERVAL": ("autopurge.purgeInterval", "0"),
+    "ZOO_AUTOPURGE_RETAIN_COUNT": ("autopurge.snapRetainCount", "3"),
+    "ZOO_4LW_COMMANDS_WHITELIST": ("4lw.commands.whitelist", "srvr, mntr"),
+    "ZOO_ADMIN_SERVER_PORT_NUMBER": ("admin.serverPort", "8080"),
+    "ZOO_PEER_TYPE": ("peerType", ""),
+}
+
+BITNAMI_SWITCHES = {
+    "ZOO_ENABLE_ADMIN_SERVER": ("admin.enableServer", "yes"),
+    "ZOO_RECONFIG_ENABLED": ("reconfigEnabled", ""),
+    "ZOO_LISTEN_ALLIPS_ENABLED": ("quorumListenOnAllIPs", ""),
+}
+
+BITNAMI_SECURITY = (
+    "ZOO_ENABLE_AUTH",
+    "ZOO_ENABLE_QUORUM_AUTH",
+    "ZOO_TLS_CLIENT_ENABLE",
+    "ZOO_TLS_QUORUM_ENABLE",
+)
+
+_BITNAMI_SERVER = re.compile(r"(\S+:\d+:\d+(?::observer|:participant)?)(?:::(\d+))?")
+_LOG_LEVELS = {"ALL": "debug", "TRACE": "debug", "DEBUG": "debug", "WARN": "warning"}
+_LOG_LEVELS |= dict.fromkeys(("ERROR", "FATAL", "OFF"), "error")
+
+
+@dataclass(frozen=True, slots=True)
+class StartOptions:
+    """What an image's variables specify in addition to ZooKeeper's files."""
+
+    log_level: str = "info"
+    root_users: tuple[str, ...] = ()
+    """SASL users that get exclusive access to the root of a new tree."""
+    quorum_password: str = ""
+
+
+class OfficialVariant:
+    """The official `zookeeper` image."""
+
+    def __init__(self, environment: Variables) -> None:
+        self.variables = environment
+
+    def start_options(self) -> StartOptions:
+        return StartOptions()
+
+    def write_files(self, notify: Notify) -> None:
+        """Write zoo.cfg and myid, unless they exist."""
+        variables = self.variables
+        if enabled := _enabled(variables, BITNAMI_SECURITY):
+            notify(f"WARNING: ignoring {enabled}: only the Bitnami variant has these variables")
+        file = Path(variables["ZOO_CONF_DIR"], "zoo.cfg")
+        if not file.exists():
+            servers = variables.get("ZOO_SERVERS") or "server.1=localhost:2888:3888;2181"
+            extra = variables.get("ZOO_CFG_EXTRA", "").split()
+            settings = _select(variables, OFFICIAL_SETTINGS)
+            _write_config(file, [*_lines(settings), *servers.split(), *extra])
+        _write_myid(variables, "ZOO_MY_ID")
+
+
+class BitnamiVariant:
+    """The `bitnami/zookeeper` image."""
+
+    def __init__(self, environment: Variables) -> None:
+        """Resolve the `_FILE` variables, or raise NodeError if one of their files is unreadable."""
+        self.variables = {**environment, **_read_file_variables(environment)}
+
+    def start_options(self) -> StartOptions:
+        variables = self.variables
+        has_auth = _is_yes(variables.get("ZOO_ENABLE_AUTH", ""))
+        return StartOptions(
+            log_level=_LOG_LEVELS.get(variables.get("ZOO_LOG_LEVEL", "").upper(), "info"),
+            root_users=tuple(self._list("ZOO_SERVER_USERS")) if has_auth else (),
+            quorum_password=variables.get("ZOO_QUORUM_LEARNER_PASSWORD", ""),
+        )
+
+    def write_files(self, notify: Notify) -> None:
+        """Write zoo.cfg with its JAAS file, and myid, unless they exist."""
+        file = Path(self.variables["ZOO_CONF_DIR"], "zoo.cfg")
+        if not file.exists():
+            settings = self._settings()
+            if _is_yes(self.variables.get("ZOO_ENABLE_AUTH", "")):
+                self._write_jaas(file.parent)
+            _write_config(file, _lines(settings))
+        elif GENERATED not in file.read_text(errors="replace") and (
+            enabled := _enabled(self.variables, BITNAMI_SECURITY)
+        ):
+            notify(f"WARNING: {file} takes precedence over {enabled}, as in Bitnami's image")
+        _write_myid(self.variables, "ZOO_SERVER_ID")
+
+    def _list(self, name: str) -> list[str]:
+        return re.sub("[;,]", " ", self.variables.get(name, "")).split()
+
+    def _settings(self) -> dict[str, str]:
+        variables = self.variables
+        settings = _select(variables, BITNAMI_SETTINGS)
+        for key, value in _select(variables, BITNAMI_SWITCHES).items():
+            settings[key] = str(_is_yes(value)).lower()
+        settings |= self._servers(settings["clientPort"])
+        if _is_yes(variables.get("ZOO_ENABLE_PROMETHEUS_METRICS", "")):
+            provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
+            port = variables.get("ZOO_PROMETHEUS_METRICS_PORT_NUMBER") or "7000"
+            settings |= {"metricsProvider.className": provider, "metricsProvider.httpPort": port}
+        if _is_yes(variables.get("ZOO_ENABLE_AUTH", "")):
+            provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+            settings |= {"authProvider.1": provider, "requireClientAuthScheme": "sasl"}
+        if _is_yes(variables.get("ZOO_ENABLE_QUORUM_AUTH", "")):
+            settings["quorum.auth.serverRequireSasl"] = "true"
+        if _is_yes(variables.get("ZOO_TLS_CLIENT_ENABLE", "")):
+            settings["secureClientPort"] = variables.get("ZOO_TLS_PORT_NUMBER") or "3181"
+            settings |= self._tls("ZOO_TLS_CLIENT", "ssl")
+        if _is_yes(variables.get("ZOO_TLS_QUORUM_ENABLE", "")):
+            settings["sslQuorum"] = "true"
+            settings |= self._tls("ZOO_TLS_QUORUM", "ssl.quorum")
+        for name, value in variables.items():
+            if name.startswith("ZOO_CFG_"):
+                settings[name.removeprefix("ZOO_CFG_").replace("_", ".")] = value
+        return settings
+
+    def _servers(self, client_port: str) -> dict[str, str]:
+        servers = {}
+        for position, entry in enumerate(self._list("ZOO_SERVERS"), 1):
+            found = _BITNAMI_SERVER.fullmatch(entry)
+            if found is None:
+                raise NodeError(
+                    f"ZOO_SERVERS: invalid entry {entry!r}; expected HOST:2888:3888[:observer][::ID]"
+                )
+            key = f"server.{found[2] or position}"
+            if key in servers:
+                raise NodeError(f"ZOO_SERVERS: duplicate member ID {found[2] or position}")
+            servers[key] = f"{found[1]};{client_port}"
+        return servers if len(servers) > 1 else {}
+
+    def _tls(self, variable: str, key: str) -> dict[str, str]:
+        auth = "ZOO_TLS_CLIENT_AUTH" if key == "ssl" else "ZOO_TLS_QUORUM_CLIENT_AUTH"
+        table = {auth: (f"{key}.clientAuth", "")}
+        for store in ("keyStore", "trustStore"):
+            table[f"{variable}_{store.upper()}_FILE"] = (f"{key}.{store}.location", "")
+            table[f"{variable}_{store.upper()}_PASSWORD"] = (f"{key}.{store}.password", "")
+        return _select(self.variables, table)
+
+    def _write_jaas(self, directory: Path) -> None:
+        users, passwords = self._list("ZOO_SERVER_USERS"), self._list("ZOO_SERVER_PASSWORDS")
+        if len(users) != len(passwords):
+            raise NodeError(
+                f"ZOO_SERVER_USERS has {len(users)} entries, but ZOO_SERVER_PASSWORDS has {len(passwords)}"
+            )
+        options = "".join(
+            f'\n    user_{user}="{password}"'
+            for user, password in zip(users, passwords, strict=True)
+        )
+        jaas = directory / "zoo_jaas.conf"
+        module = "org.apache.zookeeper.server.auth.DigestLoginModule"
+        write_file(jaas, f"Server {{\n    {module} required{options};\n}};\n")
+        with (directory / "java.env").open("a") as script:
+            flag = f"-Djava.security.auth.login.config={jaas}"
+            script.write(f'\nSERVER_JVMFLAGS="$SERVER_JVMFLAGS {flag}"\n')
+
+
+Variant = OfficialVariant | BitnamiVariant
+
+VARIANTS: dict[str, type[Variant]] = {"official": OfficialVariant, "bitnami": BitnamiVariant}
+
+
+def write_file(file: Path, text: str, mode: int = 0o600) -> Path:
+    """Atomically write a file, which is private by default, and return its path."""
+    temporary = file.with_name(f".{file.name}.tmp")
+    with open(temporary, "w", opener=lambda name, flags: os.open(name, flags, mode)) as opened:
+        opened.write(text)
+        opened.flush()
+        os.fsync(opened.fileno())
+    return temporary.replace(file)
+
+
+def _read_file_variables(environment: Variables) -> dict[str, str]:
+    values = {}
+    for name, path in environment.items():
+        plain = name.removesuffix("_FILE")
+        # These variables end in _FILE themselves, and their value is a path.
+        is_path = plain.endswith(("STORE", "ZOO_CONF", "ZOO_LOG")) or plain.startswith("ZOO_CFG_")
+        if plain != name and path and plain.startswith(("ZOO_", "JVMFLAGS")) and not is_path:
+            try:
+                values[plain] = Path(path).read_text().rstrip("\n")
+            except OSError as error:
+                raise NodeError(f"{name}: cannot read {path}: {error.strerror}") from error
+    return values
+
+
+def _is_yes(value: str) -> bool:
+    return value.lower() in {"1", "yes", "true"}
+
+
+def _enabled(variables: Variables, names: tuple[str, ...]) -> str:
+    return ", ".join(name for name in names if _is_yes(variables.get(name, "")))
+
+
+def _select(variables: Variables, table: dict[str, tuple[str, str]]) -> dict[str, str]:
+    values = {key: variables.get(name) or default for name, (key, default) in table.items()}
+    return {key: value for key, value in values.items() if value}
+
+
+def _lines(settings: dict[str, str]) -> list[str]:
+    return [f"{key}={value}" for key, value in settings.items()]
+
+
+def _write_config(file: Path, lines: list[str]) -> None:
+    write_file(file, "".join(f"{line}\n" for line in (GENERATED, *lines)), 0o644)
+
+
+def _write_myid(variables: Variables, name: str) -> None:
+    file = Path(variables["ZOO_DATA_DIR"], "myid")
+    if not file.exists():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        write_file(file, f"{variables.get(name) or 1}\n", 0o644)

@@ -1,0 +1,297 @@
+"""Prepares a volume that may hold ZooKeeper's data. The node uses a subdirectory, and `version-2` is never modified.
+
+A single node converts the data on its first start. Members of an ensemble refuse, because their copies differ, until
+the user names the most recent one in RAFTKEEPER_CONVERT_FROM. Then the others check that their own data is not newer,
+and wait. The named member converts only after all other voters have proved that they are waiting, which means that no
+ZooKeeper accepts writes and that no other member converts.
+"""
+
+import asyncio
+import json
+import os
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from raftkeeper._engine import EngineError, StateImport
+from raftkeeper.client import wire
+from raftkeeper.migration.container.probes import respond_to_probes
+from raftkeeper.migration.container.variants import Notify
+from raftkeeper.migration.offline.content import ConversionError
+from raftkeeper.migration.offline.detection import check_stopped
+from raftkeeper.migration.offline.report import Report
+from raftkeeper.migration.offline.source import Loaded, new_state
+from raftkeeper.migration.offline.targets import FIRST_TERM, LEFTOVERS, check_empty
+from raftkeeper.migration.offline.zookeeper_source import (
+    VERSION_DIRECTORY,
+    ZXIDS_PER_EPOCH,
+    ZookeeperSource,
+)
+from raftkeeper.raft import Membership
+from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID, parse_members, resume_bootstrap
+from raftkeeper.server.peers.authentication import make_secret_file
+from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.node_settings import build_transport
+from raftkeeper.server.state.forced_recovery import begin_in
+from raftkeeper.server.system_paths import QUOTA, ZOOKEEPER
+from raftkeeper.storage import Identity
+from raftkeeper.storage.directory_swap import is_swapping
+from raftkeeper.storage.files import RealFiles, replace_file
+from raftkeeper.storage.identity import read_identity
+from raftkeeper.storage.layout import IDENTITY, TEMPORARY_SUFFIX
+
+SUBDIRECTORY = "raftkeeper"
+"""The node's data directory within ZooKeeper's dataDir, which may be the only directory that is mounted."""
+
+RECORD = "zookeeper-position"
+"""The file that records how far ZooKeeper's data reached when the node took over the volume."""
+
+ADMIN_TOKEN = "admin-token"  # noqa: S105  a file name
+
+CONVERT_FROM = "RAFTKEEPER_CONVERT_FROM"
+
+ALL_PERMISSIONS = 31
+
+ENSEMBLE_STEPS = """\
+this member's volume contains ZooKeeper data, and members must not convert their copies independently.
+To migrate the ensemble:
+  1. Stop the applications and all ZooKeeper members.
+  2. Start this image on every member. Each one prints its position and exits.
+  3. Choose the position with the highest epoch and, among those, the highest zxid.
+  4. Set {variable} to that position on every member, and start them all.
+     The chosen member converts its data, and the others copy it from that member.
+  5. Start the applications.
+To keep using ZooKeeper instead, restore the previous image. Its files are unchanged.
+{position}"""
+
+_POSITION = re.compile(r"(\d+):(\d+):0x([0-9a-f]+)")
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    """The directories of one node."""
+
+    config: Config
+    data_dir: Path
+    """ZooKeeper's dataDir."""
+    log_dir: Path | None
+    """ZooKeeper's dataLogDir."""
+
+    def prepare(self, convert_from: str, root_users: Sequence[str], notify: Notify) -> bool:
+        """Convert or initialize the data if necessary.
+
+        Args:
+            convert_from: The position of the member whose data an ensemble converts, or ''.
+            root_users: The SASL users that own the root of a new tree. If empty, the root is open.
+            notify: Receives progress messages.
+
+        Returns:
+            Whether the node may bootstrap an empty ensemble.
+
+        Raises:
+            ConversionError: The node must not start.
+        """
+        source = self._find_source()
+        ensemble = self.config.ensemble
+        may_bootstrap = False
+        if self._has_data():
+            self._check_unchanged(source)
+            may_bootstrap = True  # only resumes a bootstrap that this member has begun
+        elif ensemble.recovery:
+            pass  # the ensemble exists, and adds this member
+        elif not (ensemble.members or ensemble.join):
+            with respond_to_probes(self.config):
+                self._prepare_standalone(source, root_users, notify)
+        elif source is not None or convert_from:
+            self._migrate_member(source, convert_from, notify)
+        elif root_users and self._is_founder():
+            with respond_to_probes(self.config):
+                self._found(_new_tree(root_users), b"", notify)
+        else:
+            may_bootstrap = True
+        self._create_admin_token()
+        return may_bootstrap
+
+    @property
+    def _target(self) -> Path:
+        return self.config.storage.data_dir
+
+    def _has_data(self) -> bool:
+        identity = read_identity(RealFiles(), self._target / IDENTITY)
+        return is_swapping(self._target) or (identity is not None and not identity.is_waiting)
+
+    def _is_founder(self) -> bool:
+        listed = parse_members(self.config.ensemble.members)
+        return bool(listed) and self.config.listed_member_id == min(listed)
+
+    def _find_source(self) -> ZookeeperSource | None:
+        """Return ZooKeeper's data, or None if there is none or ZooKeeper never executed a transaction."""
+        # ZooKeeper creates both version directories at startup, so a missing one means a missing volume.
+        logs = (self.log_dir or self.data_dir) / VERSION_DIRECTORY
+        has_log_volume = logs.is_dir()
+        source = ZookeeperSource.find(self.data_dir, logs if has_log_volume else None)
+        if source is None or source.describe_log_end() or not has_log_volume:
+            return source
+        return None if source.newest_snapshot_zxid in {0, ZXIDS_PER_EPOCH} else source
+
+    def _check_unchanged(self, source: ZookeeperSource | None) -> None:
+        if source is None:
+            return
+        try:
+            recorded = json.loads((self._target / RECORD).read_bytes())
+        except FileNotFoundError:
+            recorded = {"log": "", "snapshot_zxid": -1}
+        except ValueError as error:
+            raise ConversionError(
+                f"{self._target / RECORD} is corrupt. If ZooKeeper has not run on this volume since the conversion, "
+                f"move {_quote(self._old_directories())} elsewhere"
+            ) from error
+        log_end = source.describe_log_end()
+        if (
+            log_end in {"", recorded["log"]}
+            and source.newest_snapshot_zxid <= recorded["snapshot_zxid"]
+        ):
+            return
+        raise ConversionError(
+            f"ZooKeeper has written to this volume since RaftKeeper took it over: its log is now "
+            f"{log_end or 'empty'} (was {recorded['log'] or 'empty'}), and its newest snapshot has zxid "
+            f"0x{source.newest_snapshot_zxid:x}. Each server may have writes that the other lacks. To convert "
+            f"ZooKeeper's data again, move {_quote([self._target])} elsewhere, on every member. To keep "
+            f"RaftKeeper's data, move {_quote(self._old_directories())} elsewhere"
+        )
+
+    def _old_directories(self) -> list[Path]:
+        parents = dict.fromkeys((self.data_dir, self.log_dir or self.data_dir))
+        return [parent / VERSION_DIRECTORY for parent in parents]
+
+    def _prepare_standalone(
+        self, source: ZookeeperSource | None, root_users: Sequence[str], notify: Notify
+    ) -> None:
+        if source is not None:
+            notify(f"converting ZooKeeper's data in {self.data_dir}")
+            loaded = self._load(source)
+            self._convert(source, loaded, notify)
+        elif root_users:
+            self._found(_new_tree(root_users), b"", notify)
+
+    def _migrate_member(
+        self, source: ZookeeperSource | None, convert_from: str, notify: Notify
+    ) -> None:
+        me = self.config.listed_member_id
+        if source is not None and not convert_from:
+            # No probe may pass here, or a rolling update would go on to stop the next ZooKeeper member.
+            epoch, zxid = self._load(source).position.order
+            position = f"Position of this member (ID:epoch:zxid): {me}:{epoch}:0x{zxid:x}"
+            if not me:
+                position = "This member is an observer, so choose among the others."
+            raise ConversionError(ENSEMBLE_STEPS.format(variable=CONVERT_FROM, position=position))
+        chosen, order = self._parse_position(convert_from)
+        if source is None:
+            notify(f"{CONVERT_FROM} is set, so this member waits for data from another member")
+            return
+        with respond_to_probes(self.config):
+            loaded = self._load(source)
+            own = loaded.position
+            if own.order > order or (chosen == me and own.order != order):
+                raise ConversionError(
+                    f"{CONVERT_FROM} is {convert_from}, but this member is at "
+                    f"{me}:{own.order[0]}:0x{own.order[1]:x}. Set it to the highest position of all members"
+                )
+            if chosen == me:
+                self._convert(source, loaded, notify)
+            else:
+                self._write_record(_encode_record(source, loaded))
+                notify(f"waiting for member {chosen} to convert its data")
+
+    def _parse_position(self, text: str) -> tuple[int, tuple[int, int]]:
+        found = _POSITION.fullmatch(text)
+        voters = parse_members(self.config.ensemble.members)
+        if found is None or (voters and int(found[1]) not in voters):
+            raise ConversionError(
+                f"{CONVERT_FROM} is {text!r}; expected the position that a voting member printed, "
+                "such as 2:1:0x100000005"
+            )
+        return int(found[1]), (int(found[2]), int(found[3], 16))
+
+    def _load(self, source: ZookeeperSource) -> Loaded:
+        if not source.has_log:
+            raise ConversionError(
+                f"{self.data_dir} has ZooKeeper snapshots, but {self.log_dir or self.data_dir} has no transaction "
+                "log that reaches the newest one, so later writes would be lost. Mount the volume with the log. If "
+                f"the log is lost, run `raftkeeper data convert {self.data_dir} --log-dir {self.data_dir} --to "
+                f"{self._target}` for a single node, and move {_quote(self._old_directories()[:1])} elsewhere"
+            )
+        check_stopped(source)
+        return source.load(lambda _: None, verify_digest=True)
+
+    def _convert(self, source: ZookeeperSource, loaded: Loaded, notify: Notify) -> None:
+        report = Report.of(source.server, loaded).as_text()
+        if self._found(loaded.state, _encode_record(source, loaded), notify):
+            notify(f"converted ZooKeeper's data to {self._target}\n{report}")
+
+    def _found(self, state: StateImport, record: bytes, notify: Notify) -> bool:
+        """Store the initial state of a new ensemble, and return True. Return False if the ensemble exists."""
+        member_id = self.config.listed_member_id or FIRST_MEMBER_ID
+        identity = Identity(os.urandom(16), member_id, os.urandom(16))
+        membership = asyncio.run(self._wait_for_members(identity))
+        if membership is None:
+            self._write_record(record)
+            notify("the other members already form an ensemble, so this one waits to be added")
+            return False
+        check_empty(
+            self._target, *LEFTOVERS, IDENTITY, RECORD, ADMIN_TOKEN, RECORD + TEMPORARY_SUFFIX
+        )
+        self._write_record(record)
+        try:
+            begin_in(self._target, state, identity, membership, FIRST_TERM)
+        except EngineError as error:
+            raise ConversionError(str(error)) from error
+        return True
+
+    async def _wait_for_members(self, identity: Identity) -> Membership | None:
+        if not self.config.ensemble.members:
+            return await resume_bootstrap(self.config, identity, None)
+        clock = SystemClock()
+        transport = build_transport(self.config, clock, Scheduler(clock))
+        try:
+            return await resume_bootstrap(self.config, identity, transport)
+        finally:
+            await transport.stop()
+
+    def _write_record(self, record: bytes) -> None:
+        if record:
+            files = RealFiles()
+            files.make_directory(self._target)
+            replace_file(files, self._target / RECORD, record)
+
+    def _create_admin_token(self) -> None:
+        token = self.data_dir / SUBDIRECTORY / ADMIN_TOKEN
+        if self.config.admin.token_file == str(token) and not token.exists():
+            RealFiles().make_directory(token.parent)
+            make_secret_file(token)
+
+
+def _encode_record(source: ZookeeperSource, loaded: Loaded) -> bytes:
+    """Allow snapshots up to the last zxid, because ZooKeeper takes one at startup without changing any data."""
+    zxid = max(loaded.state.zxid, source.newest_snapshot_zxid)
+    return json.dumps({"log": source.describe_log_end(), "snapshot_zxid": zxid}).encode()
+
+
+def _new_tree(users: Sequence[str]) -> StateImport:
+    """Return an empty tree whose system znodes only these SASL users can access."""
+    state = new_state("zookeeper", verify_digest=False)
+    entries = (
+        ALL_PERMISSIONS.to_bytes(4) + wire.string("sasl") + wire.string(user) for user in users
+    )
+    acl = state.put_acl(len(users).to_bytes(4) + b"".join(entries))
+    state.put_znodes([(path, b"", (0,) * 9 + (acl,)) for path in ("/", ZOOKEEPER, QUOTA)])
+    state.finish()
+    return state
+
+
+def _quote(paths: Sequence[Path]) -> str:
+    return " and ".join(shlex.quote(str(path)) for path in paths)
