@@ -5,8 +5,8 @@ module stays in memory.
 """
 
 import sys
-from typing import TYPE_CHECKING
 from functools import partial
+from typing import TYPE_CHECKING
 
 from raftkeeper.__main__ import DEV
 from raftkeeper.admin.four_letter import FourLetter

@@ -48,7 +48,7 @@ def build_help() -> str:
         "General:",
         "  --config FILE\n      A TOML file; see docs/reference/configuration.md.",
         (
-            "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With",
+            "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With\n"
             "      --client-port 0, it uses a free port and logs it in node.serving.",
         ),
         "  --help\n      Show this message and exit.",
