@@ -47,10 +47,8 @@ def build_help() -> str:
         USAGE,
         "General:",
         "  --config FILE\n      A TOML file; see docs/reference/configuration.md.",
-        (
-            "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With\n"
-            "      --client-port 0, it uses a free port and logs it in node.serving.",
-        ),
+        "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With",
+        "      --client-port 0, it uses a free port and logs it in node.serving.",
         "  --help\n      Show this message and exit.",
     ]
     for section, model in section_models().items():
