@@ -1,7 +1,7 @@
 //! One client session on a non-blocking socket.
 //!
-//! Sessions are opened in groups. A group shares one fsync on the server, and fits in any server's listen backlog
-//! (ZooKeeper's is 50).
+//! Sessions are opened in groups. The server can commit a whole group with one fsync, and a group is small enough for
+//! any server's listen backlog (50 in ZooKeeper).
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -126,7 +126,7 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the host for a connection number.
+    /// Returns the server address that connection `number` uses. Servers are assigned round-robin.
     pub fn host(&self, number: usize) -> SocketAddr {
         self.hosts[number % self.hosts.len()]
     }

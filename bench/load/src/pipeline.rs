@@ -26,8 +26,8 @@ impl Progress {
     }
 }
 
-/// Sends the requests that `source(channel, out, xid)` appends until it returns false for every channel, then waits for
-/// all responses. Returns the number of requests.
+/// Calls `source(channel, out, xid)` to append requests until it returns false for every channel. Sends those requests,
+/// waits for all responses, and returns the number of requests.
 ///
 /// Xids start at `first_xid`, which must be unused. Error codes in `tolerated` count as success.
 pub fn drive(
@@ -81,7 +81,7 @@ pub fn wait(poll: &mut Poll, events: &mut Events, timeout: Duration) -> Result<(
     }
 }
 
-/// Registers the channels so that a token is an index into `channels`.
+/// Registers the channels for polling, using each channel's index as its token.
 pub fn register(poll: &Poll, channels: &mut [Channel]) -> Result<(), String> {
     for (index, channel) in channels.iter_mut().enumerate() {
         channel.register(poll.registry(), Token(index)).map_err(|error| error.to_string())?;

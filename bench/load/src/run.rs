@@ -16,7 +16,8 @@ use crate::wire;
 use crate::worker::{Measured, SLOT, Window, Worker};
 use crate::workload::Workload;
 
-/// Synchronizes the start: all threads connect, the window is set, and then all start sending.
+/// Synchronizes the start of the worker threads: all connect, the measurement window is set, and then all start
+/// sending.
 struct Start {
     ready: Barrier,
     go: Barrier,

@@ -142,7 +142,7 @@ impl Worker {
         }
     }
 
-    /// Sends requests until `depth` are outstanding, unless `until` has passed.
+    /// Sends requests until `depth` of them are outstanding. Sends nothing after the deadline `until`.
     fn refill(&mut self, index: usize, until: Instant, measured: &mut Measured) {
         let session = &mut self.sessions[index];
         let channel = &mut self.channels[index];

@@ -11,7 +11,10 @@ SERVES = "--handed-over"
 """Internal first argument that starts the serving process with a validated configuration (see `handover`)."""
 
 DEV = "--dev"
-"""The flag for a disposable node. In the serving process, it can only be the first of the original arguments."""
+"""The flag that starts a disposable development node.
+
+The serving process only recognizes it as the first of the original arguments.
+"""
 
 EXIT_INTERRUPTED = 130
 """The shell's conventional exit code for SIGINT (128 + 2)."""

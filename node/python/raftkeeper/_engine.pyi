@@ -75,7 +75,7 @@ class Engine:
             container_unused_ms: Lifetime of a container that never had a child; 0 for unlimited.
             zone: This node's availability zone, for clients that prefer a local server.
             member: This node's member ID.
-            linearizable_reads: Make every read wait for a barrier, as `sync` does.
+            linearizable_reads: Make every read wait for a read barrier, as `sync` does.
             read_only_mode: Serve read-only clients while there is no lease. See `read_only`.
             unsent_bytes_max: Limit on one connection's unsent responses, above which it is aborted.
             memory_bytes_max: Memory budget for all client connections together.
@@ -130,7 +130,7 @@ class Engine:
     - 4: a barrier is requested (`take_barrier`).
     - 8: a client requested a membership change (`take_reconfigs`).
     - 16: a client sent a SASL token (`take_sasl_events`).
-    - 32: writes are ready, and no prompt client is missing from the batch.
+    - 32: writes are ready, and no more are expected from prompt clients.
     - 64: writes are ready, and they are from prompt clients.
 
     A prompt client sends its next write as soon as it gets a response. On the leader, the batches
@@ -267,7 +267,10 @@ class Engine:
         """
 
     def discard_batches(self) -> None:
-        """Drop the pending batches, which may still commit, and close connections that wait for a write."""
+        """Stop resending the pending batches, and close the connections that wait for a write.
+
+        The discarded batches may still commit.
+        """
 
     def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
         """Queue a follower's batch for the leader's next entry. Duplicates are ignored.
@@ -306,13 +309,16 @@ class Engine:
         """Set whether sessions need leases (ADR 13). A new engine, like a sole member, needs none."""
 
     def take_touches(self, now_us: int) -> bytes:
-        """Return the next report of client activity for the leader. A lost report is repeated in a later one."""
+        """Return the next report of client activity for the leader.
+
+        If a report is lost, a later one covers the same sessions.
+        """
 
     has_urgent_touches: Final[bool]
     """Whether a session lease is running out, so that the next activity report should be sent immediately."""
 
     def merge_touches(self, touches: bytes, now_us: int) -> bytes:
-        """Extend the sessions in a member's activity report, and return the grant that renews its leases.
+        """Extend the sessions in a member's activity report, and return the acknowledgement (the grant).
 
         The grant is valid only if every entry of earlier terms was applied before this call, and a
         quorum confirms the leadership after it.
@@ -322,7 +328,7 @@ class Engine:
         """
 
     def renew_leases(self, grant: bytes, now_us: int) -> bool:
-        """Renew session leases with the leader's grant, and return whether it matches a report in flight.
+        """Renew session leases with a grant from `merge_touches`. Return False if it matches no activity report.
 
         Raises:
             ValueError: The grant is malformed.
@@ -350,7 +356,7 @@ class Engine:
 
     # -- barriers, for sync and linearizable reads
     def take_barrier(self) -> int | None:
-        """Return one token for all requests that asked for a barrier since the last call, or None.
+        """Return one token for all requests that asked for a read barrier since the last call (None if none did).
 
         Request a read index for it from the Raft core. If that request is lost, retry with the same
         token.
@@ -553,7 +559,10 @@ class StateImport:
         """
 
     zxid: int
-    """Zxid of the last imported transaction. Set it before feeding a snapshot, which does not contain it."""
+    """Zxid of the last imported transaction.
+
+    Set it before feeding a snapshot, because a snapshot does not contain its own zxid.
+    """
     def begin_empty(self) -> None:
         """Start from an empty tree, for logs that have no snapshot."""
 
@@ -562,7 +571,7 @@ class StateImport:
 
     def feed(self, data: bytes) -> None: ...
     def end(self) -> str | None:
-        """Finish the current file, and return a warning about it, if any."""
+        """Finish the current file. Return a warning for the operator, or None if there is nothing to report."""
 
     def put_acl(self, encoded: bytes) -> int:
         """Register a Jute-encoded ACL and return its ID for use in `put_znodes`."""
@@ -781,11 +790,11 @@ class _HardState(Protocol):
 class LogWriter:
     """Buffers log writes, packs them into blocks and submits them to the disk thread.
 
-    One round of writes is in flight at a time. Writes that arrive meanwhile form the next round.
+    One group commit is in flight at a time. Writes that arrive meanwhile form the next group.
     """
 
     in_flight: Final[int | None]
-    """The highest write number in the group of writes that is on its way to disk, or None if there is none."""
+    """The highest write number in the group commit that is in flight, or None if there is none."""
     idle: Final[bool]
     """True if no write is in flight or queued, which is the best time to propose the next batch."""
     available_bytes: Final[int]
@@ -797,7 +806,7 @@ class LogWriter:
     needs_segment: Final[bool]
     """True if no empty segment follows the active one."""
     durable_segment: Final[int]
-    """Sequence number of a segment before which all blocks are durable."""
+    """All blocks in segments with a lower sequence number than this are durable."""
     blocks: Final[int]
     bytes_written: Final[int]
     """Total size of the blocks written since startup."""
@@ -819,7 +828,7 @@ class LogWriter:
 
         Args:
             disk: A `DiskThread`, or a fake with the same methods.
-            wakeup: An object whose `drain` method `poll` calls.
+            wakeup: The event loop's wakeup. `poll` calls its `drain` method.
             hard_state: Encodes the term and vote as writes to the hard state file.
             mark: (descriptor of the hard state file, offset of the mark, current mark).
             previous: Checksum of the last block, or 0 if there is none.
@@ -1075,4 +1084,4 @@ class Histogram:
     average: Final[float]
     """The mean of the values, or 0 if the histogram is empty."""
     def quantile(self, share: float) -> int:
-        """Return the upper bound of the bucket that contains the given quantile, between 0 and 1."""
+        """Return the upper bound of the bucket that contains the quantile `share`, which is between 0 and 1."""

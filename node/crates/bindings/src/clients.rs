@@ -17,7 +17,7 @@ use raftkeeper_client_io::{
 use crate::disk::notify;
 use crate::engine::Engine;
 
-/// (kind, command ID, peer address, detail)
+/// A notice as passed to Python: (kind, command ID, peer address, detail).
 type NoticeRow = (&'static str, u64, String, String);
 
 #[pyclass(frozen, module = "raftkeeper._engine")]

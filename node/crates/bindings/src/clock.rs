@@ -1,5 +1,5 @@
-//! Reads the system clocks in the units that the node uses. Each write reads them six times, so converting units in
-//! Python would be costly.
+//! Reads the system clocks in the units that the node uses. The clocks are read six times per client write, so
+//! converting units in Python would be costly.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -100,7 +100,7 @@ impl DiskThread {
 }
 
 impl DiskThread {
-    /// Queues a job and returns its number, starting at 1.
+    /// Queues a job and returns its sequence number. Jobs are numbered from 1.
     pub fn add(&self, job: Job) -> PyResult<u64> {
         let mut state = self.shared.lock();
         if state.closing {
@@ -146,8 +146,8 @@ fn run(shared: &Shared, notify_fd: RawFd) {
     }
 }
 
-/// Requests a time slice for the calling thread. Has no effect before Linux 6.12, or under a scheduling policy other
-/// than `SCHED_OTHER`.
+/// Asks the scheduler for a time slice of `slice_ns` for the calling thread. Has no effect before Linux 6.12, or under
+/// a scheduling policy other than `SCHED_OTHER`.
 #[cfg(target_os = "linux")]
 fn request_time_slice(slice_ns: u64) {
     // SAFETY: the calls only affect this thread's scheduling. `attributes` outlives them and has the correct `size`.

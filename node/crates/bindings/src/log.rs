@@ -5,7 +5,7 @@ use pyo3::types::PyBytes;
 use raftkeeper_engine::wal::frame;
 use raftkeeper_engine::wal::mark::Mark;
 
-/// (index, term, kind, payload offset, payload length)
+/// A log record as passed to Python: (index, term, kind, payload offset, payload length).
 type RecordPosition = (u64, u64, u8, usize, usize);
 
 #[pyfunction]

@@ -204,8 +204,8 @@ impl LogWriter {
 }
 
 impl LogWriter {
-    /// Given that the disk has completed `done` jobs, ends the finished rounds of log writes and starts the next one.
-    /// Returns the highest write number that became durable.
+    /// Completes the group of log writes that the disk has finished, and submits the waiting writes. `done` is the
+    /// number of completed disk jobs. Returns the highest write number that became durable.
     fn advance(&mut self, py: Python<'_>, done: u64) -> PyResult<Option<u64>> {
         let mut durable = None;
         while done >= self.last_job

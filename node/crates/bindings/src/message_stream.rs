@@ -26,9 +26,10 @@ pub struct MessageStream {
     unsent_bytes_max: usize,
     /// The classes of messages that are subject to flow control.
     bulk_types: Py<PyTuple>,
-    /// Bytes of bulk messages that may be written without going through the subclass's queue.
+    /// Flow control credit: the bytes of bulk messages that may be written directly, bypassing the Python subclass's
+    /// send queue.
     credit_bytes: AtomicUsize,
-    /// Bytes in the subclass's queue.
+    /// Bytes waiting in the Python subclass's send queue.
     queued_bytes: AtomicUsize,
     ended: AtomicBool,
     received_us: AtomicI64,

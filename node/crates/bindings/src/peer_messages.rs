@@ -125,7 +125,7 @@ enum Field {
     Count,
     /// The member ID of the sender or receiver, encoded like `Count`.
     Member,
-    /// An opaque 64-bit value that is only compared.
+    /// An opaque 64-bit value that is only compared, never used in arithmetic.
     Mark,
     Flag,
     Bytes,
@@ -135,7 +135,7 @@ enum Field {
     Entries,
 }
 
-/// Index, term, kind, payload.
+/// The field types of an encoded log entry: index, term, kind and payload.
 const ENTRY: [Field; 4] = [Field::Count, Field::Count, Field::Count, Field::Bytes];
 
 struct MessageSchema {

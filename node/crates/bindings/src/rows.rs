@@ -12,7 +12,7 @@ pub enum Row {
     /// A connection and its remote port.
     Connection(ConnectionView, u16),
     Session((i64, i32, i64)),
-    /// A session ID and some of its paths.
+    /// A session ID and one chunk of its ephemeral or watched paths.
     Paths((i64, Vec<String>)),
     /// A path and some of the sessions that watch it.
     Watchers((String, Vec<i64>)),

@@ -22,7 +22,8 @@ pub fn metrics<'py>(
     Ok(out)
 }
 
-/// Latencies are in milliseconds, as ZooKeeper prints them. Timestamps are in microseconds.
+/// Converts a connection's statistics to a dictionary. Latencies are in milliseconds, as ZooKeeper prints them, and
+/// timestamps are in microseconds.
 pub fn connection<'py>(
     py: Python<'py>,
     view: &ConnectionView,

@@ -24,14 +24,14 @@ pub struct Accepted {
     pub socket: TcpStream,
     pub peer: SocketAddr,
     pub ticket: u64,
-    /// Whether it arrived on the TLS port.
+    /// Whether the connection arrived on the TLS port.
     pub is_tls: bool,
 }
 
 struct Port {
     listener: TcpListener,
     is_tls: bool,
-    /// Whether connections may be waiting.
+    /// Whether this port may have connections waiting to be accepted.
     is_ready: bool,
 }
 
@@ -80,7 +80,8 @@ impl Acceptor {
         self.ports.clear();
     }
 
-    /// Accepts a limited number of waiting connections. `dispatch` sends mail to the thread with the given number.
+    /// Accepts a limited number of waiting connections. `dispatch` sends a message to the I/O thread with the given
+    /// number.
     pub fn run(&mut self, common: &Common, mut dispatch: impl FnMut(usize, Mail)) {
         if self.paused_until.is_some_and(|until| Instant::now() < until) {
             return;

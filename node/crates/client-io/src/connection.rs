@@ -44,7 +44,8 @@ pub struct Connection {
     pub ticket: u64,
     /// Whether the engine has responded to the client's session request.
     pub has_session: bool,
-    /// Output bytes that are charged to the memory budget and have reached this thread since its last `SocketReport`.
+    /// Bytes of output that have reached this thread since the last `SocketReport`, and were charged to the memory
+    /// budget while in transit.
     pub arrived_bytes: usize,
     /// The unsent bytes and TLS bytes in the last `SocketReport` to the engine.
     reported: (usize, usize),
@@ -129,7 +130,8 @@ impl Connection {
         self.output.unsent() + encrypted
     }
 
-    /// Returns a report for the engine if the memory of this socket has changed, or if a slow client has made progress.
+    /// Returns a report for the engine if this socket's memory usage has changed, or if a slow client has read more of
+    /// its output.
     pub fn report(&mut self, has_progressed: bool) -> Option<(u64, SocketReport)> {
         let Stage::Client(conn) = self.stage else { return None };
         let held @ (unsent_bytes, tls_bytes) =
@@ -220,8 +222,8 @@ impl Connection {
     }
 }
 
-/// Returns whether the first bytes are a four-letter command. As a frame length, four lowercase letters exceed any
-/// limit.
+/// Returns whether the first bytes are a four-letter command. This is unambiguous, because four lowercase letters read
+/// as a frame length would exceed any size limit.
 pub fn is_command(word: &[u8]) -> bool {
     word.iter().all(u8::is_ascii_lowercase)
 }

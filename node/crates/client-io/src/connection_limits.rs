@@ -1,7 +1,8 @@
 //! The total and per-address connection limits.
 //!
-//! At a limit, a new connection evicts one that has no session, or one from an address with more than twice as many
-//! connections. Otherwise it is closed without a response, as in ZooKeeper.
+//! At a limit, a new connection evicts a connection that has no session, or one whose address has more than twice as
+//! many connections as the new client's address. If there is no such connection, the new one is closed without a
+//! response, as in ZooKeeper.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -43,7 +44,8 @@ impl ConnectionLimits {
         Self { total_max, per_address_max, ..Self::default() }
     }
 
-    /// Assigns a slot to a connection that `thread` will serve. The error names the limit that rejects it.
+    /// Assigns a connection slot to a new connection that `thread` will serve. If the connection is rejected, the error
+    /// names the limit that was reached.
     pub fn admit(
         &mut self,
         address: IpAddr,
@@ -87,7 +89,8 @@ impl ConnectionLimits {
         Some(slot.thread)
     }
 
-    /// Chooses a connection to evict for an address that would then have `wanted` connections.
+    /// Chooses a connection to evict in favor of a new one. `wanted` is the number of connections that the new client's
+    /// address would have afterwards.
     fn victim(&self, wanted: usize, now_us: i64) -> Option<u64> {
         let stale = || self.stale_of(self.sessionless.largest_address()?.0, now_us);
         let outnumbering = |ranking: &Ranking<IpAddr>| {
@@ -97,7 +100,7 @@ impl ConnectionLimits {
         stale().or_else(|| outnumbering(&self.sessionless)).or_else(|| outnumbering(&self.all))
     }
 
-    /// Returns the oldest connection of an address that has had enough time to open a session, and has none.
+    /// Returns the oldest connection from `address` that still has no session after the grace period.
     fn stale_of(&self, address: IpAddr, now_us: i64) -> Option<u64> {
         let (ticket, _) = self.sessionless.largest_of(address)?;
         (now_us - self.slots.get(&ticket)?.since_us >= SLOT_GRACE_US).then_some(ticket)

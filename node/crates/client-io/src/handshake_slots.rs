@@ -16,7 +16,7 @@ use crate::limits::SLOT_GRACE_US;
 #[derive(Debug, Default)]
 pub struct HandshakeSlots {
     count: usize,
-    /// The address of each holder, and when it got its slot.
+    /// For each socket that holds a slot: its client address, and when it acquired the slot.
     holders: BTreeMap<u64, (IpAddr, i64)>,
     ranking: Ranking<IpAddr>,
     waiting: FairQueue<IpAddr, (u64, IpAddr)>,
@@ -59,7 +59,8 @@ impl HandshakeSlots {
         self.waiting.retain(|&(ticket, _)| is_open(ticket));
     }
 
-    /// Frees one slot for a waiting socket if possible. Returns the ticket of its holder, which must be closed.
+    /// Frees a slot for a waiting socket by evicting a stalled handshake, if possible. Returns the ticket of the
+    /// evicted socket, which the caller must close.
     pub fn evict(&mut self, now_us: i64) -> Option<u64> {
         if self.waiting.is_empty() || !self.is_full() {
             return None;

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 // ---- threads
 
-/// More threads would only wait for the engine: one thread serves about 170,000 requests per second, and the engine
-/// about a million.
+/// Maximum number of I/O threads. More threads would only wait for the engine: one thread serves about 170,000 requests
+/// per second, and the engine about a million.
 pub const THREADS_MAX: usize = 8;
 /// Maximum iterations of the poll loop for which an I/O thread lets a write batch grow while more input keeps arriving.
 pub const BATCH_TURNS_MAX: u32 = 2;
 
 // ---- one turn of a thread
 
-/// Events per poll. A smaller number lets served clients send again sooner. With 300 connections, 64 gave higher read
-/// throughput than 16 or 256.
+/// Maximum socket events per poll. With fewer, responses go out earlier and clients send their next request sooner.
+/// With 300 connections, 64 gave higher read throughput than 16 or 256.
 pub const EVENTS_MAX: usize = 64;
 /// Maximum bytes read from one socket per iteration of the poll loop.
 pub const READ_BYTES_MAX: usize = 64 * 1024;
@@ -25,15 +25,15 @@ pub const INPUT_BYTES: usize = 8 * READ_BYTES_MAX;
 /// Request and response bytes after which a thread releases the engine lock: a few hundred small requests, or about
 /// 0.25 ms.
 pub const ENGINE_BYTES_MAX: usize = 64 * 1024;
-/// The number of bytes that a disconnect counts as toward `ENGINE_BYTES_MAX`. It must count because each takes a few
-/// microseconds, and all clients may disconnect together.
+/// The number of bytes that a disconnect counts as toward `ENGINE_BYTES_MAX`. Disconnects must count because each takes
+/// a few microseconds, and all clients may disconnect together.
 pub const DISCONNECT_BYTES: usize = 1024;
 /// Steps of work after which a thread releases the engine lock (see the engine's `machine/work.rs`).
 pub const ENGINE_STEPS_MAX: u64 = 20_000;
-/// Steps after which a thread postpones unfinished requests and polls its sockets again: about a millisecond.
+/// Steps of work after which a thread postpones unfinished requests and polls its sockets again: about a millisecond.
 pub const ROUND_STEPS_MAX: u64 = 100_000;
-/// Work allowed for the input already read once a thread has reached `ROUND_STEPS_MAX`, in multiples of the allowance
-/// of one engine call. With input from 64 sockets, each still gets about a hundred small reads.
+/// Extra work that a thread may spend on input that it has already read, after reaching `ROUND_STEPS_MAX`. The unit is
+/// the work limit of one engine call. With input from 64 sockets, each socket still gets about a hundred small reads.
 pub const ROUND_FULL_TURNS: usize = 3;
 /// Maximum connections accepted per iteration of the poll loop, so that a reconnect storm does not starve existing
 /// clients.
@@ -50,10 +50,10 @@ pub const SWEEP_EVERY_US: i64 = 500_000;
 pub const FIRST_BYTES_US_MAX: i64 = 10_000_000;
 /// How long a client may stall while receiving the output of a four-letter command.
 pub const COMMAND_STALL_US_MAX: i64 = 10_000_000;
-/// TLS handshakes in progress on all threads. Each takes up to a millisecond of CPU time.
+/// Maximum number of concurrent TLS handshakes across all threads. Each takes up to a millisecond of CPU time.
 pub const HANDSHAKES_MAX: usize = 256;
-/// Bytes of `client.memory_bytes_max` per handshake slot. A handshake can buffer 64 KiB, so all slots together add at
-/// most a quarter to the budget.
+/// One TLS handshake slot is allowed for each this many bytes of `client.memory_bytes_max`. A handshake can buffer 64
+/// KiB, so handshakes add at most 25% to the memory budget.
 pub const BUDGET_BYTES_PER_HANDSHAKE: usize = 256 * 1024;
 /// Grace period before a stalled handshake or a connection without a session can be evicted.
 pub const SLOT_GRACE_US: i64 = 2_000_000;
@@ -65,8 +65,8 @@ pub const TLS_BUFFER_STEP_BYTES: usize = 4 * 1024;
 pub const TLS_RECORD_BYTES_MAX: usize = 18 * 1024;
 /// The most that the TLS library buffers in each direction.
 pub const TLS_BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// Output bytes per delivery to the I/O threads that are not charged to the memory budget while in transit. Small
-/// responses thus need no second call into the engine to release the charge.
+/// How much output the engine may hand to the I/O threads at a time without charging it to the memory budget while in
+/// transit. This saves small responses a second engine call to release the charge.
 pub const UNCHARGED_MAIL_BYTES: usize = 32 * 1024;
 /// High watermark: above this many unsent bytes, a connection is not read.
 pub const UNSENT_HIGH_BYTES: usize = 16 * 1024;

@@ -13,7 +13,7 @@ use crate::accept::Accepted;
 use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
 use crate::shared_engine::Routing;
 
-/// Bits of the pending work mask that the event loop reads.
+/// The `PENDING_*` constants are the bits of the mask that tells the event loop which kinds of work are pending.
 pub const PENDING_BATCH: u8 = 1;
 pub const PENDING_ACTIONS: u8 = 2;
 pub const PENDING_BARRIER: u8 = 4;
@@ -67,7 +67,7 @@ pub enum Request {
     Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, data: Vec<u8> },
     /// Process a range of the thread's input buffer. An empty range resumes input that the engine buffered.
     Feed { socket: u32, conn: u64, data: Range<usize> },
-    /// Record session activity.
+    /// Record activity of the connection's client, to keep its session alive.
     Touch { conn: u64 },
     /// The socket was closed.
     Disconnect { conn: u64 },
@@ -98,7 +98,7 @@ pub struct RoutedEngine {
     pub is_admitting: bool,
     /// Whether client input is passed to the engine.
     is_reading: bool,
-    /// The number of `Feed` requests that share the work allowance of one engine call.
+    /// The number of `Feed` requests among which the work limit of one engine call is divided.
     pub sharers: usize,
     /// An instant and the engine's time at that instant. `None` until an I/O thread has used the engine.
     pub clock: Option<(Instant, i64)>,
@@ -117,8 +117,8 @@ impl RoutedEngine {
         }
     }
 
-    /// Passes the current time to the engine, and returns it. Leases must not be checked against an earlier reading:
-    /// the process may have been stopped since.
+    /// Passes the current time to the engine, and returns that time. Leases must be checked against a fresh clock
+    /// reading, because the process may have been suspended since the previous one.
     pub fn observe_time(&mut self) -> Option<i64> {
         let (then, then_us) = self.clock?;
         let now_us = then_us + then.elapsed().as_micros() as i64;
@@ -141,8 +141,8 @@ impl RoutedEngine {
         self.routes.get(conn as u32 as usize).map_or(0, |route| route.port)
     }
 
-    /// Runs one request of an I/O thread, whose input buffer is `input`. Returns the bytes consumed plus those
-    /// produced.
+    /// Runs one request of an I/O thread, whose input buffer is `input`. Returns the number of input bytes consumed
+    /// plus the number of output bytes produced.
     pub fn run(
         &mut self,
         thread: usize,
@@ -210,8 +210,8 @@ impl RoutedEngine {
     }
 }
 
-/// Wraps output as mail. `mailed_bytes` is the running total of this delivery; above `UNCHARGED_MAIL_BYTES`, the output
-/// is charged to the memory budget while in transit.
+/// Wraps client output in a `Mail::Write`. `mailed_bytes` is the running total of the output being handed over. Once it
+/// exceeds `UNCHARGED_MAIL_BYTES`, output is charged to the memory budget while in transit.
 fn write_mail(
     front: &mut Front,
     socket: u32,

@@ -101,9 +101,9 @@ pub fn default_thread_count() -> usize {
 
 /// Callbacks that wake the event loop.
 pub struct LoopWakeups {
-    /// The engine has work for the driver.
+    /// Called when the engine has work for the event loop.
     pub work: Wakeup,
-    /// There are notices, or the last client has disconnected.
+    /// Called when notices are queued, or the last client has disconnected.
     pub notices: Wakeup,
 }
 
@@ -177,7 +177,8 @@ impl Server {
         }
     }
 
-    /// Sends an instruction to all threads. It takes effect after all mail delivered so far.
+    /// Sends an instruction to all I/O threads. Each thread handles it after the messages that are already in its
+    /// mailbox.
     pub fn broadcast(&self, broadcast: Broadcast) {
         for thread in 0..self.threads.len() {
             self.engine.send(thread, Mail::All(broadcast));

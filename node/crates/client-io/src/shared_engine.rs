@@ -85,7 +85,7 @@ struct State<E: Routing> {
     engine: E,
     /// Scratch space for grouping mail by thread. Empty whenever the lock is free.
     sorted: Vec<Vec<E::Mail>>,
-    /// Pending work that the event loop has seen or will be woken for.
+    /// Bit mask of the pending work that the event loop has already seen, or for which a wakeup is already requested.
     announced: u8,
     /// Total time that the event loop has waited for the lock.
     waited_us: u64,
@@ -217,7 +217,8 @@ impl<E: Routing> SharedEngine<E> {
         self.pending_work.load(Ordering::SeqCst)
     }
 
-    /// Returns whether an I/O thread must call `wake_loop` before all of them sleep.
+    /// Returns whether the event loop needs a wakeup. If so, one of the I/O threads must call `wake_loop` before they
+    /// all sleep.
     pub fn needs_loop_wakeup(&self) -> bool {
         self.needs_loop_wakeup.load(Ordering::SeqCst)
     }
@@ -276,14 +277,16 @@ impl<E: Routing> SharedEngine<E> {
         }
     }
 
-    /// Publishes the pending work after a call by the event loop, which needs no wakeup.
+    /// Updates the pending work mask after the event loop has used the engine. No wakeup is needed, since the event
+    /// loop is running.
     fn note_pending(&self, state: &mut State<E>) {
         let pending = state.engine.pending_work();
         state.announced &= pending;
         self.pending_work.store(pending, Ordering::SeqCst);
     }
 
-    /// Publishes the pending work after a call by an I/O thread, and requests a wakeup if any of it is new.
+    /// Updates the pending work mask after an I/O thread has used the engine. Requests a wakeup of the event loop if
+    /// there is new work.
     fn announce(&self, state: &mut State<E>) {
         let pending = state.engine.pending_work();
         self.pending_work.store(pending, Ordering::SeqCst);

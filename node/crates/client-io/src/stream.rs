@@ -62,7 +62,7 @@ impl Output {
         Vec::new()
     }
 
-    /// Returns the unsent part of the current frame, or the next frame if there is none.
+    /// Returns the unsent part of the current frame. Moves on to the next frame if the current one is fully sent.
     fn next_frame(&mut self) -> &[u8] {
         let rest = &self.bytes[self.sent..];
         if self.sent >= self.frame_end {
@@ -114,8 +114,8 @@ impl Stream {
         if self.tls.is_some() { TLS_STATE_BYTES + steps * TLS_BUFFER_STEP_BYTES } else { 0 }
     }
 
-    /// Estimates the memory of the output that is still unsent after a `write`. If there is any, the kernel's send
-    /// buffer is full, so it is included: it counts against the container's memory too.
+    /// Estimates the memory used by output that is still unsent after a `write`. Unsent output means that the kernel's
+    /// send buffer is full, so that buffer is included: it also counts against the container's memory.
     pub fn buffered_bytes(&self, output: &Output) -> usize {
         let own = output.bytes.len() + if self.has_encrypted() { TLS_BUFFER_BYTES_MAX } else { 0 };
         if own == 0 { 0 } else { own + KERNEL_UNSENT_BYTES as usize }
@@ -159,7 +159,7 @@ impl Stream {
         Ok(input)
     }
 
-    /// Writes as much as the kernel accepts. Returns whether it accepted anything, and a spare buffer.
+    /// Writes as much as the kernel accepts. Returns whether any bytes were written, and a spare buffer for reuse.
     pub fn write(&mut self, output: &mut Output) -> io::Result<(bool, Vec<u8>)> {
         let made_progress = match &mut self.tls {
             None => write_plain(&mut self.socket, output)?,

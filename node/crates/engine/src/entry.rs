@@ -21,7 +21,8 @@ pub const FORMAT: u8 = 2;
 /// The highest supported format.
 pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
 const ENFORCES_QUOTAS: u8 = 1;
-/// Capacity that a builder keeps between batches: enough for ordinary ones, and less than a large write needs.
+/// Maximum capacity that a `BatchBuilder` keeps between batches. Ordinary batches fit, and the buffer of an unusually
+/// large write is freed.
 const RETAINED_BYTES_MAX: usize = 4 << 20;
 
 /// Options for applying an entry's requests. They are stored in the entry, so that members with different
@@ -80,7 +81,8 @@ pub struct Request<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchId {
     pub member: u32,
-    /// Identifies one gapless sequence of batches. It increases each time the member restarts its batch numbering.
+    /// Identifies one gapless sequence of batches, called a run. Increases each time the member restarts its batch
+    /// numbering.
     pub run: u32,
     /// A random number that identifies the process.
     pub origin: u64,

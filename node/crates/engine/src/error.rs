@@ -25,7 +25,8 @@ impl ErrorCode {
     pub const NOT_READ_ONLY: Self = Self(-119);
     pub const NO_WATCHER: Self = Self(-121);
     pub const RECONFIG_DISABLED: Self = Self(-123);
-    /// The client must authenticate first. Despite the name, any required scheme applies.
+    /// The client must authenticate first. Despite the name, this is returned for any required auth scheme, not only
+    /// SASL.
     pub const SESSION_CLOSED_REQUIRE_SASL_AUTH: Self = Self(-124);
     pub const QUOTA_EXCEEDED: Self = Self(-125);
     pub const THROTTLED_OP: Self = Self(-127);

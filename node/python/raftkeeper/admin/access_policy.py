@@ -12,7 +12,7 @@ _AUTHORITY = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+?)\.?)(?::\d*)?", re.ASCI
 
 
 def is_command_enabled(whitelist: Collection[str], word: str) -> bool:
-    """Return whether a four-letter command, and the HTTP commands that it governs, may run."""
+    """Return whether the whitelist enables a four-letter command, and with it the corresponding HTTP commands."""
     return word in whitelist or "*" in whitelist
 
 

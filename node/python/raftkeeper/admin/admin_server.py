@@ -162,7 +162,7 @@ class Authenticator:
         self._token_file = token_file
 
     def check(self, request: web.Request) -> str:
-        """Return a description of the caller for the log.
+        """Authenticate a request, and return a description of the caller for the log.
 
         Raises:
             AdminApiError: The request has no valid credentials.

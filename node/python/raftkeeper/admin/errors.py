@@ -38,7 +38,11 @@ class Code(Enum):
 
     @property
     def status(self) -> int:
-        """The HTTP status. Codes that share a status have a second value to keep them distinct."""
+        """The HTTP status.
+
+        Where several codes share a status, their enum values have a second item to keep them
+        distinct.
+        """
         value = self.value
         return int(value[0] if isinstance(value, tuple) else value)
 

@@ -64,10 +64,11 @@ pub struct IoThread {
     sweep_at_us: i64,
     /// Requests for the engine, to run in this iteration of the poll loop or the next.
     requests: Vec<Request>,
-    /// Reports of socket memory usage. They are passed to the engine before any request, so that it decides on current
-    /// figures.
+    /// Reports of socket memory usage. They are passed to the engine before any request, so that admission control sees
+    /// the current usage.
     reports: Vec<(u64, SocketReport)>,
-    /// Whether connections that wait for memory still have to be resumed, because a socket report may have freed some.
+    /// Whether a socket report may have freed memory, so that the connections waiting for memory still need to be
+    /// resumed.
     needs_resume: bool,
     mail: Vec<Mail>,
     /// Sent buffers, to return to the engine for reuse.
@@ -75,10 +76,11 @@ pub struct IoThread {
     /// The bytes read in this iteration of the poll loop. Requests refer to ranges of this buffer.
     input: Box<[u8]>,
     encrypted: Box<[u8]>,
-    /// Iterations of the poll loop for which waking the event loop has been delayed, to let the write batch grow.
+    /// The number of poll loop iterations for which this thread has delayed waking the event loop, to let the write
+    /// batch grow.
     batch_turns: u32,
     commands: u32,
-    /// False once the node is shutting down.
+    /// Whether this thread reads client input. False once the node is shutting down.
     reads_clients: bool,
     has_quit: bool,
 }
@@ -223,7 +225,7 @@ impl IoThread {
 
     // ---- the engine
 
-    /// Runs a bounded number of requests under the engine lock, and collects this thread's mail.
+    /// Runs a bounded number of requests under the engine lock, and collects the messages addressed to this thread.
     fn use_engine(&mut self, requests: &mut Vec<Request>, round: &mut Round) {
         self.needs_resume |= !self.reports.is_empty();
         if requests.is_empty() && !self.needs_resume {

@@ -168,7 +168,8 @@ impl IoThread {
         }
     }
 
-    /// Resumes a socket after one reason for pausing it has ended, unless another remains.
+    /// Resumes processing a socket's input after it was paused by the engine or by a slow client. Does nothing while
+    /// the client is still slow.
     pub(super) fn read_again(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.is_paused && !connection.is_slow {
@@ -204,7 +205,8 @@ impl IoThread {
 
     // ---- closing
 
-    /// Closes a socket once its output is sent. The sweep closes it if the client stops reading.
+    /// Closes a socket once its output is sent. If the client stops reading, the periodic timeout check closes it
+    /// instead.
     pub(super) fn close(&mut self, socket: u32, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if !mem::replace(&mut connection.is_closing, true) {
@@ -282,7 +284,7 @@ impl IoThread {
 
     // ---- deadlines
 
-    /// Adds a socket to the periodic sweep, if it has a deadline.
+    /// Adds a socket to the periodic timeout check, if it has a deadline.
     pub(super) fn watch(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.has_deadline() && !mem::replace(&mut connection.is_watched, true) {

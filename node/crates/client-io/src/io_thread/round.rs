@@ -1,9 +1,8 @@
-//! Bounds the work of a round, the time between two polls of the sockets, however many connections have expensive
-//! requests.
+//! Bounds the work that an I/O thread does between two polls of its sockets (a *round*), however many connections have
+//! expensive requests.
 //!
-//! The engine spends about a millisecond at most on one connection per call, which is called a turn. Without a bound on
-//! the sum of turns, a thousand clients that list a large znode would delay every other request of their thread by a
-//! second.
+//! One engine call spends at most about a millisecond on one connection. Without a bound on the total of these calls, a
+//! thousand clients that list a large znode would delay every other request on their thread by a second.
 
 use crate::limits::{ROUND_FULL_TURNS, ROUND_STEPS_MAX};
 use crate::routed::Request;
@@ -17,8 +16,8 @@ pub struct Round {
 }
 
 impl Round {
-    /// Returns how many requests must share the work allowance of one engine call, given that `waiting` requests remain
-    /// in this round. The result is 1 until the round reaches `ROUND_STEPS_MAX`.
+    /// Returns the number of requests among which the work limit of one engine call is divided. `waiting` is the number
+    /// of requests left in this round. The result is 1 until the round reaches `ROUND_STEPS_MAX`.
     pub fn sharers(&mut self, waiting: usize) -> usize {
         if self.is_over() { self.left.get_or_insert(waiting).div_ceil(ROUND_FULL_TURNS) } else { 1 }
     }

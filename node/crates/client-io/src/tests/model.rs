@@ -25,7 +25,7 @@ const SWITCHES_MAX: usize = 3;
 #[derive(Default)]
 struct Counter {
     last: u8,
-    /// (thread, response)
+    /// Undelivered responses, as (thread, response number).
     responses: Vec<(usize, u8)>,
     writes: u8,
 }
@@ -36,7 +36,8 @@ impl Counter {
         self.last
     }
 
-    /// Handles a request from this thread's client. Returns any older responses for it first.
+    /// Handles a request from this thread's client. Appends the client's older responses to `mail`, followed by the new
+    /// one.
     fn feed(&mut self, thread: usize, mail: &mut Vec<u8>) {
         let is_own = |response: &mut (usize, u8)| response.0 == thread;
         mail.extend(self.responses.extract_if(.., is_own).map(|(_, response)| response));

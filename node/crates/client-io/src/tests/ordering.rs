@@ -18,7 +18,7 @@ const IO_THREADS: usize = 3;
 const CLIENT_THREADS: usize = 4;
 const SESSIONS_PER_THREAD: usize = 10;
 const SHARED: [&str; 3] = ["/shared-0", "/shared-1", "/shared-2"];
-/// Rounds for the correct server, and the limit for detecting an injected bug.
+/// The number of rounds to run against the correct server, and the maximum number of rounds to detect an injected bug.
 const ROUNDS: usize = 150;
 const ROUNDS_MAX: usize = 20_000;
 const BUG_DEADLINE: Duration = Duration::from_mins(1);

@@ -95,7 +95,8 @@ fn abort_disconnects_clients_and_rejects_new_ones_until_readmitted() {
     assert!(Client::connect(node.address).is_ok());
 }
 
-/// The unsent output consists of watch events that another client causes, which must count toward the limit too.
+/// Here the unsent output consists of watch events caused by another client. These must also count toward the unsent
+/// output limit.
 #[test]
 fn client_that_never_reads_is_closed_at_the_unsent_limit() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 * 1024, ..settings() });

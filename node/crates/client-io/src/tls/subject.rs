@@ -23,7 +23,7 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
-/// Formats a subject, given the DER contents of its field.
+/// Formats a certificate subject, given the contents of the DER-encoded subject field.
 pub fn describe(subject: &[u8]) -> Result<String, Error> {
     let subject: Name = AnyRef::new(Tag::Sequence, subject)?.decode_as()?;
     let mut names = Vec::new();

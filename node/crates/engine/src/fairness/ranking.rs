@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 struct Host {
     total: usize,
-    /// (amount, connection). Ties go to the lowest connection ID.
+    /// The connections of this address, as (usage, connection ID). Ties go to the lowest connection ID.
     members: BTreeSet<(usize, Reverse<u64>)>,
 }
 
@@ -56,19 +56,19 @@ impl<A: Ord + Copy> Ranking<A> {
         self.by_total.last().map(|&(total, address)| (address, total))
     }
 
-    /// Returns the largest connection of an address, and its amount.
+    /// Returns the connection with the highest usage from an address, and that usage.
     pub fn largest_of(&self, address: A) -> Option<(u64, usize)> {
         let &(amount, Reverse(conn)) = self.hosts.get(&address)?.members.last()?;
         Some((conn, amount))
     }
 
-    /// Returns the largest consumer.
+    /// Returns the connection with the highest usage from the address with the highest total usage.
     pub fn largest(&self) -> Option<u64> {
         Some(self.largest_of(self.largest_address()?.0)?.0)
     }
 
-    /// Returns whether an address uses at least half as much as the largest. The margin keeps consumers of similar
-    /// size from evicting each other in turn.
+    /// Returns whether an address uses at least half as much as the address with the highest usage. The margin keeps
+    /// consumers of similar size from repeatedly evicting each other.
     pub fn is_among_largest(&self, address: A) -> bool {
         self.largest_address().is_none_or(|(_, total)| 2 * self.total_of(address) >= total)
     }

@@ -2,12 +2,12 @@
 //!
 //! A single request can take half a second to apply, for example a 1 MB multi or closing a session with 400,000
 //! ephemeral znodes. Raft must keep running meanwhile, so `apply` yields after `apply_steps_max` steps of work and is
-//! called again. Each such call is a turn.
+//! called again.
 //!
 //! - Between requests the state is consistent, and other clients are served from it.
 //! - While a request is partially applied, no client may observe the state. Connections with work to do are postponed
-//!   and read barriers wait, but pings still get responses. The turn ends when a request that spanned several turns
-//!   finishes, so that no client waits for two long requests in a row.
+//!   and read barriers wait, but pings still get responses. `apply` also yields after finishing a request that spanned
+//!   several calls, so that no client waits for two long requests in a row.
 
 use std::collections::BTreeSet;
 
@@ -34,14 +34,14 @@ use crate::ops;
 struct Progress {
     /// The number of batches that are fully applied.
     batches: usize,
-    /// The number of applied requests in the current batch, or `None` until that batch is admitted.
+    /// The number of applied requests in the current batch, or `None` until that batch has passed deduplication.
     requests: Option<usize>,
     /// Whether the current request has been executed and its events are being published.
     is_publishing: bool,
 }
 
-/// Bytes of an applied entry that trigger one step of memory compaction. Compacting in proportion to entry size ensures
-/// that neither a fast writer nor log replay fragments memory faster than it is compacted.
+/// One step of memory compaction is run for each this many bytes of an applied entry. Compacting in proportion to entry
+/// size ensures that neither a fast writer nor log replay fragments memory faster than it is compacted.
 const ENTRY_BYTES_PER_STEP: usize = 4;
 
 /// The work limit for one slice of compaction: about a millisecond.
@@ -317,8 +317,8 @@ impl Front {
         sent
     }
 
-    /// Counts the current watch event toward `WRITE_EVENTS_MAX`, the limit for one write. Above it, closes the
-    /// recipients that have received many events from this write.
+    /// Counts the current watch event toward `WRITE_EVENTS_MAX`, the limit on events per write. Once that limit is
+    /// exceeded, closes the connections that have received many events from this write.
     fn limit_fan_out(&mut self, zxid: i64) {
         if !self.watches.count_events(zxid, self.watches.recipients().len()) {
             return;
@@ -334,7 +334,8 @@ impl Front {
         }
     }
 
-    /// Frees enough memory to send an event of `bytes` to every recipient, before any copy is made.
+    /// Frees enough memory to send a watch event of `bytes` to every recipient, before the event is copied to their
+    /// output buffers.
     fn make_space_for_event(&mut self, bytes: usize) {
         if self.watches.recipients().len().saturating_mul(bytes) <= self.admission().free_bytes() {
             return;
@@ -407,7 +408,7 @@ impl Front {
         Ok(())
     }
 
-    /// Completes a handshake with the result of its session request.
+    /// Completes a handshake once the request to create or attach its session has been applied.
     fn open_session(&mut self, id: u64, effects: &Effects, now_us: i64) {
         let opened = effects.session_opened.as_ref();
         let granted = opened
@@ -435,8 +436,8 @@ impl Front {
         }
     }
 
-    /// Keeps the old znode versions that suspended reads need within their memory limit. Returns whether writes may
-    /// proceed in this call.
+    /// Enforces the memory limit on the old znode versions that are kept for suspended reads. Returns whether writes
+    /// may proceed in this call.
     ///
     /// At the limit, the oldest read is continued instead of applying writes, so that writes do not starve it. A
     /// connection whose reads delay writes for too long is closed, so that reads do not starve writes.

@@ -96,8 +96,8 @@ impl Front {
         self.proposals.wants_batch()
     }
 
-    /// Like `wants_batch`, but true only if the writers are prompt: they send their next write as soon as they get a
-    /// response.
+    /// Like `wants_batch`, but true only if the writes come from prompt clients, which send their next write as soon as
+    /// they get a response.
     pub fn wants_prompt_batch(&self) -> bool {
         self.proposals.wants_prompt_batch()
     }
@@ -139,7 +139,7 @@ impl Front {
         self.resume_stopped();
     }
 
-    /// Gives up the pending batches and restarts batch numbering. Aborts every connection with a write in flight, since
+    /// Abandons the pending batches and restarts batch numbering. Aborts every connection with a write in flight, since
     /// the outcome of that write is unknown.
     pub(super) fn abandon_batches(&mut self, reason: &'static str) {
         self.proposals.abandon_run(self.auth.sets_mut());
@@ -187,8 +187,8 @@ impl Front {
         self.next_entry(wall_ms, usize::MAX).map(|proposal| proposal.payload)
     }
 
-    /// Rejects writes with `SYSTEMERROR`, including those not yet in a numbered batch. An empty `reason` accepts writes
-    /// again.
+    /// Starts rejecting writes with `SYSTEMERROR`, including queued writes that are not in a batch yet. Call it with an
+    /// empty `reason` to accept writes again.
     pub fn reject_writes(&mut self, reason: &str) {
         self.begin_turn();
         if reason.is_empty() {
@@ -316,8 +316,8 @@ impl Front {
         self.sessions.merge_touches(report, &self.machine)
     }
 
-    /// Renews the session leases that a grant from the leader covers. Returns false if the grant matches no activity
-    /// report in flight.
+    /// Renews session leases with a grant, the leader's acknowledgement of an activity report. Returns false if the
+    /// grant matches no report in flight.
     ///
     /// # Errors
     ///
@@ -359,8 +359,8 @@ impl Front {
         examined
     }
 
-    /// Starts the lease of a session that the log has just opened or attached. Every leader restarts the timeout when
-    /// it applies that entry, which is after `requested_us`.
+    /// Starts the lease of a session that was just created or attached. The lease can safely count from `requested_us`,
+    /// because any leader restarts the session's timeout later than that, when it applies the entry.
     pub(super) fn begin_lease(&mut self, id: u64, requested_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.session != 0 {

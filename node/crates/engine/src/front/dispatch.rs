@@ -1,4 +1,5 @@
-//! Routes each frame: a handshake asks the log for a session, a write joins a batch, and the rest is served locally.
+//! Routes each frame. A handshake proposes a session, a write is added to a batch, and other requests are served
+//! locally.
 
 use super::auth::sasl::SaslStep;
 use super::auth::sets::decode_auth;
@@ -93,7 +94,8 @@ impl Front {
         true
     }
 
-    /// Resumes the handshake of a client that had seen a later zxid than this node, now that its barrier has passed.
+    /// Resumes the handshake of a client that had seen a later zxid than this node, now that the node has caught up
+    /// through a read barrier.
     ///
     /// If the client is still ahead, the ensemble was restored to an older state. Writes that the client saw may be
     /// lost, so its session is reported as expired.
@@ -113,8 +115,8 @@ impl Front {
         self.propose_session(id, request.session, ops::ATTACH_SESSION, &body, now_us);
     }
 
-    /// Returns whether the password matches the session. Does not check that the session exists: this node may be
-    /// lagging, so the log decides that.
+    /// Returns whether the password matches the session. This node may be lagging, so the session's existence is
+    /// checked only when the request is applied.
     fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
         let ours = self.machine.password(request.session);
         let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
@@ -191,8 +193,8 @@ impl Front {
         }
     }
 
-    /// Responds and closes the connection as ZooKeeper does with `enforce.auth.enabled`. Its clients treat the error as
-    /// fatal.
+    /// Rejects a request from an unauthenticated client and closes the connection, as ZooKeeper does with
+    /// `enforce.auth.enabled`. ZooKeeper clients treat the error as fatal.
     fn reject_unauthenticated(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.state = State::Draining;
@@ -309,7 +311,7 @@ impl Front {
         }
     }
 
-    /// Returns the error for an import by this connection, or `None` if it may enter the log.
+    /// Checks that this connection may import znodes. Returns `NO_AUTH` unless the client is a superuser.
     fn check_import(&mut self, id: u64) -> Option<ErrorCode> {
         let ids = self.auth.ids(self.connections.get(id)?.auth);
         if is_superuser(&self.config, ids) {

@@ -46,7 +46,7 @@ impl Front {
         self.feed_shared(id, data, now_us, 1);
     }
 
-    /// Like `feed`, but with only 1/`sharers` of the usual work allowance.
+    /// Like `feed`, but with the work limit of one call divided by `sharers`.
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));

@@ -1,6 +1,7 @@
 //! Fixed limits of the front end, each with the rationale for its value.
 
-/// Maximum number of identities per connection. They are replicated in every batch that contains one of its writes.
+/// Maximum number of identities per connection. The identities are replicated in every batch that contains a write from
+/// the connection.
 pub const AUTH_IDS_MAX: usize = 64;
 /// Maximum size of the credentials in an auth packet, which are only a name and a password.
 pub const AUTH_BYTES_MAX: usize = 4096;
@@ -9,8 +10,8 @@ pub const SASL_TOKEN_BYTES_MAX: usize = 64 * 1024;
 /// Maximum total size of a connection's identities, including a certificate subject: about a hundred typical ones. They
 /// are replicated with its writes, and copied into every ACL that uses the `auth` scheme.
 pub const AUTH_IDS_BYTES_MAX: usize = 4096;
-/// Maximum number of full batches waiting for the log before writers are no longer read. Two keep the disk busy, and
-/// two more absorb a slow fsync.
+/// Maximum number of full batches waiting for the log. At this limit, the node stops reading from clients that write.
+/// Two batches keep the disk busy, and two more absorb a slow fsync.
 pub const BATCHES_WAITING_MAX: usize = 4;
 /// A client counts as prompt if it sends its next write within this time of its last response. A batch waits this long
 /// for the writes of prompt clients (`BATCH_SPACING_US`).
@@ -18,11 +19,11 @@ pub const PROMPT_US: i64 = 3_000;
 /// Maximum advance of the session clock per tick, equal to the driver's longest tick interval. This keeps a stalled
 /// node from counting the stall against its sessions.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;
-/// Width of one bucket of the deadline wheel; a session expires at most this late, plus a tick.
+/// Width of one bucket of the session timer wheel. A session expires late by at most this time plus one tick.
 pub const BUCKET_US: i64 = 100_000;
 /// Maximum number of sessions expired per tick, so that the entry applies within a few milliseconds.
 pub const EXPIRIES_PER_TICK_MAX: usize = 4096;
-/// A tick stops expiring sessions once they own this many ephemeral znodes, which take about 10 ms to delete.
+/// Limit on the ephemeral znodes of the sessions that are expired in one tick. Deleting this many takes about 10 ms.
 pub const EXPIRED_ZNODES_PER_TICK: usize = 10_000;
 /// Maximum number of removals proposed by one call to `collect`, so that the entry applies quickly.
 pub const COLLECT_MAX: usize = 1000;
@@ -39,8 +40,8 @@ pub const HANDSHAKE_US_MAX: i64 = 10_000_000;
 /// Unsent output at which a connection's remaining requests are deferred. Otherwise one socket read with a few hundred
 /// large reads could allocate hundreds of megabytes.
 pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
-/// Maximum work per turn (one call into the engine), in steps of about 10 ns: about 1 ms during which no other client
-/// is served. Size limits are not enough, since a small request with a small response can scan every znode.
+/// Maximum work per call into the engine, in steps of about 10 ns. This is about 1 ms, during which no other client is
+/// served. Size limits are not enough, since a small request with a small response can scan every znode.
 pub const STEPS_MAX: u64 = 100_000;
 /// Size of queued reads at which a connection is no longer read. A thousand typical reads use a tenth of this.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
@@ -52,8 +53,8 @@ pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
 /// Steps of work that a read may use even after `STEPS_MAX` is reached. Suspending a small read costs more than
 /// finishing it.
 pub const STEPS_MIN: u64 = 500;
-/// Steps of work each time that a suspended read is continued. Kept small because other clients may have to wait this
-/// long at every stage of their requests.
+/// Work limit, in steps, for each resumption of a suspended read. It is small because other clients may have to wait
+/// this long at every stage of their requests.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
 /// Old values that are saved for suspended reads may use an eighth of `memory_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
@@ -64,11 +65,12 @@ pub const BUFFERED_SHARE: usize = 16;
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
 /// Steps of work per call to `apply`: about 4 ms. A typical batch needs only one call.
 pub const APPLY_STEPS_MAX: usize = 400_000;
-/// A member whose leases the leader no longer renews keeps a connection for 1/n of its session timeout. A client is
-/// idle for at most a third of the timeout, which leaves another third to move to a healthy member.
+/// If the leader stops renewing leases, a member keeps a connection open for 1/n of its session timeout after the grace
+/// period. A client is idle for at most a third of the timeout, which leaves it another third to move to a healthy
+/// member.
 pub const UNRENEWED_PARTS: i64 = 3;
-/// A lease ends this fraction (1/n) of the session timeout early. Half of it covers clocks whose rates differ by 1%
-/// (NTP slews by 0.05%); the rest lets the disconnect reach the client.
+/// A lease ends 1/n of the session timeout early. Half of this margin covers clock rates that differ by 1% (NTP slews
+/// by 0.05%). The other half gives the disconnect time to reach the client.
 pub const LEASE_MARGIN_PARTS: i64 = 50;
 /// Maximum number of connections examined by one call to `check_leases`: about 2 ms of work.
 pub const LEASE_CHECKS_MAX: usize = 8192;
@@ -83,17 +85,19 @@ pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
 /// Maximum number of reconnecting sessions in one activity report. The timeouts of sessions beyond this number are not
 /// extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 4096;
-/// Size at which the leader stops adding its own requests, such as session expiries, to its next entry. One round of
-/// expiries or one long path may exceed it.
+/// Size at which the leader stops adding its own requests, such as session expiries, to its next entry. The expiries of
+/// one tick, or one request with a long path, may exceed this size.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of watches of closed connections removed per sweep: about 2 ms. One client can leave 100,000.
 pub const WATCHES_SWEPT_MAX: usize = 2000;
 /// Number of stale watches removed whenever a watch is added. At two, cleanup outpaces a client that repeatedly adds
 /// watches and disconnects.
 pub const WATCHES_SWEPT_PER_ADD: usize = 2;
-/// Maximum number of watch events that one write sends on a member: about a second, during which reads wait.
+/// Maximum number of watch events that one write sends on a member. Sending this many takes about a second, during
+/// which reads wait.
 pub const WRITE_EVENTS_MAX: usize = 8_000_000;
-/// Events per write that a connection receives even beyond `WRITE_EVENTS_MAX`. Locks and elections need only a few.
+/// Number of watch events that each connection may receive from one write, even after `WRITE_EVENTS_MAX` is reached.
+/// Locks and leader elections need only a few.
 pub const EVENTS_PER_WATCHER_MIN: usize = 100;
 /// Maximum number of watches or ephemeral znodes examined for one row of a listing: a few microseconds.
 pub const LISTED_PER_ROW: usize = 100;
@@ -104,10 +108,11 @@ pub const LISTED_BYTES_PER_ROW: usize = 64 * 1024;
 pub const WATCH_SHARE: usize = 2;
 /// Requests that wait for the log may use 1/n of `memory_bytes_max`.
 pub const REQUEST_SHARE: usize = 8;
-/// The last eighth of the watch memory is reserved for smaller consumers, so that one leaking client is rejected
-/// before any connection has to be closed.
+/// The last eighth of the watch memory is reserved for clients with few watches. A client that leaks watches thus has
+/// its requests rejected before any connection has to be closed.
 pub const WATCH_RESERVE_PARTS: usize = 8;
-/// The last eighth of the ensemble's sessions is reserved for addresses that have less than 1/64 of the limit.
+/// The last eighth of the ensemble's session limit is reserved for client addresses that hold less than 1/64 of that
+/// limit.
 pub const SESSION_RESERVE_PARTS: u64 = 8;
 pub const SESSION_HOG_PARTS: u64 = 64;
 /// The memory budget must be at least this many times the maximum request size, since only a quarter of the budget is
@@ -127,7 +132,8 @@ pub const STALLED_PERIODS_MIN: usize = 5;
 /// Cap on the stall periods that multiply a connection's usage when choosing one to evict, so that a few stalled bytes
 /// never outrank megabytes.
 pub const STALLED_PERIODS_MAX: usize = 64;
-/// How long the log counts as contended after writes from two sessions. Covers clients that write every few seconds.
+/// How long the log is considered contended after two different sessions have written to it. Long enough to cover
+/// clients that write every few seconds.
 pub const CONTENTION_US: i64 = 10_000_000;
 /// Number of znodes that a connection's in-flight writes may scan before its next write waits: a few milliseconds.
 pub const SCANNED_ZNODES_MAX: u64 = 100_000;
@@ -137,6 +143,6 @@ pub const BATCH_RESERVE_PARTS: usize = 8;
 pub const WATCHED_PATH_BYTES: usize = 120;
 /// Memory used per connection that watches a path.
 pub const WATCHER_BYTES: usize = 24;
-/// Shortest session timeout of a connection that may be shed. An idle client has used up a third of its timeout, and
-/// the Java client waits up to two seconds before it reconnects.
+/// Minimum session timeout for a connection to be closed for load balancing. An idle client may already have used a
+/// third of its timeout, and the Java client waits up to two seconds before it reconnects.
 pub const MOVABLE_SESSION_TIMEOUT_MS_MIN: i32 = 6_000;

@@ -127,7 +127,7 @@ impl Front {
         self.sessions.observe(now_us);
     }
 
-    /// Resets the limit on the work done for one call from the driver.
+    /// Starts a new work limit. Called at the start of each call from the driver.
     pub fn begin_turn(&mut self) {
         self.turn.begin(&self.machine);
     }

@@ -87,7 +87,7 @@ pub fn is_write(op: i32) -> bool {
 
 /// Returns the error for a request that uses a feature disabled on this node.
 ///
-/// Other members may be configured differently, so the error is replicated instead of the request.
+/// The error is replicated in place of the request, because other members may have the feature enabled.
 pub fn disabled(config: &Config, op: i32, body: &[u8]) -> Option<ErrorCode> {
     if op == ops::RECONFIG && !config.reconfig_enabled {
         return Some(ErrorCode::RECONFIG_DISABLED);

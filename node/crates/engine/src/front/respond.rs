@@ -131,7 +131,7 @@ impl Front {
         }
     }
 
-    /// Serves the requests whose barriers have passed.
+    /// Serves the requests whose read barriers have completed.
     pub(super) fn run_passed(&mut self, now_us: i64) {
         if self.barriers.has_waiting() && !self.machine.is_unfinished() {
             self.barriers.settle(self.applied_index());
@@ -267,7 +267,7 @@ impl Front {
         self.read_executor(id).ok_or(ErrorCode::SYSTEM_ERROR)?.deliver(read, is_congested)
     }
 
-    /// Counts a complete response, and closes the connection if it has hit a limit.
+    /// Updates the metrics for a completed response, and closes the connection if it has hit a limit.
     fn after_response(&mut self, id: u64, header: Header, error: ErrorCode, now_us: i64) {
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
             self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
@@ -335,7 +335,8 @@ impl Front {
         self.enforce_budget();
     }
 
-    /// Charges every change since the last call, and closes the largest consumers while the budget is exceeded.
+    /// Updates the memory usage of all changed connections, and closes the largest consumers while the budget is
+    /// exceeded.
     pub(super) fn enforce_budget(&mut self) {
         while let Some(id) = self.watches.next_evicted() {
             self.evict(id, EVICTED_FOR_WATCHES);

@@ -191,8 +191,8 @@ impl Front {
         self.config.unsent_bytes_max
     }
 
-    /// Returns how many bytes one connection may buffer at a time, so that the budget holds even if all connections do
-    /// so.
+    /// Returns one connection's fair share of the memory budget: the number of bytes that every connection could buffer
+    /// at the same time without exceeding the budget.
     pub fn fair_share_bytes(&self) -> usize {
         self.admission().fair_share_bytes()
     }
@@ -217,7 +217,8 @@ impl Front {
         Some((session, view.timeout_ms, left_us / 1000))
     }
 
-    /// Returns the next session that has ephemeral znodes, with a bounded number of their paths.
+    /// Returns the next session that has ephemeral znodes, with a bounded number of their paths. Returns `None` at the
+    /// end of the listing.
     pub fn next_ephemerals(&self, cursor: &mut Cursor) -> Option<(i64, Vec<String>)> {
         let from = (cursor.key, cursor.entry);
         let limits = (LISTED_PER_ROW, LISTED_BYTES_PER_ROW);
@@ -226,7 +227,8 @@ impl Front {
         Some((session, paths))
     }
 
-    /// Returns the next session with a bounded number of the paths that it has data watches on, possibly none.
+    /// Returns the next session, with a bounded number of the paths on which it has data watches. The list of paths may
+    /// be empty.
     pub fn next_watches(&self, cursor: &mut Cursor) -> Option<(i64, Vec<&str>)> {
         let connection = self.connections.next(cursor.number())?;
         let slot = slot_of(connection);
@@ -236,7 +238,8 @@ impl Front {
         Some((connection.session, paths))
     }
 
-    /// Returns the next path with the sessions that have data watches on it, possibly none.
+    /// Returns the next watched path, with the sessions that have data watches on it. The list of sessions may be
+    /// empty.
     pub fn next_watched_path(&self, cursor: &mut Cursor) -> Option<(&str, Vec<i64>)> {
         let number = cursor.number();
         let (path, conns) = self.watches.at(number)?;

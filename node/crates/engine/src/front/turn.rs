@@ -3,12 +3,12 @@
 use super::limits::{STEPS_MAX, STEPS_MIN};
 use crate::machine::{Machine, Turn};
 
-/// The time and the work allowance of the current call from the driver.
+/// The current time and the work limit of the current call from the driver.
 #[derive(Debug, Default)]
 pub struct CurrentTurn {
     /// The latest reading of the monotonic clock.
     now_us: i64,
-    /// The state machine's step count when the turn began.
+    /// The state machine's step count when the current call began.
     steps_before: u64,
 }
 
@@ -25,18 +25,18 @@ impl CurrentTurn {
         self.steps_before = machine.steps();
     }
 
-    /// Starts a new work allowance of 1/`count` of the usual size.
+    /// Starts a new work limit, equal to the usual limit divided by `count`.
     pub fn begin_shared(&mut self, machine: &Machine, count: usize) {
         let share = (STEPS_MAX / count as u64).max(STEPS_MIN);
         self.steps_before = machine.steps().wrapping_sub(STEPS_MAX - share);
     }
 
-    /// Excludes `steps` from the work counted against the current allowance.
+    /// Excludes `steps` from the work that counts toward the current limit.
     pub const fn exclude(&mut self, steps: u64) {
         self.steps_before = self.steps_before.wrapping_add(steps);
     }
 
-    /// Returns the remaining work allowance, which is always enough for a small read.
+    /// Returns the remaining work limit of this call, which is always enough for a small read.
     pub fn remaining(&self, machine: &Machine) -> Turn {
         let used = machine.steps().wrapping_sub(self.steps_before);
         machine.turn(STEPS_MAX.saturating_sub(used).max(STEPS_MIN))

@@ -50,8 +50,8 @@ struct List {
 }
 
 impl List {
-    /// Returns what this ACL adds to the state size: the encoded list, its index, its copy during a snapshot, and its
-    /// table entries.
+    /// Returns this ACL's contribution to the state size: the encoded list, its index, its copy during a snapshot, and
+    /// its table entries.
     fn state_bytes(&self) -> u64 {
         3 * self.encoded.len() as u64 + 128
     }
@@ -74,7 +74,7 @@ pub struct AclTable {
     unused: Vec<u32>,
     /// Memory used by all ACLs and their indexes.
     lists_bytes: usize,
-    /// What the ACLs in use add to the state size.
+    /// The contribution of all ACLs in use to the state size.
     pub(super) used_bytes: u64,
     /// The state size of the ACLs that became unused during the current request.
     pub(super) released_bytes: u64,
@@ -203,7 +203,7 @@ impl AclTable {
         self.sweep();
     }
 
-    /// Returns what an ACL adds to the state size if exactly `uses` znodes use it, and 0 otherwise.
+    /// Returns an ACL's contribution to the state size if exactly `uses` znodes use it, and 0 otherwise.
     pub fn bytes_if_uses(&self, id: u32, uses: u64) -> u64 {
         let list = self.lists.get(&id);
         list.filter(|list| id != OPEN && list.uses == uses).map_or(0, List::state_bytes)
@@ -447,8 +447,8 @@ mod tests {
         assert_eq!(table.intern(&encode(&[(2, "world", "anyone")])), Ok(id), "the ID is reused");
     }
 
-    /// A bound is needed because every `auth` entry with different permissions expands to all of the client's
-    /// identities.
+    /// Each `auth` entry with different permissions expands to all of the client's identities, so a small ACL could
+    /// otherwise become very large.
     #[test]
     fn auth_expansion_is_bounded() {
         let auth = [identity("digest", &"u".repeat(4_000))];

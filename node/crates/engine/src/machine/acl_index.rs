@@ -31,7 +31,7 @@ pub struct AclIndex {
     named: Box<[(u32, u32)]>,
     /// Sorted by size and prefix, without duplicates.
     networks: Box<[Network]>,
-    /// Number of distinct network sizes.
+    /// The number of distinct (address length, prefix length) pairs in `networks`.
     sizes: usize,
 }
 

@@ -33,7 +33,7 @@ impl<'a> RawAcl<'a> {
     }
 }
 
-/// One entry of a list.
+/// One entry of an ACL.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Entry<'a> {
     pub perms: i32,

@@ -45,7 +45,7 @@ pub enum Verdict {
     Apply,
     /// The batch was already applied.
     Repeated,
-    /// A later run of the same member has started.
+    /// The member has since restarted its batch numbering, with a higher run number.
     Superseded,
     /// An earlier batch is missing.
     Gap,

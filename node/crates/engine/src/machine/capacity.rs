@@ -15,13 +15,14 @@ use super::{Machine, digest, quota};
 
 /// Size of a znode excluding its name and data: slot, index bucket, metadata and padding.
 const ZNODE_BYTES: u64 = 80;
-/// Additional size of an ephemeral, container or TTL znode, which is also listed in a set.
+/// Additional size of an ephemeral, container or TTL znode, for its entry in the index of such znodes.
 const LISTED_BYTES: u64 = 16;
-/// How far the request that crosses the state size limit may exceed it. This covers any request of the default maximum
-/// size unless its ACLs expand. Without it, writes would fail just below the limit without raising the alarm.
+/// The number of bytes by which a single request may push the state past its size limit. This covers any request of the
+/// default maximum size, unless its ACLs expand. Without this margin, writes would fail just below the limit without
+/// raising the alarm.
 const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
-/// Bytes of the state size limit per allowed session; a session uses about a tenth of this. Sessions are limited
-/// separately from znodes, so that a client can connect to a full ensemble and delete data.
+/// One session is allowed for each this many bytes of the state size limit. A session actually uses about a tenth as
+/// much. Sessions are limited separately from znodes, so that a client can connect to a full ensemble and delete data.
 const LIMIT_BYTES_PER_SESSION: u64 = 2048;
 /// The number of sessions that is allowed however small the state size limit is. It exceeds the default
 /// `client.connections_max`.
@@ -30,7 +31,7 @@ pub(super) const SESSIONS_MIN: u64 = 20_000;
 /// ClickHouse and Java clients before 3.7 do not know it.
 const REJECTED: ErrorCode = ErrorCode::SYSTEM_ERROR;
 
-/// How much state one member can hold.
+/// The maximum state size that one member has memory for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity {
     pub member: u32,
@@ -97,7 +98,7 @@ impl Machine {
         self.reading.is_none() && self.tree.store.compact(steps)
     }
 
-    /// Sets the size that the state may reach during the request that starts now.
+    /// Sets the maximum state size for the request that is about to run.
     pub(super) fn set_growth_ceiling(&mut self) {
         self.tree.acls.released_bytes = 0;
         self.tree.ceiling_bytes = if self.has_memory_alarm() {
@@ -112,7 +113,7 @@ impl Machine {
         (self.state_limit_bytes().unwrap_or(u64::MAX) / LIMIT_BYTES_PER_SESSION).max(SESSIONS_MIN)
     }
 
-    /// Fails if the ensemble has as many sessions as its limit allows.
+    /// Fails if the ensemble has reached its session limit.
     pub(super) fn admit_session(&mut self) -> Result<(), ErrorCode> {
         self.tree.reject_if(self.sessions.live.len() as u64 >= self.sessions_max())
     }

@@ -13,8 +13,8 @@ pub struct Context<'a> {
     pub zxid: i64,
     /// Timestamp of the log entry.
     pub time_ms: i64,
-    /// The session ID, or the error if it may not write. Each operation checks this at the same point as ZooKeeper
-    /// does.
+    /// The session ID, or the error to return if the session may not write. Each operation checks this at the same
+    /// point as ZooKeeper does.
     pub session: Result<i64, ErrorCode>,
     pub auth: &'a [AuthId],
     /// Whether writes that exceed a hard quota are rejected.

@@ -72,7 +72,8 @@ pub fn remove(
     remove_subtree(tree, id, path, size, zxid, effects)
 }
 
-/// Detaches a subtree and records the events for its root. `publish.rs` frees it and generates the other events.
+/// Detaches a subtree and records the watch events for its root. `publish.rs` later frees the subtree and generates the
+/// events for its descendants.
 pub fn remove_subtree(
     tree: &mut Tree,
     id: NodeId,

@@ -36,8 +36,8 @@ impl<'a> DeleteSubtree<'a> {
         Ok(Self { path: body.path()?, znodes_max: body.u32()? })
     }
 
-    /// Runs until the work allowance `turn` is used up, for at least one step. Returns true if finished, and otherwise
-    /// saves `progress`.
+    /// Continues the delete until the work limit `turn` is reached, taking at least one step. Returns true if it is
+    /// finished, and otherwise saves `progress`.
     pub fn resume(
         &self,
         tree: &mut Tree,

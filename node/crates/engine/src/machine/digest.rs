@@ -50,7 +50,7 @@ pub fn of_words(words: &[u64]) -> u64 {
     words.iter().fold(MIX[2], |hash, word| folded_multiply(hash ^ word, MIX[0]))
 }
 
-/// Combines four lanes into one hash.
+/// Combines the four parallel hash states (lanes) into one hash.
 const fn combine_lanes(lanes: [u64; 4]) -> u64 {
     let [first, second, third, fourth] = lanes;
     folded_multiply(

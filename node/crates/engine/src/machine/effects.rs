@@ -8,7 +8,7 @@ use core::fmt::Write as _;
 use crate::error::ErrorCode;
 use crate::store::NodeId;
 
-/// Capacity that a buffer keeps between requests. One large request must not hold memory permanently.
+/// Maximum capacity that a buffer keeps between requests, so that one large request does not hold memory permanently.
 const RETAINED_BYTES_MAX: usize = 64 * 1024;
 
 /// Empties a buffer for reuse, and releases its excess capacity.

@@ -51,8 +51,9 @@ impl Machine {
         FIXED_BYTES + bytes.unwrap_or_else(|Malformed| self.estimate_tree()).min(LARGE_BYTES)
     }
 
-    /// Estimates how many znodes a write scans at most, to remove a subtree or to count it for a new quota. The length
-    /// of the request does not bound this work, and a client can repeat a failing write any number of times.
+    /// Estimates the maximum number of znodes that a write scans, either to remove a subtree or to count it for a new
+    /// quota. The length of the request does not bound this work, and a client can repeat a failing write any number of
+    /// times.
     pub fn estimate_scan(&self, op: i32, body: &[u8]) -> u64 {
         let znodes = |operation: Operation<'_>| match operation {
             Operation::DeleteSubtree(delete) => self.node_count().min(delete.znodes_max.into()),

@@ -28,7 +28,7 @@ use super::{delete, path, quota};
 
 /// Delete the znode, which must have no children.
 pub const DELETE: u8 = 1;
-/// Fail with `BAD_VERSION` unless the znode has the given stamp.
+/// Fail with `BAD_VERSION` unless the znode has the given stamp, a checksum of its path and versions.
 pub const CONDITIONAL: u8 = 2;
 /// Append to the data. A value that fits into a setData request may not fit into one record with its metadata.
 pub const APPEND: u8 = 4;
@@ -42,11 +42,11 @@ const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COU
 const COUNTER_BITS: u32 = 32;
 /// The highest zxid epoch that an import may start. It leaves 16 million epochs for later restores and recoveries.
 const EPOCH_MAX: u32 = 0x7f00_0000;
-/// The longest existing value that an `APPEND` record may extend. The limit keeps values from growing much longer than
-/// a request.
+/// The longest existing value that an `APPEND` record may extend. This keeps values from growing far beyond the maximum
+/// request size.
 const APPEND_TO_BYTES_MAX: usize = 2 * LIST_BYTES_MAX;
 
-/// What a record did to its znode.
+/// The effect of an import record on its znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     None = 0,
@@ -106,7 +106,7 @@ impl<'a> Record<'a> {
 pub struct Import {
     /// The first zxid of the request's epoch. Every imported zxid is lower.
     pub zxid_floor: i64,
-    /// How much of the body has been decoded, and how much has been applied.
+    /// The number of bytes of the request body that have been decoded.
     decoded_bytes: usize,
     done_bytes: usize,
 }
@@ -136,8 +136,8 @@ impl Import {
         })
     }
 
-    /// Decodes records until the work allowance `turn` is used up, and returns true when all are decoded. Decoding
-    /// before applying ensures that a malformed request changes nothing.
+    /// Decodes records until the work limit `turn` is reached, and returns true when all are decoded. Decoding before
+    /// applying ensures that a malformed request changes nothing.
     pub fn decode(&mut self, tree: &Tree, body: &[u8], turn: Turn) -> Result<bool, Malformed> {
         let mut reader = Reader::new(body.get(self.decoded_bytes..).unwrap_or_default());
         while !reader.is_empty() && !tree.is_over(turn) {
@@ -149,7 +149,7 @@ impl Import {
         Ok(reader.is_empty())
     }
 
-    /// Applies records until the work allowance `turn` is used up. Returns whether the request is finished.
+    /// Applies records until the work limit `turn` is reached. Returns whether the request is finished.
     pub fn resume(
         &mut self,
         tree: &mut Tree,
@@ -364,7 +364,7 @@ fn put_result(
     out.put_u32(checksum.finalize());
 }
 
-/// Returns the stamp of a znode, and the state from which its checksum continues.
+/// Returns a znode's stamp (the CRC-32 of its path and versions), and the hasher state for computing its full checksum.
 fn stamp_of(path: &str, meta: &Meta) -> (u32, crc32fast::Hasher) {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&(path.len() as u32).to_be_bytes());

@@ -1,4 +1,4 @@
-//! The steps of the reads that return lists: children, descendants, and the ephemeral znodes of a session.
+//! Incremental implementations of the reads that return lists: children, descendants, and a session's ephemeral znodes.
 
 use core::ops::Range;
 use std::collections::VecDeque;
@@ -65,7 +65,7 @@ impl Listing {
     }
 }
 
-/// Lists children. Each part of the response takes one pass over them.
+/// A child listing in progress. It makes one pass over the children for each part of the response.
 #[derive(Debug)]
 pub(super) struct Children {
     listing: Listing,
@@ -157,7 +157,7 @@ impl Children {
         Ok(!self.listing.has_details)
     }
 
-    /// Starts a vector of the response. It stays empty unless the client requested it.
+    /// Starts the next vector in the response. The vector stays empty unless the client requested it.
     fn start(
         &mut self,
         pass: Pass,
@@ -171,7 +171,7 @@ impl Children {
     }
 }
 
-/// Lists the paths below a znode, breadth first. Omits what the client may not read, with everything below it.
+/// Lists the paths below a znode, breadth first. Skips the subtrees of znodes that the client may not read.
 #[derive(Debug)]
 pub(super) struct Descendants {
     paths_max: u32,
@@ -228,7 +228,7 @@ impl Descendants {
     }
 }
 
-/// Lists the ephemeral znodes of the viewer's session whose paths start with a prefix.
+/// Lists the requesting session's ephemeral znodes whose paths start with a prefix.
 #[derive(Debug)]
 pub(super) struct Ephemerals {
     prefix: Box<str>,

@@ -97,11 +97,12 @@ pub use work::{
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
-/// How far an entry's timestamp may lag behind the state's time before it sets that time back.
+/// The largest lag of an entry's timestamp behind the state's time that is tolerated. An entry that lags by more sets
+/// the state's time back.
 ///
-/// Synchronized clocks differ by much less. A larger difference means that one clock is wrong, and if it was the one
-/// that ran ahead, its time must not persist for days. A leader whose clock lags by less advances entry timestamps
-/// slowly instead.
+/// Synchronized clocks differ by much less, so a larger difference means that one clock is wrong. A timestamp from a
+/// clock that ran far ahead must not persist for days. A leader whose clock lags by less than this limit advances entry
+/// timestamps slowly instead.
 pub const BEHIND_MS_MAX: i64 = 60 * 60 * 1000;
 
 /// A fatal error in applying an entry. The node must stop.
@@ -264,8 +265,8 @@ impl Machine {
 
     /// Applies one request. A client write consumes a zxid even if it fails.
     ///
-    /// Returns false if the work allowance `turn` ran out first; call again with the same request. Returns true once
-    /// the result is decided; then call `next_event` until the request is finished.
+    /// Returns false if the work limit `turn` was reached first; call again with the same request. Returns true once
+    /// the result is known; then call `next_event` until the request is finished.
     pub fn apply(
         &mut self,
         request: &Request<'_>,
@@ -455,8 +456,9 @@ impl Machine {
 
     /// Returns (path, czxid) of the next container or TTL znode that may be deleted at `now_ms`.
     ///
-    /// Successive calls scan all such znodes in rounds. A container that never had a child qualifies after `unused_ms`,
-    /// unless that is 0. Each znode examined decrements `budget`; `None` with budget left marks the end of a round.
+    /// Successive calls scan all such znodes repeatedly. A container that never had a child qualifies after
+    /// `unused_ms`, unless that is 0. Each znode examined decrements `budget`. If the result is `None` and `budget` is
+    /// not exhausted, the scan is complete.
     ///
     /// Nothing is collected while an importing session is alive, because a container is imported before its children.
     pub fn next_collectable(

@@ -127,7 +127,7 @@ struct Progress {
 }
 
 impl Multi {
-    /// Runs operations until the work allowance `turn` is used up, and returns whether the multi is finished. A failed
+    /// Runs operations until the work limit `turn` is reached, and returns whether the multi is finished. A failed
     /// operation is reported in the response body, not as an `Err`.
     pub fn resume(
         &mut self,

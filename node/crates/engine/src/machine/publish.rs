@@ -1,7 +1,8 @@
-//! The second phase of a write: produces its events one at a time, and frees what it deleted.
+//! The second phase of a write: produces its watch events one at a time, and frees the znodes that it deleted.
 //!
 //! A request of a few bytes can delete millions of znodes, whose paths together may be far larger than the tree. So
-//! these events are never collected. Each is generated when its znode is freed, in one shared path buffer.
+//! their events are never held in memory together. Each event is generated when its znode is freed, using one shared
+//! path buffer.
 
 use crate::store::NodeId;
 
@@ -14,7 +15,7 @@ use super::{Machine, Phase, delete, quota};
 pub enum Published {
     /// The next watch event. `Effects::path` returns its path until the next call.
     Event(Event),
-    /// The work allowance is used up. Call `next_event` again with a new one.
+    /// The work limit was reached. Call `next_event` again with a new limit.
     Yield,
     /// The request is complete, and the state may be read again.
     Finished,
@@ -26,7 +27,7 @@ pub(super) struct Publisher {
     events: usize,
     detached: usize,
     subtree: Option<Position>,
-    /// The event for the parent of the znode that was freed last.
+    /// The pending `ChildrenChanged` event for the parent of the most recently freed znode.
     parent_event: Option<Event>,
     /// Number of `Effects::sessions_closed` items processed, counting both passes of `delete_next_ephemeral`, and the
     /// ID of the next ephemeral znode to delete.
@@ -43,7 +44,7 @@ struct Position {
 }
 
 impl Machine {
-    /// Returns the next event of the request that `apply` has just decided. Must be called until it returns
+    /// Returns the next watch event of the request that `apply` has just executed. Must be called until it returns
     /// `Finished`, even if there are no watches.
     pub fn next_event(&mut self, effects: &mut Effects, turn: Turn) -> Published {
         loop {

@@ -21,11 +21,11 @@ const UNLIMITED: i64 = -1;
 /// Maximum size of a quota's limits or statistics. Larger data is treated as unparsable, because it is parsed on every
 /// write in the subtree. Valid data is under 100 bytes.
 const DATA_BYTES_MAX: usize = 1024;
-/// Maximum number of nested quotas that count one znode; the nearest ones win. Each adds a few microseconds to every
-/// write, and a client can create any number of them.
+/// Maximum number of nested quotas that count one znode. Only the nearest ones apply. Each quota adds a few
+/// microseconds to every write, and a client can create any number of them.
 const NESTING_MAX: usize = 16;
 
-/// Returns what the entry for a path with a quota adds to the state size.
+/// Returns the contribution of one quota path to the state size.
 pub(super) const fn state_bytes(path: &str) -> u64 {
     path.len() as u64 + 48
 }
@@ -36,9 +36,9 @@ pub(super) struct Quotas {
     /// The number of `zookeeper_limits` znodes for each path. There can be two while a deleted one is not yet freed and
     /// its replacement exists.
     paths: BTreeMap<Box<str>, u32>,
-    /// State size of `paths`.
+    /// The contribution of `paths` to the state size.
     pub state_bytes: u64,
-    /// Work that the last operation left for `resume`.
+    /// A quota recount or reset that the last operation started and `resume` has to finish.
     pending: Option<Pending>,
     /// Whether quota accounting is suspended, so that changes are not counted.
     pub is_paused: bool,
@@ -114,8 +114,8 @@ fn subject_path(quota_path: &str) -> Option<&str> {
     quota_path.strip_prefix(path::QUOTA).filter(|rest| rest.starts_with('/'))
 }
 
-/// Returns whether creating a znode of this name triggers a recount. New limits do too, because statistics are not
-/// maintained without limits.
+/// Returns whether creating a znode with this name triggers a recount of the quota's usage. Creating the limits znode
+/// also does, because statistics are not maintained while there are no limits.
 fn begins_count(name: &str) -> bool {
     name == STATS || name == LIMITS
 }
@@ -148,7 +148,7 @@ pub(super) fn on_detach(tree: &mut Tree, path: &str, size: SubtreeSize) {
     }
 }
 
-/// Continues the quota recount or reset that the last operation started, until the work allowance `turn` is used up.
+/// Continues the quota recount or reset that the last operation started, until the work limit `turn` is reached.
 /// Returns whether it is finished. No other operation may run until then.
 pub(super) fn resume(tree: &mut Tree, turn: Turn) -> bool {
     while tree.quotas.pending.is_some() && !tree.is_over(turn) {
@@ -207,8 +207,8 @@ pub(super) fn add(tree: &mut Tree, path: &str, count: i64, bytes: i64) {
     }
 }
 
-/// Fails if the change would exceed a hard limit of an enclosing quota. A count that does not change is not checked,
-/// even if it is already over its limit.
+/// Fails if the change would exceed a hard limit of an enclosing quota. The znode count and the byte count are each
+/// checked only if they change, even if they are already over the limit.
 pub(super) fn check(tree: &Tree, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
     let exceeds = |more: i64, now: i64, max: i64| {
         more != 0 && max > UNLIMITED && now.saturating_add(more) > max

@@ -1,7 +1,7 @@
 //! Read operations. Each is a sequence of short steps, so that it can be suspended after any of them.
 //!
 //! `begin_read` finds the znode and checks the permission. `resume_read` is the only loop: it runs steps until the work
-//! allowance is used up, and counts their output as work. A step handles one znode, and sees the store through a
+//! limit is reached, and counts their output as work. A step handles one znode, and sees the store through a
 //! `StoreView`.
 
 use crate::auth::AuthId;
@@ -65,7 +65,7 @@ impl<'a> ReadRequest<'a> {
     }
 }
 
-/// The client that reads, and the version that it sees (`None` for the current state).
+/// The client that performs a read, and the version of the state that it sees (`None` for the current state).
 #[derive(Clone, Copy, Debug)]
 pub struct Viewer<'a> {
     pub auth: &'a [AuthId],
@@ -80,7 +80,7 @@ pub struct Read {
     cursor: Cursor,
     /// The id of /zookeeper/config, if the result may include its data or its Stat.
     config: Option<NodeId>,
-    /// Bytes of the result so far, or 0 once the read only appends to it.
+    /// The size of the result so far. Reset to 0 once the read no longer needs to revisit its earlier output.
     written: usize,
 }
 
@@ -155,7 +155,7 @@ pub(super) fn put_stat(znode: &Znode<'_>, out: &mut Vec<u8>) {
 }
 
 impl Cursor {
-    /// Takes one step. Returns whether the read is finished.
+    /// Performs one step of the read, which handles at most one znode. Returns whether the read is finished.
     #[inline]
     fn step(
         &mut self,
@@ -247,8 +247,7 @@ impl Machine {
         Ok(Read { id, cursor, config, written: 0 })
     }
 
-    /// Appends to the result of a read until the work allowance `turn` is used up. Returns whether the read is
-    /// finished.
+    /// Appends to the result of a read until the work limit `turn` is reached. Returns whether the read is finished.
     ///
     /// `out` must end with the last `Read::revisable_bytes` bytes of the result so far. To continue after the state has
     /// changed, the viewer needs a version that was pinned before the change.

@@ -1,6 +1,7 @@
 //! The replicated session table, including the connection that owns each session.
 //!
-//! All changes come through the log. The leader's front decides when a session expires, because that needs a clock.
+//! All changes come through the log. Deciding when a session expires needs a clock, so that is done in the `front`
+//! module on the leader.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +22,8 @@ pub const SECRET_BYTES: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionView {
     pub timeout_ms: i32,
-    /// The longest earlier timeout of this session, if a reconnect has shortened it, or 0. A former connection may
-    /// still hold a lease that long.
+    /// The longest timeout that this session had before a reconnect shortened it (0 if none did). An earlier connection
+    /// may still hold a lease of that duration.
     pub former_timeout_ms: i32,
     /// The connection that owns the session, as (process origin, connection ID).
     pub owner: (u64, u64),
@@ -191,7 +192,7 @@ impl Sessions {
         }
     }
 
-    /// Finishes an import: sets the identity, and starts new session IDs above the imported ones.
+    /// Finishes an import: sets the cluster identity, and starts new session IDs above the imported ones.
     pub(super) fn begin_after(&mut self, identity: ClusterIdentity) {
         let highest = self.live.last_key_value().map_or(0, |(session, _)| *session);
         self.next_id = highest.max(FIRST_ID).saturating_add(1);

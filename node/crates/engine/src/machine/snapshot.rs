@@ -66,7 +66,7 @@ struct Counts {
 pub(super) struct SnapshotWriter {
     head: Vec<u8>,
     head_at: usize,
-    /// The ACLs that are not in `head` yet, and the frames that follow them.
+    /// The ACLs that have not been encoded into `head` yet.
     acls: std::vec::IntoIter<(u32, Arc<[u8]>)>,
     after_acls: Vec<u8>,
     counts: Counts,

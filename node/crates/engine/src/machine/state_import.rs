@@ -380,7 +380,7 @@ impl StateImport {
         ]
     }
 
-    /// Formats the first paths and the total count for an error message.
+    /// Formats the first few paths and the total count for an error message.
     fn list_paths(&self, ids: &BTreeSet<NodeId>) -> String {
         let first = ids.iter().take(LISTED_PATHS_MAX);
         let paths: Vec<String> = first.map(|id| self.machine.tree.path_of(*id)).collect();
@@ -455,7 +455,7 @@ impl StateImport {
     }
 }
 
-/// Keeps an error message readable when a large part of the tree is affected.
+/// Maximum number of paths listed in an error message, to keep it readable when a large part of the tree is affected.
 const LISTED_PATHS_MAX: usize = 100;
 const STORE_FULL: ImportError = "the number of znodes exceeds the store's capacity";
 const DIGEST_MISMATCH: ImportError =

@@ -20,9 +20,9 @@ use super::quota::{self, Quotas};
 use super::stat::Kind;
 use super::work::{Turn, WriteSize};
 
-/// What saving an overwritten value for rollback adds to the size of a write: a fixed part, plus its length up to
-/// `UNDO_DATA_BYTES_MAX`. A longer value has its own allocation, which is released when it is overwritten, so its copy
-/// needs no additional memory.
+/// The fixed cost of saving an overwritten value for rollback, counted toward the size limit of a write. The value's
+/// length is added, up to `UNDO_DATA_BYTES_MAX`. A longer value has its own allocation, which is released when the
+/// value is overwritten, so saving it needs no additional memory.
 const UNDO_RECORD_BYTES: usize = 128;
 const UNDO_DATA_BYTES_MAX: usize = 4096;
 
@@ -138,7 +138,8 @@ impl Tree {
         String::from_utf8(path).unwrap_or_default()
     }
 
-    /// Validates and expands the ACL of a request, and returns its id. A new ACL adds to the size of the write.
+    /// Validates and expands the ACL of a request, and returns its ID. A new ACL counts toward the size limit of the
+    /// write.
     pub fn intern_acl(&mut self, raw: RawAcl<'_>, auth: &[AuthId]) -> Result<u32, ErrorCode> {
         let count = self.acls.count();
         let id = self.acls.validate_and_intern(raw, auth)?;
@@ -453,8 +454,8 @@ impl Tree {
         reset(&mut self.undo);
     }
 
-    /// Undoes the changes since `begin`, newest first, until the work allowance `turn` is used up. Returns whether all
-    /// are undone.
+    /// Undoes the changes since `begin`, newest first, until the work limit `turn` is reached. Returns whether all are
+    /// undone.
     pub fn roll_back(&mut self, turn: Turn) -> Result<bool, ErrorCode> {
         self.digest = self.digest_before;
         while let Some(undo) = self.undo.pop() {

@@ -36,7 +36,7 @@ pub fn requests_ttl(op: i32, body: &[u8]) -> bool {
 
 /// Returns (path, czxid) of the next znode that may be deleted at `now_ms`.
 ///
-/// Each znode examined decrements `budget`. `None` means that the round has ended, unless the budget ran out.
+/// Each znode examined decrements `budget`. Returns `None` if the scan is complete or `budget` is exhausted.
 pub fn search(
     tree: &Tree,
     round: &mut Round,

@@ -17,10 +17,12 @@ pub(super) const OPERATION: usize = 40;
 pub const EVENT: usize = 10;
 pub const EVENT_SENT: usize = 20;
 
-/// The most znodes in all subtrees that one write removes or counts. Removing this many takes about a second, during
-/// which reads wait. Changing this limit, `BYTES_PER_ZNODE` or `WRITE_BYTES_MAX` changes the results of log entries.
+/// Maximum total number of znodes in the subtrees that one write removes or counts for a quota. Removing this many
+/// takes about a second, during which reads wait. Changing this limit, `BYTES_PER_ZNODE` or `WRITE_BYTES_MAX` changes
+/// the results of log entries.
 pub const WRITE_ZNODES_MAX: u64 = 2_000_000;
-/// Each full 4 KiB of paths and data in a removed subtree counts as one more znode: hashing them takes as long.
+/// Each full 4 KiB of paths and data in a removed subtree counts as one more znode, because hashing that much takes as
+/// long as removing a znode.
 const BYTES_PER_ZNODE: u64 = 4096;
 /// The most memory that one write may allocate for overwritten values and new ACLs. The length of the request does not
 /// bound this memory.
@@ -34,7 +36,7 @@ pub(super) struct WriteSize {
 }
 
 impl WriteSize {
-    /// Returns the size after also removing a subtree.
+    /// Returns the size of the write with the removal of `subtree` added.
     pub const fn with_removal(self, subtree: SubtreeSize) -> Self {
         let more = subtree.znodes + (subtree.path_bytes + subtree.data_bytes) / BYTES_PER_ZNODE;
         Self { znodes: self.znodes + more, ..self }
@@ -49,7 +51,7 @@ impl WriteSize {
     }
 }
 
-/// A bounded slice of work, represented by the meter reading at which it ends.
+/// A work limit: the step count at which the current slice of work must yield.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Turn(u64);
 
@@ -73,12 +75,12 @@ impl Machine {
         self.tree.steps()
     }
 
-    /// Returns the meter, so that the front can charge its own work to the same count.
+    /// Returns the work meter, so that the `front` module can add its own work to the same step count.
     pub const fn meter(&self) -> &Meter {
         self.tree.store.meter()
     }
 
-    /// Starts a turn that ends after `steps`.
+    /// Returns a work limit that is reached after `steps` more steps.
     pub const fn turn(&self, steps: u64) -> Turn {
         Turn(self.steps().saturating_add(steps))
     }

@@ -16,7 +16,8 @@ const UNIT_BITS: u32 = (PAGE_BYTES / UNIT_BYTES).ilog2();
 /// The number of pages that a handle can address, 16 GiB in total.
 const PAGES_MAX: u32 = 1 << (31 - UNIT_BITS);
 const LARGE: u32 = 1 << 31;
-/// Larger blocks are allocated separately, because too few would fit in a page.
+/// The largest block that is stored in a shared page. Larger blocks are allocated separately, because too few would fit
+/// in a page.
 const SMALL_BYTES_MAX: usize = 4096;
 /// Size classes are 8 bytes apart up to this size. Above it there are eight classes per power of two.
 const FINE_BYTES_MAX: usize = 256;
@@ -60,7 +61,8 @@ struct Page {
     bytes: Box<[u8]>,
     class: u16,
     live: u16,
-    /// The unit of the first free cell. Each free cell stores the next one in its first two bytes.
+    /// The offset of the first free cell, in 8-byte units. Each free cell stores the offset of the next in its first
+    /// two bytes.
     free: u16,
     /// The offset, in 8-byte units, at which the never-used part of the page starts.
     unused: u16,
@@ -123,11 +125,12 @@ pub(super) struct Arena {
     pages: Chunked<Page, 256>,
     pages_end: u32,
     pages_free: u32,
-    /// For each class the first page with a free cell.
+    /// For each size class, the first page that has a free cell.
     partial: [u32; CLASSES],
-    /// For each class the bytes of free cells, excluding pages that are draining.
+    /// For each size class, the total size of free cells, excluding pages that compaction is emptying.
     free_bytes: [usize; CLASSES],
-    /// For each class the bytes of blocks in draining pages, which will need free cells elsewhere.
+    /// For each size class, the total size of the blocks in pages that compaction is emptying. These blocks will need
+    /// free cells in other pages.
     reserved_bytes: [usize; CLASSES],
     spare: Vec<Box<[u8]>>,
     held: usize,
@@ -183,8 +186,8 @@ impl Arena {
         bytes.unwrap_or_default()
     }
 
-    /// Stores a block and returns its handle. It reuses the cell of `old` if it fits, and otherwise frees `old`, which
-    /// may be `NIL`.
+    /// Stores a block and returns its handle. Reuses the cell of the block `old` if the new block fits, and otherwise
+    /// frees that cell. `old` may be `NIL`.
     ///
     /// A new cell gets `slack` extra bytes. Without them, the first update of every znode would move it to the next
     /// size class and leave a hole.
@@ -279,7 +282,8 @@ impl Arena {
         self.held + self.pages.bytes() + self.large.bytes()
     }
 
-    /// Returns whether a block fits in a cell without wasting more than a quarter of it, or two units.
+    /// Returns whether a block fits in a cell without wasting more than a quarter of the cell or 16 bytes, whichever is
+    /// larger.
     fn fits(&self, handle: u32, bytes: usize) -> bool {
         let capacity = if handle & LARGE == 0 {
             let page = self.pages.get(handle >> UNIT_BITS);

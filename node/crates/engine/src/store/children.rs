@@ -88,7 +88,8 @@ impl Store {
         self.set_links(parent, Links { count: links.count + 1, ..links });
     }
 
-    /// Reverses `unlink`, which has already saved every znode that changes here. `next` is NIL for the last child.
+    /// Reinserts a child before `next`, reversing `unlink`. `next` is `NIL` for the last child. No znode needs to be
+    /// saved here, because `unlink` has already saved those that change.
     pub(super) fn link_before(&mut self, parent: u32, id: u32, next: u32) {
         if next == NIL {
             return self.link(parent, id);

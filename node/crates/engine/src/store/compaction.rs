@@ -13,8 +13,8 @@ use super::slots::CHUNK;
 /// Cost of one update that probably misses the CPU cache. A step is about ten nanoseconds.
 const STEPS_PER_UPDATE: usize = 8;
 const BYTES_PER_STEP: usize = 32;
-/// The number of deleted znodes below which they occupy too little of the slot table and index to justify a compaction
-/// pass.
+/// Minimum number of deleted znodes that justifies a compaction pass. Fewer waste too little of the slot table and
+/// index.
 const DELETED_MIN: u32 = 16 * 1024;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub(super) struct Compaction {
 
 #[derive(Clone, Copy)]
 enum Phase {
-    /// Select the pages to empty among those with a lower number than this. Going downwards tends to free adjacent
+    /// Select the pages to empty, among the page numbers below this one. Scanning downwards tends to free adjacent
     /// memory.
     SelectPages(u32),
     /// Move blocks, starting at this slot.

@@ -73,7 +73,8 @@ pub struct Meta {
     /// Number of children ever created, which ZooKeeper stores as the cversion. Wraps on overflow.
     pub creates: i32,
     pub aversion: i32,
-    /// `ephemeralOwner` as ZooKeeper stores it: 0, a session, container `i64::MIN`, TTL `0xFF…`.
+    /// `ephemeralOwner` as ZooKeeper stores it: 0 for a persistent znode, the session ID for an ephemeral one,
+    /// `i64::MIN` for a container, and `0xFF…` for a TTL znode.
     pub owner: i64,
     /// Id in the machine's ACL table; 0 is `world:anyone:ALL`.
     pub acl: u32,
@@ -112,7 +113,7 @@ pub struct Store {
     data_bytes: u64,
     content_bytes: u64,
     compaction: Compaction,
-    /// Znodes in detached subtrees.
+    /// The number of znodes in detached subtrees.
     detached: u32,
     meter: Meter,
     history: History,

@@ -25,7 +25,8 @@ pub(super) struct Restore {
 enum Stage {
     /// Restores the order of siblings, from this slot on. Until the index is built, `chain` holds the previous sibling.
     Order(OrderPass, u32),
-    /// Verifies that every znode is reachable from the root. Unreachable ones form a cycle.
+    /// Verifies that every znode is reachable from the root. A znode is unreachable if its parent links lead into a
+    /// cycle.
     Reach(Reach),
     /// Builds the index, from this slot on.
     Index(u32),

@@ -10,20 +10,20 @@ use super::chunked::Chunked;
 pub(super) const NIL: u32 = u32::MAX;
 /// The block handle of a placeholder slot.
 pub(super) const PLACEHOLDER: u32 = u32::MAX - 1;
-/// Maximum number of znodes. That many need at least 40 GB, far more than an ensemble holds in practice. It also limits
-/// the memory that a corrupt slot number can allocate.
+/// Maximum number of znodes. This many znodes need at least 40 GB, far more than an ensemble holds in practice. The
+/// limit also bounds the memory that a corrupt slot number can allocate.
 pub(super) const NODES_MAX: u32 = 1 << 28;
 
 pub(super) const CHUNK: usize = 1024;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
-    /// Handle of the znode's block, or `NIL` (free), or `PLACEHOLDER`.
+    /// The handle of the znode's block. `NIL` for a free slot, and `PLACEHOLDER` for a placeholder.
     pub block: u32,
     pub parent: u32,
     /// The next sibling, or `NIL` for the last.
     pub next: u32,
-    /// The previous sibling. For the first child, the last one.
+    /// The previous sibling. The first child links to the last child instead.
     pub prev: u32,
     /// The next slot in the same bucket of the index.
     pub chain: u32,
@@ -41,7 +41,7 @@ impl Slot {
 
 pub(super) struct Slots {
     table: Chunked<Slot, CHUNK>,
-    /// The lowest slot number above all slots that have ever been used.
+    /// One past the highest slot number that has ever been used.
     end: u32,
     free: u32,
     live: u32,
@@ -80,8 +80,8 @@ impl Slots {
         self.end
     }
 
-    /// Stores `slot` under a free number. Returns `None` only if `NODES_MAX` slots are in use, which happens at the
-    /// same point on every member.
+    /// Stores `slot` under a free slot number, and returns that number. Returns `None` only if `NODES_MAX` slots are in
+    /// use, which happens at the same log position on every member.
     pub(super) fn add(&mut self, slot: Slot) -> Option<u32> {
         if self.free == NIL {
             self.open_absent_chunk();
@@ -174,7 +174,7 @@ impl Slots {
         None
     }
 
-    /// Builds the free list after a restore. Absent chunks are allocated only when it runs empty.
+    /// Builds the free list after a restore. Slots in absent chunks are added later, when the free list is empty.
     pub(super) fn build_free_list(&mut self) {
         (self.free, self.absent_from) = (NIL, 0);
         for first in (0..self.end).step_by(CHUNK).rev() {

@@ -21,7 +21,7 @@ pub struct SubtreeSize {
 #[derive(Clone, Copy, Debug)]
 pub struct Scan {
     pub top: NodeId,
-    /// The size of what was visited so far.
+    /// The size of the part of the subtree that has been visited so far.
     pub size: SubtreeSize,
     next: Option<Step>,
     path_bytes: u64,

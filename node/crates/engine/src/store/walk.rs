@@ -31,13 +31,14 @@ use super::block;
 
 /// The backlog is stored in chunks of about this size, so that growing it never copies records.
 pub(super) const ASIDE_BYTES: usize = 64 * 1024;
-/// Maximum number of slots per step. Free and finished slots produce no output, but still take time.
+/// Maximum number of slots visited per call. Free slots and slots that are already saved produce no output, but still
+/// take time.
 const SLOTS_PER_STEP_MAX: u32 = 64 * 1024;
 
 pub(super) struct Walk {
     /// The next slot to visit.
     at: u32,
-    /// The first slot number above all slots that were in use when the walk began.
+    /// One past the highest slot number that was in use when the walk began.
     end: u32,
     /// One bit per slot, set if its original znode is in the backlog or the slot was free.
     done: Vec<u64>,

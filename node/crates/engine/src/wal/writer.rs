@@ -9,7 +9,7 @@ use crate::jute::Malformed;
 use crate::wal::frame::{self, BLOCK_ALIGN, Record};
 use crate::wal::mark::Mark;
 
-/// The record kind that restarts the log after an installed snapshot.
+/// The kind of record that marks a restart of the log after a snapshot was installed.
 pub const RESTART: u8 = 0;
 /// A segment begins with a header of one sector.
 pub const SEGMENT_HEADER_BYTES: u64 = BLOCK_ALIGN as u64;
@@ -29,7 +29,7 @@ pub struct Job {
     pub write: Write,
     /// Data to write without syncing, once `write` is durable.
     pub note: Option<Write>,
-    /// Whether this job must be durable before its group of log writes (the round) completes.
+    /// Whether the current group of log writes must wait for this job before it counts as durable.
     pub is_awaited: bool,
 }
 
@@ -50,7 +50,7 @@ impl Segment {
     }
 }
 
-/// (index, term, kind, payload)
+/// A log entry as (index, term, kind, payload).
 pub type Entry<P> = (u64, u64, u8, P);
 
 /// A record without its payload.
@@ -100,9 +100,9 @@ pub struct LogWriter<P> {
     waiting: VecDeque<QueuedBlock<P>>,
     pub waiting_bytes: u64,
     last_number: u64,
-    /// The highest write number in the group of writes (the round) that is on its way to disk.
+    /// The highest write number in the group commit that is in flight, or `None` if there is none.
     pub in_flight: Option<u64>,
-    /// The sequence number of a segment before which all blocks are durable.
+    /// All blocks in segments with a lower sequence number than this are durable.
     pub durable_segment: u64,
     positions: Vec<BlockPosition>,
     pub blocks: u64,
@@ -205,8 +205,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Ok(())
     }
 
-    /// Starts the next round of disk writes with the queued records that fit in the log. Returns no jobs while a round
-    /// is in flight.
+    /// Starts the next group commit with the queued records that fit in the log. Returns no jobs while another group
+    /// commit is in flight.
     ///
     /// The durability mark is written after each block, without an fsync. It is synced after the first block of a
     /// segment, so that the loss of a whole segment is always detected.
@@ -239,7 +239,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Ok(jobs)
     }
 
-    /// Marks the round in flight as durable and returns its write number.
+    /// Marks the group commit in flight as durable, and returns its highest write number.
     pub fn end_round(&mut self) -> Option<u64> {
         let number = self.in_flight.take()?;
         if let Some(segment) = self.segments.front() {

@@ -126,7 +126,8 @@ impl LogFormat {
     }
 }
 
-/// Replays a transaction. Returns true if it starts an epoch without a digest to verify the previous one.
+/// Replays a transaction. Returns true if it starts a new epoch and has no digest to verify that the previous epoch is
+/// complete.
 fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, ParseError> {
     let mut reader = Reader::new(entry);
     let header = Header::read(&mut reader)?;
@@ -155,7 +156,8 @@ fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| *byte == 0)
 }
 
-/// Returns whether `bytes` contains a valid entry: the first one if its length field is ignored, or a later one.
+/// Returns whether `bytes` contains a valid entry. This can be a later entry, or the first entry if only its length
+/// field is corrupt.
 fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
     let mut left = SEARCH_BYTES_MAX;
     is_valid_except_for_length(bytes)

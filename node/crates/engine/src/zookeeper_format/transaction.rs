@@ -4,7 +4,7 @@
 //! rather than a delta, so replay is idempotent and the state is correct after the last one.
 //!
 //! The rules follow `DataTree.processTxn`, with one difference. If a create finds that its znode exists, ZooKeeper
-//! advances the parent's counter only for plain creates. Here all kinds of create do, so that no sequential name is
+//! advances the parent's cversion only for plain creates. Here all kinds of create do, so that no sequential name is
 //! reused.
 
 use super::ParseError;

@@ -39,7 +39,7 @@ impl Authenticator {
         &self.sets
     }
 
-    /// Returns the interned lists, for batches to hold references to.
+    /// Returns the table of interned identity lists, so that batches can hold references to them.
     pub const fn sets_mut(&mut self) -> &mut AuthSets {
         &mut self.sets
     }
@@ -54,8 +54,8 @@ impl Authenticator {
         self.sets.release(connection.auth);
     }
 
-    /// Returns whether a connection has authenticated with one of `Config::required_schemes`, or solely with the node's
-    /// superuser token. Any other superuser must have used a required scheme.
+    /// Returns whether a connection has authenticated with one of `Config::required_schemes`. A connection that has
+    /// presented only the node's superuser token also qualifies, but other superusers do not.
     pub fn has_required_scheme(&self, connection: &Connection, config: &Config) -> bool {
         let (ids, required) = (self.ids(connection.auth), &config.required_schemes);
         ids.iter().any(|id| required.iter().any(|scheme| **scheme == *id.scheme))

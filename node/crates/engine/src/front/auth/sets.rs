@@ -21,7 +21,7 @@ struct AuthSet {
     ids: Vec<AuthId>,
     bytes: usize,
     references: u32,
-    /// The batch that this list was last added to, and the list's index in that batch.
+    /// The number of the batch that this list was last added to. `index` is the list's position in that batch.
     epoch: u64,
     index: u16,
 }
@@ -65,7 +65,7 @@ impl AuthSets {
         AuthSetId(number)
     }
 
-    /// Returns the memory of a list in bytes.
+    /// Returns the memory used by an identity list, in bytes.
     pub fn bytes(&self, set: AuthSetId) -> usize {
         self.sets[set.0 as usize].bytes
     }

@@ -33,7 +33,7 @@ impl core::fmt::Debug for SuperuserToken {
     }
 }
 
-/// Returns `own` plus the superuser identity, or `None` if the token is wrong.
+/// Returns the identities in `own` plus the superuser identity, or `None` if the `given` token is wrong.
 pub fn with_token(config: &Config, own: &[AuthId], given: &[u8]) -> Option<Vec<AuthId>> {
     config.superuser_token.as_ref().filter(|token| passwords_match(token.secret, given))?;
     let mut ids = own.to_vec();
@@ -41,7 +41,8 @@ pub fn with_token(config: &Config, own: &[AuthId], given: &[u8]) -> Option<Vec<A
     Some(ids)
 }
 
-/// Returns whether `ids` include the superuser. `skip_acl` bypasses ACL checks but does not grant this.
+/// Returns whether `ids` include the superuser identity. The `skip_acl` setting bypasses ACL checks, but does not make
+/// a client a superuser.
 pub fn is_superuser(config: &Config, ids: &[AuthId]) -> bool {
     own_ids(ids, config.skip_acl).contains(&super_id())
 }

@@ -32,11 +32,11 @@ pub enum WaitReason {
     Log,
     /// The client has to read its responses, or the work limit of the current engine call is reached.
     Feed,
-    /// Transfers of other connections have to free memory.
+    /// Other connections have to free memory by completing their transfers.
     Memory,
 }
 
-/// A read-only view of everything that uses memory, for deciding what can proceed.
+/// A read-only view of client memory usage, for deciding which requests can proceed.
 pub struct Admission<'a> {
     pub config: &'a Config,
     pub machine: &'a Machine,
@@ -48,8 +48,8 @@ pub struct Admission<'a> {
 }
 
 impl Admission<'_> {
-    /// Returns why `frame` has to wait, if it does. A frame that arrives in parts is checked twice: before the rest is
-    /// read, and when it is complete.
+    /// Returns why `frame` has to wait, or `None` if it can be accepted now. A frame that arrives in parts is checked
+    /// twice: before the rest is read, and when it is complete.
     pub fn wait_reason(&self, connection: &Connection, frame: &Frame<'_>) -> Option<WaitReason> {
         match connection.state {
             _ if connection.pause != Pause::None => Some(WaitReason::Feed),
@@ -96,8 +96,8 @@ impl Admission<'_> {
             || (is_contended && connection.write_bytes >= self.config.batch_bytes_max)
     }
 
-    /// Returns how many bytes one connection may buffer at a time, so that the budget holds even if all connections do
-    /// so.
+    /// Returns one connection's fair share of the memory budget: the number of bytes that every connection could buffer
+    /// at the same time without exceeding the budget.
     pub fn fair_share_bytes(&self) -> usize {
         (self.free_bytes() / 4 / self.connections.len().max(1)).clamp(SMALL_BYTES, OUTPUT_BYTES_MAX)
     }
@@ -186,7 +186,7 @@ impl Admission<'_> {
     }
 }
 
-/// Returns whether a connection waits with a fully received request above `frame_bytes_max`.
+/// Returns whether a connection is waiting to run a fully received request that is larger than `frame_bytes_max`.
 pub const fn holds_oversized(connection: &Connection, config: &Config) -> bool {
     let bytes = connection.receiving_bytes;
     bytes > LENGTH_BYTES + config.frame_bytes_max && connection.input.len() >= bytes

@@ -10,7 +10,7 @@ struct Account {
     conn: u64,
     address: u64,
     amount: usize,
-    /// The amount currently recorded in the ranking.
+    /// The connection's usage as last recorded in the ranking.
     ranked: usize,
     is_stale: bool,
 }
@@ -19,13 +19,13 @@ struct Account {
 #[derive(Debug, Default)]
 pub struct Ledger {
     accounts: Vec<Account>,
-    /// Slots whose amount has changed since the last query, without duplicates.
+    /// The connection slots whose usage has changed since the ranking was last updated, without duplicates.
     stale: Vec<u32>,
     ranking: Ranking<u64>,
 }
 
 impl Ledger {
-    /// Opens an empty account. `address` is a hash of the client's address.
+    /// Starts tracking a connection, with zero usage. `address` is a hash of the client's address.
     pub fn open(&mut self, conn: u64, address: u64) {
         let slot = conn as u32 as usize;
         if slot >= self.accounts.len() {
@@ -36,7 +36,7 @@ impl Ledger {
         self.accounts[slot] = Account { conn, address, amount: 0, ranked: 0, ..old };
     }
 
-    /// Sets the amount of a connection. Does nothing if it has no account.
+    /// Sets the usage of a connection. Does nothing if the connection is not tracked.
     pub fn set(&mut self, conn: u64, amount: usize) {
         let account = self.accounts.get_mut(conn as u32 as usize);
         let Some(account) = account.filter(|account| account.conn == conn) else { return };
@@ -46,7 +46,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the largest consumer.
+    /// Returns the connection with the highest usage from the address with the highest total usage.
     pub fn largest(&mut self) -> Option<u64> {
         self.rank();
         self.ranking.largest()

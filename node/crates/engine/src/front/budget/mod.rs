@@ -43,7 +43,7 @@ pub const EVICTED_FOR_WATCHES: &str =
 pub struct Usage {
     /// Responses and events that the client has not received.
     pub responses: usize,
-    /// The request that is being received, at its declared length, until it is accepted.
+    /// The declared length of the request that is being received. Counted until the request is accepted.
     pub partial: usize,
     /// Input and queued reads that are blocked by backpressure.
     pub blocked: usize,
@@ -95,10 +95,10 @@ pub struct Charge {
     stalled_periods: usize,
     /// Time since the current transfer began or last freed memory, in units of `STALL_PERIOD_US`.
     transfer_periods: usize,
-    /// The length of the partial frame when its growth last counted as progress.
+    /// The received length of the partial frame when progress was last recorded.
     received_bytes: usize,
     has_progressed: bool,
-    /// Bytes of an event that is about to be written.
+    /// Bytes reserved for a watch event that is about to be written.
     reserved_bytes: usize,
     in_transit_bytes: usize,
     unsent_bytes: usize,
@@ -108,7 +108,8 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// Frees the whole charge because the socket is closing. Returns false if it was already freed.
+    /// Releases all memory charged to the connection, because its socket is closing. Returns false if it was already
+    /// released.
     pub const fn release(&mut self) -> bool {
         !core::mem::replace(&mut self.is_released, true)
     }
@@ -140,7 +141,8 @@ pub struct Budget {
     ledger: Ledger,
     /// The session clock at the last tick, in units of `STALL_PERIOD_US`.
     period: i64,
-    /// When a large transfer last advanced, or the first of the current waiters arrived.
+    /// When a large transfer last made progress, or when the first of the currently waiting connections started to wait
+    /// for memory.
     progress_us: i64,
     /// (connection, deadline) of the connections that wait for memory, in the order of resumption.
     waiters: VecDeque<(u64, i64)>,
@@ -202,7 +204,8 @@ impl Budget {
         self.progress_us = now_us;
     }
 
-    /// Records that a write of `session` was applied, whichever member it came from.
+    /// Records that a write of `session` was applied, whichever member it came from. Used to detect that several
+    /// sessions are competing for the log.
     pub const fn note_writer(&mut self, session: i64, now_us: i64) {
         if session != 0 && session != self.last_writer {
             if self.last_writer != 0 {
@@ -315,7 +318,7 @@ impl Budget {
         self.waiters.make_contiguous().sort_by_key(|&(_, deadline_us)| deadline_us > now_us);
     }
 
-    /// Lets one connection proceed although memory is short.
+    /// Exempts one connection from waiting for memory. `None` clears the exemption.
     pub const fn exempt(&mut self, id: Option<u64>) {
         self.exempt = id;
     }

@@ -12,8 +12,8 @@ use crate::front::config::Config;
 use crate::front::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES};
 
 impl Connections {
-    /// Pauses a connection until the driver next calls `feed` for it. If it is already paused, the driver is not asked
-    /// again, because it calls `feed` once for each time that it is asked.
+    /// Pauses a connection until the driver next calls `feed` for it. Does not notify the driver if the connection is
+    /// already paused, because the driver calls `feed` once per notification.
     pub fn pause(&mut self, id: u64, pause: Pause) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
         if pause == Pause::Responses {

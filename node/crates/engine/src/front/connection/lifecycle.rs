@@ -39,7 +39,7 @@ impl Connections {
         self.write_connect_response(id, response);
     }
 
-    /// Returns a connection that has sent no handshake by its deadline on the session clock.
+    /// Returns the next connection that has missed its handshake deadline. `clock_us` is the time on the session clock.
     pub fn next_late_handshake(&mut self, clock_us: i64) -> Option<u64> {
         while let Some(&(_, id)) = self.handshakes.front().filter(|(due_us, _)| *due_us <= clock_us)
         {

@@ -162,21 +162,22 @@ pub struct Connection {
     pub has_read_only: bool,
     /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
-    /// The `PromptClients` round of the last write response, or 0 once the client has sent another write.
+    /// The `PromptClients` round in which this connection last got a write response. Reset to 0 when the client sends
+    /// another write.
     pub response_round: u32,
     /// Whether the connection is served in read-only mode, where it cannot write and needs no lease.
     pub read_only: bool,
     pub session: i64,
     pub timeout_ms: i32,
     pub auth: AuthSetId,
-    /// Requests in order. Invariant: if the queue is neither empty nor paused, the first request is a write, or waits
-    /// for a barrier, the driver or memory.
+    /// The queued requests, in arrival order. Invariant: if the queue is neither empty nor paused, the first request is
+    /// a write, or waits for a barrier, the driver or memory.
     pub queue: VecDeque<PendingRequest>,
     /// The estimated size of the responses to the queued reads.
     pub queued_response_bytes: usize,
     /// The total size of the bodies of the queued reads.
     pub queued_bytes: usize,
-    /// The size of the writes in flight, and of the largest write since the queue was last empty, in bytes.
+    /// The size of this connection's writes in flight, in bytes.
     pub write_bytes: usize,
     pub largest_write_bytes: usize,
     /// The estimated number of znodes scanned by the writes that this connection has sent since its queue was last
@@ -388,7 +389,8 @@ impl Connections {
         core::mem::take(&mut self.actions)
     }
 
-    /// Sets `dirty` and returns the connection. The flag holds no memory, so the budget need not measure again.
+    /// Sets the `dirty` flag and returns the connection. Does not mark the connection as changed, because the flag does
+    /// not affect its memory usage.
     pub fn set_dirty(&mut self, id: u64, dirty: bool) -> Option<&Connection> {
         let slot = self.slots.get_mut(id as u32 as usize)?;
         let connection = slot.connection.as_deref_mut().filter(|c| c.id == id)?;
@@ -396,7 +398,7 @@ impl Connections {
         Some(connection)
     }
 
-    /// Returns a connection that may have changed since this function last returned it.
+    /// Returns the next connection that is marked as changed, and clears the mark.
     pub fn next_changed(&mut self) -> Option<&mut Connection> {
         let mut slots = core::iter::from_fn(|| self.changed.pop());
         let slot = slots.find(|&slot| self.slots[slot as usize].connection.is_some())?;

@@ -48,7 +48,7 @@ pub fn put_event(out: &mut Vec<u8>, kind: i32, zxid: i64, path: &str) {
 }
 
 impl Connections {
-    /// Returns a connection for writing: it has an output buffer, and `next_dirty` will return it.
+    /// Returns a connection, ready for output to be written to it: allocates its output buffer and marks it as dirty.
     pub fn output(&mut self, id: u64) -> Option<&mut Connection> {
         let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
         if connection.out.capacity() == 0 {
@@ -88,7 +88,7 @@ impl Connections {
         !self.dirty.is_empty()
     }
 
-    /// Returns a connection that was written to since this function last returned it.
+    /// Returns the next connection with new output, and clears its `dirty` flag.
     pub fn next_dirty(&mut self) -> Option<u64> {
         while let Some(id) = self.dirty.pop() {
             if self.set_dirty(id, false).is_some() {

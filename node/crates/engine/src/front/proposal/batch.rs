@@ -35,7 +35,7 @@ impl QueuedWrite {
 /// Writes that are not in a numbered batch yet. The writes of each connection stay in order.
 #[derive(Debug)]
 pub struct Batches {
-    /// Writes that did not fit into `filling`. Each holds a reference to its auth list.
+    /// Writes that did not fit into the batch being filled. Each holds a reference to its auth list.
     backlog: FairQueue<u64, QueuedWrite>,
     filling: BatchBuilder,
     /// Identifies the batch being filled, so that each auth list can cache its index in it. Never 0.

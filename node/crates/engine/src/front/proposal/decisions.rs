@@ -29,8 +29,8 @@ pub fn bootstrap_entry(
 }
 
 impl Proposals {
-    /// Adds a request to the leader's next entry. It is not part of a numbered batch, so a former leader never resends
-    /// it.
+    /// Adds one of the leader's own requests to its next entry. Such a request has no batch number, so it is never
+    /// resent after a leader change.
     pub fn decide(&mut self, op: i32, body: &[u8]) {
         // The leader's own requests have no client, so they share one empty auth list.
         if self.decisions.is_empty() {

@@ -18,8 +18,8 @@
 
 use crate::machine::BEHIND_MS_MAX;
 
-/// The factor by which entry time is slowed while the wall clock is behind. At 2, the clock catches up in twice its
-/// lag.
+/// The factor by which entry time is slowed while the wall clock is behind. With a factor of 2, a wall clock that is
+/// one minute behind catches up in two minutes.
 const SLOWDOWN: i64 = 2;
 
 #[derive(Debug, Default)]
@@ -28,7 +28,8 @@ pub struct EntryTime {
     last_ms: i64,
     /// The monotonic clock when `last_ms` was returned.
     at_us: i64,
-    /// The `newest_ms` of the previous call. Only a changed value is adopted, so a rejected timestamp stays rejected.
+    /// The `newest_ms` argument of the previous call. The argument is only considered when it changes, so that a
+    /// timestamp that was rejected once is not adopted later.
     newest_ms: i64,
 }
 

@@ -1,4 +1,4 @@
-//! Everything on its way into the log: client writes, the leader's own requests and membership changes.
+//! Collects everything that is proposed to the log: client writes, the leader's own requests and membership changes.
 //!
 //! ```text
 //! client writes ─► batch.rs ─► forwarding.rs ─► (on the leader) queue.rs ─► log entry
@@ -44,7 +44,7 @@ pub struct Proposals {
     entry_time: EntryTime,
     /// The options, such as quota enforcement, that this node stores in the entries that it builds.
     rules: Rules,
-    /// The reason why writes are rejected, if they are.
+    /// The reason why writes are being rejected, or `None` while they are accepted.
     rejection: Option<Box<str>>,
     /// The size limit for writes of ClickHouse clients.
     large_write_bytes_max: usize,
@@ -73,7 +73,7 @@ impl Proposals {
         self.batches.push(sets, header, body);
     }
 
-    /// Records that a connection has sent a write, to measure how promptly clients follow up.
+    /// Records that a connection has sent a write, to measure how soon clients write again after a response.
     pub const fn note_write(&mut self, connection: &mut Connection, now_us: i64) {
         let pause_us = now_us - connection.metrics.last_response_us;
         self.batches.clients.note_write(
@@ -147,7 +147,7 @@ impl Proposals {
         }
     }
 
-    /// Returns the reason why writes are rejected, if they are.
+    /// Returns the reason why writes are being rejected, or `None` while they are accepted.
     pub fn rejection(&self) -> Option<&str> {
         self.rejection.as_deref()
     }

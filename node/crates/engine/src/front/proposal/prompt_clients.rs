@@ -19,7 +19,7 @@ const ALL: i32 = 1 << 16;
 
 #[derive(Debug)]
 pub struct PromptClients {
-    /// Incremented for each batch. Never 0.
+    /// The number of the current round, which is the time between two batches. Never 0.
     round: u32,
     /// The number of connections that got a write response in this round.
     responded: usize,
@@ -42,9 +42,11 @@ impl PromptClients {
         }
     }
 
-    /// Records a write sent `pause_us` after the connection's last response, which took `latency_us`.
+    /// Records a write that was sent `pause_us` after the connection's last response. `latency_us` is the latency of
+    /// that response.
     ///
-    /// High latency means that CPUs are busy, which also delays prompt clients, so the threshold grows with it.
+    /// High latency means that CPUs are busy, which also delays prompt clients. So the longest pause that counts as
+    /// prompt grows with the latency.
     pub const fn note_write(&mut self, response_round: &mut u32, pause_us: i64, latency_us: i64) {
         let prompt = if pause_us <= PROMPT_US || pause_us <= latency_us { ALL } else { 0 };
         self.prompt += (prompt - self.prompt) >> WEIGHT_BITS;

@@ -166,8 +166,8 @@ impl Proposals {
         !(self.batches.is_empty() && self.decisions.is_empty() && self.queue.batches.is_empty())
     }
 
-    /// Like `wants_batch`, but true only if the writers are prompt: they send their next write as soon as they get a
-    /// response.
+    /// Like `wants_batch`, but true only if the writes come from prompt clients, which send their next write as soon as
+    /// they get a response.
     pub fn wants_prompt_batch(&self) -> bool {
         let clients = &self.batches.clients;
         self.wants_batch()

@@ -14,7 +14,7 @@ pub struct Barriers {
     /// The token of the last barrier that the driver has taken. New requests wait for the next barrier.
     taken: u64,
     has_gathered: bool,
-    /// Requests with this token or an earlier one may be served.
+    /// The token of the last completed barrier. Requests with this token or an earlier one may be served.
     passed: u64,
     /// (token, read index) of barriers that wait for their index to be applied.
     granted: VecDeque<(u64, u64)>,

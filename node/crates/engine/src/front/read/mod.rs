@@ -55,8 +55,8 @@ pub struct ReadExecutor<'a> {
 }
 
 impl ReadExecutor<'_> {
-    /// Starts a request, and appends to the connection's output as much of the response body as the work allowance
-    /// `turn` permits. Unfinished work is left in `task`.
+    /// Starts a request, and appends as much of the response body to the connection's output as the work limit `turn`
+    /// permits. Unfinished work is left in `task`.
     pub fn start(
         &mut self,
         op: i32,
@@ -101,7 +101,7 @@ impl ReadExecutor<'_> {
 }
 
 impl ReadContext<'_> {
-    /// Starts a request. Any work that is not bounded by the request's size is left in `task`.
+    /// Starts a request. Work that may be large, such as listing children, is left in `task` to be done incrementally.
     fn begin(&mut self, op: i32, body: &mut Reader<'_>, task: &mut Task) -> Result<(), ErrorCode> {
         self.machine.meter().charge(REQUEST_STEPS);
         self.machine.meter().charge_copy(body.rest().len());

@@ -89,15 +89,15 @@ impl ReadExecutor<'_> {
         Ok(())
     }
 
-    /// Counts a response that is too large, and returns the error to send instead.
+    /// Records in the metrics that a response was too large, and returns the error to send instead.
     const fn abort_read(&mut self) -> ErrorCode {
         self.metrics.reads_aborted += 1;
         ErrorCode::BAD_ARGUMENTS
     }
 }
 
-/// Releases the output that can no longer change for sending. Fails if the measuring pass and this pass differ in
-/// length, which is possible because the data of /zookeeper/config is not versioned.
+/// Makes the finalized part of the output available for sending. Fails if this pass produces a different length than
+/// the measuring pass, which is possible because the data of /zookeeper/config is not versioned.
 fn stream(
     read: &mut SuspendedRead,
     final_bytes: usize,

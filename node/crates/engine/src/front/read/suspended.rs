@@ -26,8 +26,8 @@ use crate::store::Version;
 pub struct Suspended {
     reads: VecDeque<SuspendedRead>,
     bytes: usize,
-    /// The expected size of the first request and its response. Charging it early makes other large reads wait,
-    /// instead of all growing together until the budget is exceeded.
+    /// The expected size of the first suspended request and its response. It is charged to the memory budget up front,
+    /// so that other large reads wait instead of all growing until the budget is exceeded.
     reserved_bytes: usize,
     /// How long writes have been blocked by these reads, in steps of work.
     overdue_steps: u64,
@@ -42,13 +42,14 @@ pub struct SuspendedRead {
     pub(super) version: Option<Version>,
     error: ErrorCode,
     pub(super) delivery: Delivery,
-    /// Output between the previous suspended response and this one, and the sendable part of a streamed response.
+    /// Output that must be sent before the rest of this response: whatever followed the previous suspended response,
+    /// and the finalized part of a streamed response.
     pub(super) before: Vec<u8>,
     pub(super) response: Vec<u8>,
 }
 
 impl SuspendedRead {
-    /// Continues the read until it is finished or the work allowance `turn` is used up.
+    /// Continues the read until it is finished or the work limit `turn` is reached.
     pub fn resume(&mut self, executor: &mut ReadExecutor<'_>, turn: Turn) -> Result<(), ErrorCode> {
         let Self { task, body, response, version, .. } = self;
         executor.with_context(*version, turn, response, |context| context.resume(task, body))
@@ -78,7 +79,8 @@ impl SuspendedRead {
         self.delivery
     }
 
-    /// Returns the memory used. Counts lengths, because the spare capacity of a large buffer is not resident.
+    /// Returns the memory used by this read. Buffers are measured by length, because the spare capacity of a large
+    /// buffer is not resident.
     fn bytes(&self) -> usize {
         size_of::<Self>()
             + self.body.len()

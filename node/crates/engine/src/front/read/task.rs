@@ -26,7 +26,7 @@ pub struct Task {
     work: Option<Work>,
     /// Watches to set, each with the offset of its path in the request.
     watches: VecDeque<(u32, Watch)>,
-    /// The zxid of the state that these watches refer to.
+    /// The zxid of the state that the client has seen. A watch fires immediately if its znode changed after this zxid.
     since: i64,
     /// Events for the watches whose znodes have changed after the zxid `since`.
     events: Vec<u8>,
@@ -90,7 +90,7 @@ impl Watch {
 }
 
 impl Task {
-    /// Returns whether the task still needs its version of the state.
+    /// Returns whether the task is still reading from its pinned version of the state.
     pub const fn is_reading(&self) -> bool {
         self.work.is_some()
     }
@@ -119,13 +119,14 @@ impl Task {
         }
     }
 
-    /// Returns the events for watches that missed a change.
+    /// Returns the catch-up events for watches whose znodes changed before the watch could be set.
     pub fn events(&self) -> &[u8] {
         &self.events
     }
 
-    /// Completes the response at offset `at`, and adds the events for missed changes. They follow the response of a
-    /// read, because a client registers its watches only when it receives the response.
+    /// Completes the response at offset `at`, and adds the catch-up events for changes that its watches missed. For a
+    /// read, these events follow the response, because a client registers its watches only when it receives the
+    /// response.
     pub fn finish(&self, op: i32, error: ErrorCode, out: &mut Vec<u8>, at: usize) {
         end_reply(out, at, error);
         if !self.events.is_empty() {
@@ -317,8 +318,8 @@ impl ReadContext<'_> {
         self.machine.resume_read(read, self.viewer, self.turn, self.out)
     }
 
-    /// Sets a watch, or reports the change that it missed. If the client may not read the znode, sets the watch without
-    /// an event, which would leak information.
+    /// Sets a watch, or sends its event immediately if the znode has already changed. If the client may not read the
+    /// znode, only sets the watch, because an event would leak information.
     fn catch_up(&mut self, path: &str, watch: Watch, task: &mut Task) {
         self.machine.meter().charge(2 * STEPS_PER_PATH);
         let missed = match (watch, self.machine.readable_zxids(path, self.viewer.auth)) {

@@ -26,7 +26,8 @@ use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS};
 /// The lease state that all connections of this member share.
 #[derive(Debug, Default)]
 pub struct MemberLease {
-    /// Whether leases are enforced. A single member needs none: it closes a connection when it applies the expiry.
+    /// Whether leases are enforced. A single-member ensemble needs none, because the member that expires a session also
+    /// closes its connection.
     pub(super) required: bool,
     /// Whether serving is suspended because the member cannot apply committed entries.
     suspended: bool,
@@ -34,7 +35,8 @@ pub struct MemberLease {
     renewed_us: i64,
     /// How long a member of a healthy ensemble may go without a lease renewal, for example during an election.
     grace_us: i64,
-    /// (when to check, connection). Renewals do not update it: a check that comes too early is rescheduled.
+    /// Scheduled lease checks, as (time, connection). A renewal does not move a check; a check that turns out to be
+    /// early is rescheduled.
     checks: BTreeSet<(i64, u64)>,
 }
 
@@ -43,8 +45,8 @@ pub struct MemberLease {
 pub struct SessionLease {
     /// When the client was last active.
     pub active_us: i64,
-    /// The time of the latest client activity that the leader has acknowledged. No leader starts the session's timeout
-    /// earlier. `None` until the session is open, and for read-only clients.
+    /// The time of the latest client activity that the leader has acknowledged. No leader counts the session's timeout
+    /// from an earlier time. `None` until the session is open, and for read-only clients.
     pub acknowledged_us: Option<i64>,
     /// Whether the connection is queued for the next activity report.
     pub unreported: bool,
@@ -209,7 +211,8 @@ impl Sessions {
         LeaseCheck::Valid
     }
 
-    /// Detaches a connection whose lease has expired, and returns the reason for closing it.
+    /// Detaches the session from a connection whose lease has expired, and returns the reason for closing the
+    /// connection.
     pub fn end_lease(&mut self, connection: &Connection) -> &'static str {
         // This disconnect is not client activity, so it must not extend the session.
         self.tracker.detach(connection.session, connection.id, connection.touched_us);

@@ -144,7 +144,7 @@ impl Sessions {
         Some(body)
     }
 
-    /// Forgets the expiries that this member proposed as the leader.
+    /// Forgets the session expiries that this member proposed while it was the leader.
     pub fn step_down(&mut self) {
         self.touches.expiring.clear();
     }
@@ -154,7 +154,8 @@ impl Sessions {
         self.tracker.left_us(session, |id| connections.get(id).map(|c| c.touched_us))
     }
 
-    /// Returns whether sessions are running out and `address` has too many to get another.
+    /// Returns whether the ensemble is close to its session limit and `address` already has too many sessions to open
+    /// another.
     pub fn is_over_share(&self, address: &str, machine: &Machine, config: &Config) -> bool {
         let limit = machine.sessions_max();
         self.len() as u64 >= limit - limit / SESSION_RESERVE_PARTS

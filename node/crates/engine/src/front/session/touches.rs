@@ -32,14 +32,15 @@ pub struct Touches {
     unattached: Vec<(i64, i64)>,
     /// Unacknowledged reports, oldest first.
     in_flight: VecDeque<Report>,
-    /// On the leader: sessions whose expiry it has decided but not applied, with their owner at that time.
+    /// On the leader: sessions whose expiry is proposed but not yet applied, each with the connection that owned it at
+    /// that time.
     pub(super) expiring: BTreeMap<i64, (u64, u64)>,
 }
 
 #[derive(Debug)]
 struct Report {
     number: u64,
-    /// (connection, time of its latest activity).
+    /// The connections in this report, as (connection, time of its latest activity).
     activity: Vec<(u64, i64)>,
 }
 
@@ -69,7 +70,8 @@ impl Sessions {
         }
     }
 
-    /// Records activity of a session that is reconnecting, so that its expiry cannot follow the reconnect in the log.
+    /// Records activity of a session that is reconnecting, so that the leader does not expire the session right after
+    /// the reconnect.
     pub fn touch_reconnecting(&mut self, session: i64, now_us: i64, leading: bool) {
         self.tracker.touch(session);
         self.report_unattached(session, now_us, leading);
@@ -123,10 +125,10 @@ impl Sessions {
         out
     }
 
-    /// On the leader: extends the sessions in a report, and returns the grant for it.
+    /// On the leader: extends the sessions in an activity report, and returns the grant that acknowledges the report.
     ///
-    /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms
-    /// the leadership after it. A malformed report changes nothing.
+    /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms the
+    /// leadership after it. A malformed report changes nothing.
     pub fn merge_touches(
         &mut self,
         report: &[u8],
@@ -146,7 +148,8 @@ impl Sessions {
         Ok(grant)
     }
 
-    /// Renews the leases that a grant covers. Returns false if it matches no report in flight.
+    /// Renews session leases with a grant, the leader's acknowledgement of an activity report. Returns false if the
+    /// grant matches no report in flight.
     pub fn renew_leases(
         &mut self,
         grant: &[u8],
@@ -177,7 +180,8 @@ impl Sessions {
         Ok(true)
     }
 
-    /// Returns whether this leader will keep the session for `timeout_ms` after its reported activity.
+    /// Returns whether a lease of `timeout_ms` is safe, which requires that this leader will not expire the session
+    /// within that time of its reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
         // A follower may apply a session's creation before the leader does. Renewing such a session is safe, because
         // its timeout on the leader starts even later.
@@ -206,7 +210,7 @@ fn put_touch(out: &mut Vec<u8>, session: i64, age_us: i64, timeout_ms: i32) {
     out.put_i32(timeout_ms);
 }
 
-/// Splits a report or a grant into its number and its records.
+/// Splits an activity report, or the grant that acknowledges it, into the report number and the fixed-size records.
 fn split<const N: usize>(bytes: &[u8]) -> Result<(u64, &[[u8; N]]), Malformed> {
     let mut reader = Reader::new(bytes);
     let number = reader.u64()?;

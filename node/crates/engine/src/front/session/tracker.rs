@@ -90,7 +90,8 @@ impl SessionTracker {
         self.wheel.entry(bucket).or_default().push(session);
     }
 
-    /// Starts the timeout of a session from a snapshot. A former connection may hold a lease for `former_timeout_ms`.
+    /// Starts the timeout of a session restored from a snapshot. An earlier connection of the session may still hold a
+    /// lease of up to `former_timeout_ms`.
     pub fn restore(&mut self, session: i64, timeout_ms: i32, former_timeout_ms: i32) {
         self.open(session, timeout_ms);
         if let Some(entry) = self.sessions.get_mut(&session) {

@@ -163,7 +163,7 @@ fn shared_feeds_split_the_work_of_one_turn() {
     }
 }
 
-/// The thread that finishes a write also runs consensus, so it must leave large responses to the I/O threads.
+/// The thread that applies writes also runs consensus, so it must leave large responses to the I/O threads.
 #[test]
 fn large_reads_postponed_by_a_write_are_deferred_to_their_next_feed() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
@@ -253,7 +253,7 @@ fn snapshot_encodes_large_acls_incrementally() {
     assert_eq!(front.digest(), digest);
 }
 
-/// The search must count as work because it takes time even if it finds only one watcher, or none.
+/// Searching the watch table takes time even if it finds few or no watchers, so it must count toward the work limit.
 #[test]
 fn searching_watches_is_counted_as_work() {
     let mut bench = Bench::new(config());

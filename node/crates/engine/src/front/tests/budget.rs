@@ -81,7 +81,7 @@ fn watch_hog_is_rejected_and_others_are_served() {
     assert_eq!(node.usage(), [0; 4]);
 }
 
-/// Rejecting the watches must close the connection, because clients ignore the response to setWatches.
+/// The connection must be closed when its watches are rejected, because clients ignore the response to setWatches.
 #[test]
 fn evicted_watch_hog_cannot_displace_others_by_reconnecting() {
     let mut node = small();

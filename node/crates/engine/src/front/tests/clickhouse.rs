@@ -90,7 +90,7 @@ fn multi_read_format_depends_on_the_client_type() {
     assert_eq!(node.call(clickhouse, &frame).error, ErrorCode::MARSHALLING_ERROR.0);
 }
 
-/// This is needed because clients of RaftKeeper 2.x use the extensions without reading the feature flags.
+/// Clients of RaftKeeper 2.x use the extensions without reading the feature flags first.
 #[test]
 fn extensions_are_served_without_reading_the_flags() {
     let bench = || {

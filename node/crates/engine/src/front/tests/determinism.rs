@@ -9,8 +9,8 @@ use super::*;
 use crate::machine::{Machine, Viewer};
 use crate::store::Version;
 
-/// The paths to use, parents first. The quotas on /zookeeper count their own znodes, which exposes the order of
-/// deletions.
+/// The paths to use, parents first. They include quotas on /zookeeper, which count the quota znodes themselves, so the
+/// resulting state would reveal any dependence on the order of deletions.
 const PATHS: &[&str] = &[
     "/a",
     "/a/b",
@@ -49,7 +49,7 @@ struct Step {
     /// `MULTI`, `MULTI_READ`, or `None` to send the parts one by one.
     outer: Option<i32>,
     parts: Vec<(i32, Arguments<'static>)>,
-    /// Take a snapshot, or pin a version, before this step.
+    /// Whether to take a snapshot or pin a version before this step.
     is_marked: bool,
 }
 

@@ -43,7 +43,7 @@ fn each_node_responds_only_to_its_own_clients() {
     assert_eq!(statuses(&follower.feed(remote.conn, &get(2, "/near"))), [(2, OK)]);
 }
 
-/// The setting travels in the entry, so that differently configured members stay consistent.
+/// The quota enforcement setting is stored in the entry, so that differently configured members stay consistent.
 #[test]
 fn leader_decides_whether_quotas_are_enforced() {
     let mut strict = Node::with(config());
@@ -317,7 +317,7 @@ fn member_id_cannot_change_after_the_first_batch() {
     assert_eq!(node.front.machine().progress(9).sequence, 2);
 }
 
-/// The abandoned batch was the first of its run, so the log does not show that run yet.
+/// The abandoned batch has sequence number 1, so the log has no record yet of its batch numbering (its run).
 #[test]
 fn abandoned_batch_that_commits_anyway_does_not_shadow_the_next_one() {
     let mut node = Node::new();

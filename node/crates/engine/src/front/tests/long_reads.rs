@@ -67,7 +67,8 @@ fn multi_read_watches_fire_for_changes_during_the_read() {
     assert_eq!(events(&bench.node.commit()[&bench.client.conn]), [(3, "/t/3")]);
 }
 
-/// The value is created after the reads were queued, so admission control cannot predict their size.
+/// The large value is written after the reads were queued, so admission control cannot predict the size of their
+/// responses.
 #[test]
 fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
     let mut bench = Bench::new(config());

@@ -140,7 +140,7 @@ impl Node {
         }
     }
 
-    /// Renews this node's leases as its own leader.
+    /// Renews this node's leases by having it acknowledge its own activity report, as a leader does.
     fn renew(&mut self) {
         let report = self.front.take_touches(self.now_us);
         let grant = self.front.merge_touches(&report, self.now_us).unwrap_or_default();

@@ -40,7 +40,8 @@ impl Trio {
         assert_eq!(self.leader().queue_batch(member, number, &batch, is_prompt), Ok(()));
     }
 
-    /// Returns the (member, sequence) of each batch in the next entry. Sequence 1 opened the session.
+    /// Returns the (member, sequence) of each batch in the next entry. Each member's batch 1 was already used to open
+    /// its session.
     fn entry(&mut self) -> Vec<(u32, u64)> {
         let payload = self.leader().take_entry(1).unwrap_or_default();
         let batches = Entry::decode(&payload).map(|entry| entry.batches).unwrap_or_default();

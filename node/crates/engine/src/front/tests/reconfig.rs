@@ -124,7 +124,7 @@ fn config_watch_event_requires_read_permission() {
     assert_eq!(events.keys().collect::<Vec<_>>(), [&root.conn]);
 }
 
-/// A config change has no zxid, so a reconnecting client is notified in case it missed one.
+/// A change of /zookeeper/config has no zxid, so the watch of a reconnecting client always fires in case it missed one.
 #[test]
 fn config_watch_fires_after_a_reconnect() {
     let mut node = Node::new();

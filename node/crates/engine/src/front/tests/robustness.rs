@@ -7,7 +7,7 @@ use super::*;
 use crate::store::Store;
 use crate::store::tests::names_of_one_chain;
 
-/// Each process keys its hash with its own origin, and a snapshot does not carry hash chains.
+/// Each process uses a different hash key, and a snapshot does not contain hash chains.
 #[test]
 fn hash_collisions_do_not_transfer_to_another_process() {
     let names = names_of_one_chain(&Store::new(ORIGIN), 50);

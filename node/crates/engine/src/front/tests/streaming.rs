@@ -6,8 +6,8 @@ use super::*;
 
 const BUDGET: usize = 4 << 20;
 
-/// Returns a configuration with low memory and unsent-output limits that are equal, as they are by default in a small
-/// container.
+/// Returns a configuration in which the memory budget and the unsent output limit are low and equal, like the defaults
+/// in a small container.
 fn small() -> Config {
     Config { unsent_bytes_max: BUDGET, memory_bytes_max: BUDGET, ..config() }
 }

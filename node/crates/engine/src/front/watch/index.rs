@@ -11,12 +11,13 @@ struct Link {
     next: u32,
 }
 
-/// A set of small, dense numbers, each with a hash. The caller owns the keys and compares them.
+/// A hash set of path numbers, which are small and dense. It stores only their hashes; the caller owns the paths and
+/// compares them.
 #[derive(Debug)]
 pub struct WatchIndex {
-    /// The first number of each bucket. Never empty.
+    /// The first path number in each bucket's chain. There is always at least one bucket.
     heads: Vec<u32>,
-    /// Indexed by number.
+    /// The hash chain links, indexed by path number.
     links: Vec<Link>,
     len: usize,
 }
@@ -30,12 +31,12 @@ impl WatchIndex {
         self.len == 0
     }
 
-    /// Returns the numbers that have this hash.
+    /// Returns the path numbers that have this hash.
     pub fn candidates(&self, hash: u32) -> impl Iterator<Item = u32> {
         self.chain(self.bucket(hash)).filter(move |&at| self.links[at as usize].hash == hash)
     }
 
-    /// Adds a number that is not in the set.
+    /// Adds a path number, which must not be in the set.
     pub fn insert(&mut self, number: u32, hash: u32) {
         if self.links.len() <= number as usize {
             self.links.resize(number as usize + 1, Link { hash: 0, next: NIL });
@@ -48,7 +49,7 @@ impl WatchIndex {
         }
     }
 
-    /// Removes a number that is in the set.
+    /// Removes a path number, which must be in the set.
     pub fn remove(&mut self, number: u32) {
         let Link { hash, next } = self.links[number as usize];
         let bucket = self.bucket(hash);
@@ -77,7 +78,7 @@ impl WatchIndex {
         self.links[number as usize].next = core::mem::replace(&mut self.heads[bucket], number);
     }
 
-    /// Adds a bucket, and moves to it the numbers that now belong there.
+    /// Adds a bucket, and moves the path numbers that now hash to it.
     fn split(&mut self) {
         let source = self.heads.len() - (1 << self.heads.len().ilog2());
         self.heads.push(NIL);

@@ -33,7 +33,8 @@ pub const RECURSIVE: u8 = 8;
 pub const DATA_TABLE: u8 = DATA | PERSISTENT | RECURSIVE;
 const CHILD_TABLE: u8 = CHILD | PERSISTENT;
 
-/// Returns the kinds that an event fires on its own path, and the kinds that it consumes.
+/// Returns two bit masks: the kinds of watches that an event fires on its own path, and the one-shot kinds that it
+/// removes.
 const fn kinds_of(event: EventKind) -> (u8, u8) {
     match event {
         EventKind::Created | EventKind::DataChanged => (DATA_TABLE, DATA),
@@ -78,7 +79,8 @@ pub struct Watches {
     by_conn: KeyedMap<u64, ConnectionWatches>,
     /// Closed connections, each with the paths whose watches have not been removed yet.
     disconnected: Vec<(u64, BTreeSet<u32>)>,
-    /// The number of recursive watches by path length. Hashing every ancestor of a deep path would take quadratic time.
+    /// The number of recursive watches by path length. Only ancestors with these lengths are looked up, because hashing
+    /// every ancestor of a deep path would take quadratic time.
     recursive_lengths: BTreeMap<usize, usize>,
     data_table_count: usize,
     child_table_count: usize,
@@ -86,7 +88,7 @@ pub struct Watches {
     data_conns: usize,
     /// The number of paths that have a watch in the data table.
     data_paths: usize,
-    /// Memory of paths and watchers.
+    /// Memory used by all watched paths and their watchers.
     bytes: usize,
     bytes_max: usize,
     /// The number of watches rejected for lack of memory.
@@ -174,8 +176,8 @@ impl Watches {
         self.count(conn, number, before, after);
     }
 
-    /// Frees `more` bytes for `conn` from the reserve or by evicting the largest consumers. Returns false if `conn` is
-    /// itself among the largest.
+    /// Makes space for `more` bytes of watches for `conn`, by using the reserved memory or evicting the largest
+    /// consumers. Returns false if `conn` is itself among the largest consumers.
     fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
         let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
         self.ledger.set(conn, own + more);
@@ -400,7 +402,8 @@ impl Watches {
         self.free.push(number);
     }
 
-    /// Updates the counters after a connection's kinds on a path changed, and unlinks the path if none are left.
+    /// Updates the watch counters after a connection's watches on a path have changed. Removes the path from the
+    /// connection's set if it has no watches left there.
     fn count(&mut self, conn: u64, number: u32, before: u8, after: u8) {
         let data = |kinds: u8| (kinds & DATA_TABLE).count_ones() as usize;
         let child = |kinds: u8| (kinds & CHILD_TABLE).count_ones() as usize;
@@ -478,7 +481,7 @@ impl Watches {
     }
 }
 
-/// Frees spare capacity, since it is not charged to any connection.
+/// Frees the spare capacity of a watcher list, since that memory is not charged to any connection.
 fn shrink(watchers: &mut Vec<Watcher>) {
     if watchers.capacity() > 4 * watchers.len() {
         watchers.shrink_to_fit();

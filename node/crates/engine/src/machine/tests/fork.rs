@@ -44,8 +44,8 @@ fn fork_skips_zxids_and_session_ids_that_may_have_been_used() {
     assert_eq!(world.machine.last_zxid(), 2 << 32, "each fork starts a new epoch");
 }
 
-/// The epochs must come from the clock, because a backup has no record of the clusters that were restored from it
-/// earlier.
+/// Zxid epochs must be derived from the clock, because a backup has no record of the clusters that were restored from
+/// it earlier.
 #[test]
 fn forks_of_the_same_state_get_distinct_epochs() {
     let [(first_zxid, first_session), (zxid, session)] =

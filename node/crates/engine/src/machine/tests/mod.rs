@@ -69,8 +69,8 @@ pub struct World {
     /// The rules applied to every entry.
     pub rules: Rules,
     pub apply_steps_max: usize,
-    /// Number of turns that ended in the middle of a request. Each one appends a chunk to `snapshot`, if one is in
-    /// progress.
+    /// The number of times that the state machine yielded in the middle of a request. Each time, a chunk is appended to
+    /// `snapshot` if a snapshot is in progress.
     pub turns: usize,
     pub snapshot: Vec<u8>,
 }

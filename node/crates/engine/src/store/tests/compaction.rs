@@ -12,7 +12,7 @@ fn fill(store: &mut Store, prefix: &str, count: usize) -> Vec<NodeId> {
     (0..count).filter_map(insert).collect()
 }
 
-/// Returns a store after deleting, in random order, every znode whose position `keep` rejects.
+/// Returns a store from which znodes were deleted in random order. Only those whose position satisfies `keep` remain.
 fn thinned(keep: fn(usize) -> bool) -> Store {
     let (mut store, mut random) = (Store::new(1), Random(1));
     let mut ids: Vec<_> = fill(&mut store, "n", COUNT).into_iter().enumerate().collect();

@@ -31,7 +31,7 @@ pub struct World {
     pub moved: usize,
     pub abandoned: u64,
     pub links: Vec<Link>,
-    /// The committed entries. The first stands in for each node's bootstrap entry.
+    /// The committed entries. The first one is a placeholder for each node's bootstrap entry.
     log: Vec<Vec<u8>>,
     /// Entries that are proposed but not committed.
     proposed: VecDeque<Vec<u8>>,
@@ -142,7 +142,8 @@ impl World {
         }
     }
 
-    /// Grants the oldest barrier token. Sometimes drops it, so that the next grant has to cover it.
+    /// Completes the oldest read barrier. Sometimes drops it instead, so that a later barrier's read index has to cover
+    /// it.
     pub fn grant(&mut self, at: usize) {
         if self.tokens[at].len() > 2 {
             self.tokens[at].pop_front();
