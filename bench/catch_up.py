@@ -35,7 +35,7 @@ POLL_S = 0.02
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """A server type and the way that its lagging member catches up."""
+    """A benchmark variant: a server type, and whether its lagging member catches up from the log or a snapshot."""
 
     title: str
     kind: str
@@ -71,7 +71,7 @@ class CatchUpResult:
 
     znodes: int
     catch_up_s: float
-    """Time from process start until the member has applied everything committed before then."""
+    """Time from the member's restart until it has applied every write that was committed before the restart."""
     before: list[Sample]
     during: list[Sample]
     after: list[Sample]

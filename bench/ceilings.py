@@ -1,4 +1,4 @@
-"""Estimate the throughput limits of a node with more CPUs: `python bench/ceilings.py`.
+"""Estimate the throughput limits of a node on a machine with more CPUs: `python bench/ceilings.py`.
 
 Measures the serial parts of request processing and derives the request rate that they allow.
 `--write` updates the table in docs/internals/performance.md. It takes five minutes and needs an
@@ -38,7 +38,7 @@ class Cost:
     """CPU time of one kind of request, in microseconds."""
 
     io_us: float
-    """Time spent in the client I/O threads, summed over all nodes."""
+    """CPU time spent in the client I/O threads, summed over all nodes."""
     locked_us: float
     """Time spent holding the engine lock, which serializes a node's threads."""
     loop_us: float

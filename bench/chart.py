@@ -22,7 +22,7 @@ BAR_HEIGHT = 0.38
 
 
 def draw(standalone: list[CellResult], ensembles: list[CellResult], path: Path = CHART) -> None:
-    """Write an SVG with the median throughput of one node and of three."""
+    """Write an SVG chart of the median throughput of a standalone node and of a three-member ensemble."""
     figure = Figure(figsize=(9, 3.3), layout="constrained")
     left, right = figure.subplots(1, 2, sharex=True, sharey=True)
     _draw_panel(left, "One node", standalone)

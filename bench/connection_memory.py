@@ -69,7 +69,7 @@ def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
 
 
 def open_sessions(port: int, context: ssl.SSLContext | None, count: int) -> list[socket.socket]:
-    """Open `count` sessions concurrently, so that they share an fsync, and ping on each."""
+    """Open `count` sessions concurrently, so that their creation shares one fsync, and send a ping on each."""
     clients = []
     for _ in range(count):
         client = socket.create_connection(("127.0.0.1", port), DEADLINE_S)

@@ -13,12 +13,12 @@ import servers
 from plan import Plan
 
 TIMEOUT_MS = 30_000
-"""The session timeout. Each session pings three times per timeout."""
+"""The session timeout. Each session sends three pings per timeout period."""
 
 
 @dataclass(frozen=True, slots=True)
 class IdleResult:
-    """The result for one server with all sessions open."""
+    """The resource usage of one server while it holds all the idle sessions."""
 
     sessions: int
     open_s: float

@@ -25,7 +25,7 @@ class Target(Protocol):
 
     @property
     def address(self) -> str:
-        """The `host:port,…` list. Connections are distributed round-robin."""
+        """The servers' addresses as `host:port,…`. The load generator distributes its connections round-robin."""
 
     @property
     def pids(self) -> tuple[int, ...]:
@@ -120,7 +120,7 @@ def preload(program: Path, peer: Target, *, znodes: int, value_bytes: int, root:
 def idle_sessions(
     program: Path, peer: Server, *, sessions: int, seconds: float, timeout_ms: int
 ) -> Iterator[Iterator[dict[str, Any]]]:
-    """Open idle sessions. The iterator yields one record once all are open and one at the end."""
+    """Open idle sessions. The iterator yields one load generator report when all are open, and another at the end."""
     arguments = {"connections": sessions, "seconds": seconds, "timeout-ms": timeout_ms}
     with _running(program, "idle", peer, arguments) as (_, records):
         yield records

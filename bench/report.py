@@ -30,7 +30,7 @@ DEFAULT_OUTPUT = REPOSITORY / "build" / "bench-report"
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """When, where and how one part of the report, such as throughput, was measured."""
+    """The time, machine and settings with which one part of the report, such as throughput, was measured."""
 
     date: str
     command: str

@@ -23,7 +23,7 @@ MEMORY_SHARE = 0.5
 RESTART_SHARE = 0.5
 
 FEW_CONNECTIONS = 10
-"""Connection count up to which write batches are small, so the target is only to match ZooKeeper."""
+"""Up to this many connections, write batches are small, so the target is only to match ZooKeeper's throughput."""
 
 
 @dataclass(frozen=True, slots=True)

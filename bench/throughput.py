@@ -1,4 +1,4 @@
-"""Measures throughput and latency. The servers alternate, so that drift affects both equally."""
+"""Measures throughput and latency, alternating between the servers so that changes in load affect both equally."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def _in_short(result: CellResult) -> str:
 
 
 def _median(samples: list[Sample]) -> Sample:
-    """Return the median of each field. Errors are summed, so that none is hidden."""
+    """Return the median of each field, except that error counts are summed so that no error is hidden."""
     values = {
         field.name: statistics.median(getattr(sample, field.name) for sample in samples)
         for field in fields(Sample)

@@ -19,13 +19,13 @@ from .report import render
 
 KINDS = ("raftkeeper", "zookeeper")
 BLOCK = 10
-"""The number of consecutive kills before switching to the other server."""
+"""How many leader kills are measured on one server type before the benchmark switches to the other."""
 
 
 async def measure(
     arguments: argparse.Namespace,
 ) -> tuple[dict[str, Gaps], dict[str, Gaps], Transfers]:
-    """Alternate between the two servers, so that changes in machine load affect both equally."""
+    """Measure RaftKeeper and ZooKeeper alternately, so that changes in machine load affect both equally."""
     kinds = [arguments.only] if arguments.only else list(KINDS)
     kills, freezes = ({kind: Gaps() for kind in kinds} for _ in range(2))
     transfers = Transfers()

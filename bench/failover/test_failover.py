@@ -43,7 +43,7 @@ def test_report_omits_the_partition_row_when_not_measured() -> None:
 
 
 def test_longest_gap_starts_at_the_last_write_before_the_fault() -> None:
-    """The gap must start there because the old leader may acknowledge writes until the partition takes effect."""
+    """The old leader may acknowledge writes until the partition takes effect, so the exact fault time is unknown."""
     writes = Writes(
         [Write(0, 100), Write(100, 110), Write(110, 140), Write(140, 900), Write(900, 910)]
     )

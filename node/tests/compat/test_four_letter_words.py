@@ -86,13 +86,13 @@ def test_mntr_reports_each_standard_key_once(servers: tuple[Server, Server]) -> 
 
 @pytest.mark.parametrize("word", ["xxxx", "RUOK", "rou\n"])
 def test_unknown_word_closes_connection(servers: tuple[Server, Server], word: str) -> None:
-    """Both servers parse an unknown word as an oversized frame length, so they disconnect without a response."""
+    """Both servers parse an unknown four-letter word as an oversized frame length and disconnect without responding."""
     for server in servers:
         assert server.four_letter(word) == ""
 
 
 def _lines(text: str) -> list[str]:
-    """Return the distinct masked lines, sorted, because session order and expiry grouping vary."""
+    """Return the distinct masked lines, sorted, because the servers order and group sessions differently."""
     for pattern, mask in MASKS:
         text = pattern.sub(mask, text)
     return sorted(set(text.split("\n")))

@@ -21,7 +21,10 @@ def roles(config: str) -> dict[str, str]:
 
 @pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
 def test_non_incremental_reconfig_outcomes(kind: str) -> None:
-    """An invalid list changes nothing. An accepted list increases the version, even if it is unchanged."""
+    """An invalid member list changes nothing.
+
+    A valid list increases the config version, even if the list is unchanged.
+    """
     with make(kind, SETTINGS, nodes=4) as peer:
         client = KazooClient(peer.address.partition(",")[0], timeout=30)
         client.start(timeout=30)

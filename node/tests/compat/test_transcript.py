@@ -138,7 +138,7 @@ def test_create_ttl_without_ttl_mode_is_rejected(node: Server) -> None:
 
 
 def test_create_session_opcode_is_unimplemented(node: Server) -> None:
-    """ZooKeeper accepts opcode -10 (createSession) from any client."""
+    """This differs from ZooKeeper, which accepts the internal opcode -10 (createSession) from any client."""
     run = Run(node, recording := Recording("alone", ""))
     client = run.client("a")
     client.request_raw("op-10", b"\0\0\x27\x10", code=-10)

@@ -44,7 +44,7 @@ CASES = {
     "ip is enough": "enforce.auth.enabled=true enforce.auth.schemes=digest,ip requireClientAuthScheme=sasl",
     "digest off": f"DigestAuthenticationProvider.enabled=yes {SUPER}",
 }
-"""The test cases, each as the lines of zoo.cfg and the Java properties."""
+"""The test cases. Each consists of the lines of zoo.cfg and a set of Java properties."""
 
 CREDENTIALS = {
     "owner": "owner:secret",
@@ -131,7 +131,7 @@ def probe(peer: Server) -> dict[str, str]:
 
 @pytest.mark.parametrize("case", CASES)
 def test_translation_allows_what_zookeeper_allowed(case: str) -> None:
-    """Anonymous clients, the owner of a znode, another user and the superuser get the same results."""
+    """Both servers return the same results to an anonymous client, the znode's owner, another user and the superuser."""
     results = []
     for kind in (ConfiguredZooKeeper, TranslatedRaftKeeper):
         peer = kind()

@@ -1,10 +1,8 @@
 """A crash scenario in which a follower twice falls behind and installs a snapshot.
 
-The leaders' history is fixed, so each run resumes where the previous one crashed. The leader
-changes during each
-snapshot transfer. The snapshot thus becomes durable before its term does, and recovery must cope
-with a crash between
-the two.
+The leaders' log is predetermined, so each run can resume where the previous run crashed. The leader
+changes during each snapshot transfer, so the snapshot becomes durable before the new term does.
+Recovery must handle a crash between those two writes.
 """
 
 import random
@@ -44,7 +42,7 @@ LAST = 75
 
 
 def term_of(index: int) -> int:
-    """Return an entry's term. Each new leader starts a few entries before its snapshot."""
+    """Return the term of the entry at `index`. Each new term starts a few entries before that leader's snapshot."""
     return 3 + (index > UNCOMMITTED[0]) + (index > INSTALLED[1] - 5)
 
 
@@ -79,7 +77,7 @@ def snapshot_file(index: int) -> tuple[SnapshotMeta, bytes]:
 
 
 class InstallingRun(MemberRun):
-    """A follower that recovers its directory and then catches up with the fixed history."""
+    """A run in which the follower recovers its data directory and then catches up with the predetermined log."""
 
     def begin(self) -> None:
         self.process_ready()

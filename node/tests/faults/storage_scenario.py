@@ -1,8 +1,7 @@
 """A crash scenario for one member: the real Raft core and storage, a toy state machine, and a faulty disk.
 
-A `MemberRun` runs until it finishes or the disk crashes. The `Ledger` survives crashes and records what
-was reported as
-durable. `check_recovered` compares the recovered state with the ledger.
+A `MemberRun` runs until it finishes or the disk crashes. The `Ledger` survives crashes and records
+what storage reported as durable. `check_recovered` compares the recovered state with the ledger.
 """
 
 import random
@@ -47,7 +46,7 @@ OPTIONS = StorageOptions(
 
 @dataclass(slots=True)
 class Ledger:
-    """Everything that was passed to storage, and the part that storage reported as durable."""
+    """A record of all data that was passed to storage, and of which data storage reported as durable."""
 
     issued: dict[int, set[tuple[int, int, bytes]]] = field(default_factory=dict)
     """Every (term, kind, payload) that was ever written at each index."""
@@ -152,7 +151,7 @@ class MemberRun:
         self.core.compact(first - 1)
 
     def run(self, proposals: int) -> None:
-        """Propose entries with a snapshot after every seventh, then shut down."""
+        """Propose entries, taking a snapshot after every seventh entry, and then shut down."""
         for count in range(1, proposals + 1):
             assert self.propose()
             if count % 7 == 0:

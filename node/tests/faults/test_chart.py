@@ -1,4 +1,4 @@
-"""The throughput chart of a fault run."""
+"""Tests for the throughput chart of a fault-injection run."""
 
 from pathlib import Path
 from xml.etree import ElementTree as ET

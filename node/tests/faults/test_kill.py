@@ -34,7 +34,7 @@ def test_kill_loses_no_acknowledged_write(tmp_path: Path, seed: int) -> None:
 
 
 class RollingBackNode(RaftKeeper):
-    """A node that reverts to the data of its previous start."""
+    """A faulty node that loses writes by restarting with an older copy of its data."""
 
     def start(self) -> RollingBackNode:
         aside = self.directory / "aside"

@@ -30,7 +30,10 @@ def acknowledged() -> Znodes:
 
 
 def observed(**changes: tuple[bytes, Stat] | None) -> Observed:
-    """Return the server's view of `acknowledged()`, with znodes a, b or x replaced, or removed if None."""
+    """Return the tree that a server would report for `acknowledged()`.
+
+    `changes` replaces znodes, or removes them (None).
+    """
     names = {"a": A, "b": B, "x": EPHEMERAL}
     shown = {A: (b"1", stat(1)), EPHEMERAL: (b"e", stat(2, owner=SESSION))}
     for name, change in changes.items():

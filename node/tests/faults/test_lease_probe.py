@@ -1,4 +1,4 @@
-"""The fault suite's lease checker reports a response to an expired session, and nothing else."""
+"""Tests that the lease checker reports a violation only if a node responds to a session that has expired."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Storage keeps durable data through crashes and I/O errors at every step, bit rot and a full disk."""
+"""Tests that storage loses no durable data to a crash or I/O error at any operation, to bit rot or to a full disk."""
 
 import errno
 import logging
@@ -216,7 +216,7 @@ def test_bit_flip_is_detected_or_harmless() -> None:
 
 
 def test_missing_file_is_detected_unless_redundant() -> None:
-    """The spare segment, the oldest segment and either snapshot are redundant."""
+    """Recovery must succeed without the preallocated segment, the oldest segment or either one of the snapshots."""
     files, ledger = populated_directory()
     silent = []
     for path in files.paths():

@@ -1,4 +1,8 @@
-"""Fuzz targets for input from clients and peers. Targets add the lengths and checksums that mutation would break."""
+"""Fuzz targets for input from clients and peers.
+
+The targets add lengths and checksums themselves, because the fuzzer's mutations would invalidate
+them.
+"""
 
 import struct
 from collections.abc import Iterator
@@ -21,7 +25,7 @@ from raftkeeper.server.sasl.digest_md5 import PasswordExchange
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
 SEPARATOR = b"\xfe|\xfe"
-"""Splits an input into frames or records."""
+"""The byte sequence that separates frames or records within one fuzzer input."""
 
 NOW_US = 2000
 RAW, BEFORE_HANDSHAKE, CLICKHOUSE, PIPELINED = 1, 2, 4, 8
@@ -69,7 +73,7 @@ def run_client(data: bytes) -> None:
 
 
 def client_seeds() -> Iterator[bytes]:
-    """Yield every opcode with every common body layout, alone and in a multi and a multiRead."""
+    """Yield seed inputs for every opcode and common body layout: alone, inside a multi and inside a multiRead."""
     yield bytes([RAW | BEFORE_HANDSHAKE]) + wire.connect_frame(10_000)
     bodies = (
         wire.create_body("/a/c", b"x"),
@@ -117,7 +121,7 @@ def handshake_seeds() -> Iterator[bytes]:
 
 
 def run_peer(data: bytes) -> None:
-    """Decode a message and check that it round-trips. A batch that the leader accepts must also apply."""
+    """Decode a peer message and check that it round-trips. If the leader accepts a batch, applying it must succeed."""
     with suppress(ValueError):
         read(data)
     for message in read(frame_body(data)):

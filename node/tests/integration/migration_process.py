@@ -48,7 +48,7 @@ class MigrationProcess:
         return self._stderr.read()
 
     def follow(self) -> Self:
-        """Wait until the initial copy is complete."""
+        """Wait until the migration has finished the initial copy and is following changes."""
         wait_until(
             lambda: "following changes" in self.stderr() or self.check_running(),
             timeout_s=DEADLINE_S,
@@ -95,7 +95,7 @@ def populate(client: KazooClient) -> None:
 
 
 def read_tree(client: KazooClient) -> dict[str, Any]:
-    """Return data, ACL and Stat of all znodes that a migration copies, as if the ephemeral ones had been deleted."""
+    """Return the data, ACL and Stat of all znodes that a migration copies, as if ephemeral znodes had been deleted."""
     tree: dict[str, Any] = {}
     waiting = ["/"]
     while waiting:

@@ -23,12 +23,12 @@ CLUSTER = b"c" * 16
 
 
 def disk(member_id: int) -> bytes:
-    """Return the incarnation ID of a member's disk."""
+    """Return the incarnation ID that identifies a member's data directory."""
     return bytes([member_id]) * 16
 
 
 class PeerNode:
-    """A peer transport and its recording handler."""
+    """A peer transport, with a handler that records every message and event."""
 
     def __init__(
         self,
@@ -167,7 +167,7 @@ async def linked_pair() -> AsyncIterator[tuple[PeerNode, PeerNode]]:
 
 
 def on_uvloop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    """Run a test on uvloop, as nodes do. It differs from asyncio's loop in write batching, TLS and socket errors."""
+    """Run a test on uvloop, as real nodes run. uvloop differs from asyncio in write batching, TLS and socket errors."""
 
     @functools.wraps(test)
     def run(*arguments: Any, **named: Any) -> None:

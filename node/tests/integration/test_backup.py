@@ -66,7 +66,7 @@ def client_of() -> Iterator[Any]:
 
 @contextmanager
 def pairs_written(client: KazooClient) -> Iterator[None]:
-    """Keep creating pairs of znodes during the block, one multi per pair."""
+    """Create pairs of znodes continuously while the `with` block runs. Each pair is created by one multi."""
     stop = threading.Event()
 
     def load() -> None:
@@ -281,7 +281,7 @@ def test_s3_backups_are_created_listed_restored_and_pruned(
 def test_bootstrap_only_restores_once_and_only_on_the_first_member(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """This matters because, in Kubernetes, every pod's init container runs the command at every start."""
+    """In Kubernetes, every pod's init container runs the restore command each time the pod starts."""
     _, endpoint = single
     backups, data = tmp_path / "backups", tmp_path / "data"
     run("backup", "create", backups, "--endpoints", endpoint)

@@ -22,7 +22,7 @@ END = struct.pack(">i?i", -1, True, -1)
 
 @pytest.fixture(params=["alone", "ensemble"])
 def ports(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[list[int]]:
-    """Yield the client ports with the leader's last, so that the first one belongs to a follower."""
+    """Yield the client ports. The leader's port is last, so in an ensemble the first port belongs to a follower."""
     if request.param == "alone":
         with Node(tmp_path) as node:
             yield [node.port]
@@ -78,7 +78,7 @@ def test_multi_read_uses_clickhouse_errors_after_the_client_reads_the_flags(
 
 
 def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> None:
-    """This matters because clients of RaftKeeper 2.x send a filtered list as their first request."""
+    """Clients of RaftKeeper 2.x send a filtered list request without first reading the feature flags."""
     with RawClient(ports[0]) as client:
         client.handshake()
         for path, flags in (("/t", 0), ("/t/persistent", 0), ("/t/ephemeral", 1)):
@@ -106,7 +106,7 @@ def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) ->
 
 @pytest.mark.slow
 def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> None:
-    """The write is sent twice through a follower, so that the log has to switch segments."""
+    """The large write is sent twice, through a follower, so that the log has to start a new segment."""
     value = bytes(24 * MIB - 8 - len(wire.set_body("/a", b"")))
     with Ensemble(tmp_path, memory_limit_bytes=1024 * MIB) as ensemble:
         leader = ensemble.leader()

@@ -77,7 +77,7 @@ def test_large_and_pipelined_requests_work_over_tls(tmp_path: Path, connect: Con
 
 
 def test_each_frame_is_sent_in_its_own_tls_record(tmp_path: Path) -> None:
-    """This matters because kazoo and ZooKeeper's C client poll the socket, and would miss a frame buffered by TLS."""
+    """kazoo and ZooKeeper's C client poll the socket, so they would miss a frame left in the TLS buffer."""
     with (
         Node(tmp_path, tls=True) as node,
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,
@@ -161,7 +161,7 @@ def test_required_client_auth_rejects_missing_and_untrusted_certificates(
 def test_client_certificate_without_extensions_is_accepted(
     tmp_path: Path, version: ssl.TLSVersion
 ) -> None:
-    """Such certificates are common, because `openssl x509 -req` and ZooKeeper's own script produce them."""
+    """Certificates without extensions are common: `openssl x509 -req` and ZooKeeper's own script produce them."""
     with Node(tmp_path, tls=True, client_tls_client_auth="need") as node:
         context = node.authority.client_context(
             node.authority.issue_without_extensions("old", tmp_path / "old.pem")

@@ -47,7 +47,7 @@ def corrupt_identity(data: Path) -> None:
 
 
 def lose_hard_state(data: Path) -> None:
-    """Delete the term and vote, without which the member could vote twice."""
+    """Delete the stored term and vote. Without them, the member could vote twice in one term."""
     (data / "hard_state").unlink()
 
 
@@ -64,7 +64,7 @@ def lose_all_but_the_log(data: Path) -> None:
 
 
 def find_last_block(data: Path) -> tuple[Path, int, int]:
-    """Return the file, start offset and end offset of the last block."""
+    """Return the segment file, start offset and end offset of the last log block."""
     found = []
     for segment in sorted((data / "log").glob("*.log")):
         content = segment.read_bytes()
@@ -76,7 +76,7 @@ def find_last_block(data: Path) -> tuple[Path, int, int]:
 
 
 def corrupt_last_block(data: Path) -> None:
-    """Corrupt the last block, which the mark in `hard_state` records as durable."""
+    """Corrupt the last log block, which `hard_state` records as durable."""
     segment, start, _ = find_last_block(data)
     content = bytearray(segment.read_bytes())
     content[start + 40] ^= 0xFF
@@ -145,7 +145,7 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
 def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruption(
     ensemble: AdminEnsemble,
 ) -> None:
-    """The test reverts the durable mark as a power failure can, so only the leader can detect the loss."""
+    """The test rolls back the stored durable log position, as a power failure can, so only the leader sees the loss."""
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]
     node.kill()

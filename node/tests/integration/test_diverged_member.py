@@ -23,7 +23,7 @@ def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
 
 
 def snapshot_without_last_write(data_path: Path) -> None:
-    """Write a snapshot for a stopped node that omits the effect of the last batch in its log."""
+    """Write a snapshot into a stopped node's data directory, omitting the effect of the last batch in its log."""
     data = DataDirectory.open(data_path, StorageOptions(record_bytes_max=4 << 20))
     recovered = data.recover()
     assert data.identity is not None
@@ -66,7 +66,7 @@ def snapshot_without_last_write(data_path: Path) -> None:
 
 
 class NoDisk:
-    """A disk thread that discards writes, for a writer that is only used to read the log."""
+    """A fake disk thread that discards writes. It lets the test open a log writer just to read the log."""
 
     def write_sync(self, fd: int, offset: int, data: bytes, note: object = None) -> int:
         return 0

@@ -1,7 +1,8 @@
-"""Ensembles whose members run different releases.
+"""Tests of ensembles whose members run different releases.
 
-Only one feature level exists so far, so the next release is simulated: a `sitecustomize` module raises the level before
-the node starts. `ensemble.feature_level_max` holds a member at the current level.
+Only one feature level exists so far, so the next release is simulated: a `sitecustomize` module
+raises the supported level before the node starts. The `ensemble.feature_level_max` setting keeps a
+member at the current level.
 """
 
 import os
@@ -192,7 +193,7 @@ def test_member_two_levels_ahead_is_rejected_with_upgrade_advice(tmp_path: Path)
 
 
 def _mutual_rejections(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
-    """Return the rejections logged by all members, or [] until each has logged one."""
+    """Return the peer rejections logged by all members, or an empty list if some member has not logged one yet."""
     both = []
     for number in ensemble.nodes:
         lines = ensemble.rejections(number)

@@ -1,8 +1,8 @@
-"""Forced recovery after two of three members are permanently lost.
+"""Tests of forced recovery after two of three members are permanently lost.
 
-The survivor becomes a new ensemble, through the command or the setting. Its data must be intact,
-zxids must keep
-increasing, and old disks that return must never vote.
+The surviving member becomes a new ensemble, through either the recovery command or the recovery
+setting. Its data must be intact, zxids must keep increasing, and lost members that return with
+their old disks must never vote.
 """
 
 import shutil
@@ -69,7 +69,7 @@ class Load:
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """Yield an ensemble whose members find their IDs by address."""
+    """Yield an ensemble whose members have no configured ID and are identified by their address."""
     ensemble = AdminEnsemble(tmp_path)
     for number, node in ensemble.nodes.items():
         del node.settings["ensemble_member"]
@@ -103,7 +103,7 @@ def remove_disks(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
 
 
 def add_and_promote(ensemble: AdminEnsemble, number: int, *voters: int) -> int:
-    """Add a waiting node as a learner, promote it, and return its member ID."""
+    """Add a node that is waiting to join as a learner, promote it to voter, and return its member ID."""
     wait_until(lambda: ensemble.is_waiting(number), "the node is waiting")
     incarnation = ensemble.status(number)["identity"]["incarnation"]
     admin = ensemble.client(*voters)

@@ -24,7 +24,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
 
 @pytest.fixture
 def witness(node: Node) -> Iterator[RawClient]:
-    """Yield a well-behaved client, and check afterwards that it was unaffected."""
+    """Yield a well-behaved client, and check after the test that the misbehaving client did not affect it."""
     with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/witness", b"here")

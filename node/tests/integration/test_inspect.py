@@ -80,7 +80,7 @@ def last_block(directory: Path) -> tuple[Path, int]:
 
 
 def clear_durability_mark(directory: Path) -> None:
-    """Clear the durability mark, as a power failure can, so that the last block may count as torn."""
+    """Clear the stored durable log position, as a power failure can, so that the last block can pass as a torn write."""
     data = bytearray((directory / "hard_state").read_bytes())
     data[MARK_OFFSET:] = encode_mark(LogMark())
     (directory / "hard_state").write_bytes(data)
@@ -208,7 +208,7 @@ def test_corrupt_snapshot_is_reported_and_the_log_is_still_listed(directory: Pat
 
 
 def test_corrupt_identity_and_hard_state_are_reported(directory: Path) -> None:
-    """The hard state has two copies, so both must be corrupt."""
+    """The hard state is stored twice, so the test corrupts both copies."""
     flip(directory / "hard_state", 10)
     assert report(directory)["term"] >= 1
     flip(directory / "hard_state", 4096 + 10)

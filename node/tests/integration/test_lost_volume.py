@@ -1,8 +1,7 @@
-"""A member that loses its disk returns at the same address with a new member ID.
+"""Tests that a member that loses its disk rejoins at the same address with a new member ID.
 
-The tests follow the operator's procedure: add the empty node as a learner, then replace the old
-member in one joint
-configuration change.
+The tests follow the Kubernetes operator's procedure: add the empty node as a learner, then replace
+the old member with it in one joint configuration change.
 """
 
 import shutil
@@ -21,7 +20,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
-    """Yield an ensemble whose members find their IDs by address."""
+    """Yield an ensemble whose members have no configured ID and are identified by their address."""
     ensemble = AdminEnsemble(tmp_path)
     for number, node in ensemble.nodes.items():
         del node.settings["ensemble_member"]
@@ -59,7 +58,7 @@ def wipe(ensemble: AdminEnsemble, number: int) -> str:
 
 
 def replace_member(ensemble: AdminEnsemble, number: int, old: int, incarnation: str) -> int:
-    """Add the waiting node as a learner, replace member `old` with it, and return its ID."""
+    """Add the wiped node as a learner, replace member `old` with it, and return its new member ID."""
     address = f"127.0.0.1:{ensemble.peer_ports[number]}"
     others = [other for other in ensemble.nodes if other != number]
     admin = ensemble.client(*others)

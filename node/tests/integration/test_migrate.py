@@ -175,7 +175,7 @@ def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Path) -> None:
-    """The tool and the leader are killed during the initial copy, and the leader again while changes are followed."""
+    """The tool and the leader are killed during the initial copy. The leader is killed again after the copy."""
     (tmp_path / "target").mkdir()
     with (
         running(tmp_path / "source", 1) as source,
@@ -285,7 +285,7 @@ def test_subtree_is_migrated_with_its_missing_parents(
 async def test_cut_over_fails_while_the_source_is_written(
     standalone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The proxy writes before forwarding each request, so the source never looks idle."""
+    """A proxy writes to the source before it forwards each of the migration's requests, so the source is never idle."""
     source, target = standalone
     monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.5)
     with client_of(address(source)) as old:

@@ -43,7 +43,7 @@ set -e
 
 
 class Machines:
-    """Three simulated machines, each with a stopped old server."""
+    """Three simulated machines, each with the data of a stopped source server."""
 
     def __init__(self, root: Path, substitutions: dict[str, str]) -> None:
         self.root = root
@@ -151,7 +151,7 @@ SOURCES: dict[str, Callable[[Machines, int], str]] = {
 
 
 def steps(source: str) -> Iterator[str]:
-    """Yield the guide's commands, with the new data directory that its table gives for the source."""
+    """Yield the guide's commands, using the new data directory that the guide's table lists for `source`."""
     guide = (DOCUMENTS / "migrating/README.md").read_text()
     row = next(line for line in guide.splitlines() if f"| [{source}](" in line)
     new_data = re.findall("`(.*?)`", row)[-1]

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 SESSIONS = 40
 ROUNDS = 25
-"""The number of rounds between two faults."""
+"""The number of request rounds that each session sends per injected fault."""
 SHARED = ("/shared-0", "/shared-1", "/shared-2")
 IO_THREADS = 3
 
@@ -44,7 +44,7 @@ class Session:
         self._connected = wire.ConnectResponse(40_000, 0, bytes(16))
         self._xid = self._zxid = 0
         self._sent = self._acknowledged = 0
-        """The latest version of this session's znode that was sent, and the latest that was acknowledged."""
+        """The highest version of this session's znode that was sent, and the highest version that was acknowledged."""
         self._pending: deque[tuple[int, Callable[[wire.Response], None]]] = deque()
         self._watched: dict[str, int] = {}
         """The mzxid of each shared znode whose watch has not fired yet."""

@@ -108,7 +108,7 @@ async def test_changed_address_is_dialed() -> None:
 
 @on_uvloop
 async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
-    """This matters because a restarted pod keeps its name but gets a new IP address."""
+    """A restarted pod keeps its host name but gets a new IP address."""
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     loop = asyncio.get_running_loop()
     addresses = [("127.0.0.1", 1), ("127.0.0.1", 1), ("127.0.0.1", two.port)]
@@ -321,7 +321,7 @@ async def test_stalled_direction_delays_messages_without_loss() -> None:
 
 @on_uvloop
 async def test_stalled_receiver_uses_bounded_memory() -> None:
-    """A full queue drops Raft messages, but a forwarded batch that does not fit resets the link."""
+    """When the send queue is full, Raft messages are dropped, but a forwarded batch resets the link instead."""
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.set_peers(two, m2=proxy.address)

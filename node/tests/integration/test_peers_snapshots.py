@@ -31,7 +31,7 @@ class Disk:
         self.corrupt = False
         self.checks = 0
         self.fallback = b""
-        """The older snapshot that replaces `content` when that is quarantined."""
+        """The content of the older snapshot that is served after `content` has been quarantined."""
 
     # The store's interface.
     def newest(self) -> "Disk | None":
@@ -252,7 +252,7 @@ async def test_diverged_member_sends_no_snapshot(
 
 @on_uvloop
 async def test_sender_waits_for_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without a window, socket buffers would fill with snapshot data and delay heartbeats."""
+    """Without flow control, socket buffers would fill with snapshot data and delay heartbeats."""
     leader, follower, _ = await members(bytes(3_000_000))
     add, progress = Receipt.add, []
 

@@ -115,7 +115,7 @@ def test_full_member_list_replaces_the_membership(
     data = b""
 
     def replaced() -> bool:
-        """Retry until the new members, which the first attempt adds as learners, have caught up."""
+        """Attempt the reconfig and return whether it succeeded. It fails until the new members have caught up."""
         nonlocal data
         try:
             data, _ = client.reconfig(None, None, "\n".join(members))

@@ -149,7 +149,7 @@ def test_data_survives_killing_all_members(ensemble: Ensemble, connect: Connect)
 
 
 def test_heavy_read_load_does_not_cause_an_election(ensemble: Ensemble, connect: Connect) -> None:
-    """Reads could starve Raft, because the client I/O threads share the engine lock with it."""
+    """The client I/O threads share the engine lock with the Raft event loop, so heavy reads could starve it."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts())
     client.create("/written")

@@ -67,12 +67,12 @@ class Client:
     unread: deque[Request] = field(default_factory=deque)
     """Requests that were sent, but that the server has not accepted yet because of backpressure."""
     accepted_count: int = 1
-    """Frames that the server has accepted, including the handshake."""
+    """The number of frames that the server has accepted, including the handshake."""
     waiting: deque[Request] = field(default_factory=deque)
     out: list[Frame] = field(default_factory=list)
     draining: bool = False
     synced: set[int] = field(default_factory=set)
-    """Xids of the syncs whose barrier has passed."""
+    """The xids of the sync requests whose read barrier has completed."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -264,7 +264,7 @@ class Clients:
         return {}
 
     def _set_watches(self, client: Client, values: Mapping[str, Any]) -> Any:
-        """Re-register a client's watches, firing those whose readable znode changed while it was disconnected."""
+        """Re-register a client's watches. Fire those whose znode changed during the disconnect, if it is readable."""
         nodes, since = self.keeper.nodes, values["zxid"]
 
         def readable(path: str) -> bool:

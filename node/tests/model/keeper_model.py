@@ -70,7 +70,7 @@ class Znode:
 
 @dataclass(frozen=True)
 class Event:
-    """A watch event. Only clients that `acl` allows to read receive it."""
+    """A watch event. It is delivered only to clients that have read permission in `acl`."""
 
     kind: str
     path: str
@@ -189,7 +189,7 @@ class KeeperModel:
         self.sessions.add(session)
 
     def end_sessions(self, sessions: Sequence[int]) -> Outcome:
-        """Close or expire sessions under one zxid. Their ephemeral znodes are deleted in no particular order."""
+        """Close or expire sessions under a single zxid. Their ephemeral znodes are deleted in no particular order."""
         self.zxid += 1
         events: list[Event] = []
         for path in [p for p, node in self.nodes.items() if node.owner in sessions]:

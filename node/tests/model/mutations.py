@@ -1,6 +1,7 @@
 """Deliberate bugs in the model, each of which the comparison with the engine must detect.
 
-The comparison is symmetric, so it would detect the same bug in the engine.
+The comparison is symmetric, so if it detects a bug in the model, it would detect the same bug in
+the engine.
 """
 
 from __future__ import annotations

@@ -70,7 +70,7 @@ def encode(request: Request) -> bytes:
 
 
 def writers(payload: bytes) -> Iterator[int]:
-    """Yield the connection of each write in an entry with one batch. See `crates/engine/src/entry.rs`."""
+    """Yield the connection ID of each write in a single-batch log entry. See `crates/engine/src/entry.rs`."""
     at = ENTRY_HEADER_BYTES + BATCH_HEADER_BYTES
     reader = Reader(payload[at:])
     for _ in range(int.from_bytes(payload[at - 2 : at])):

@@ -38,7 +38,10 @@ class WatchModel:
             self.child.add((conn, path, mode))
 
     def fire(self, event: Event, allowed: set[int]) -> set[int]:
-        """Return the connections to notify, among those in `allowed`. All others keep their watches."""
+        """Return the watching connections in `allowed`, which are to be notified.
+
+        Other connections keep their watches.
+        """
         if event.kind == "NodeChildrenChanged":
             return self._fire(self.child, event.path, allowed)
         reached = self._fire(self.data, event.path, allowed) | {

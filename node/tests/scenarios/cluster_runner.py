@@ -1,9 +1,7 @@
 """Runs a multi-member scenario one command at a time, and returns a transcript for review.
 
-Nothing happens automatically: messages stay in the network until they are delivered or dropped, and
-writes are durable
-only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is any of from=M to=M
-kind=Name.
+Nothing happens automatically: messages stay in the network until they are delivered or dropped, and writes are durable
+only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is any of from=M to=M kind=Name.
 
     nodes 3 learners=4            create a bootstrapped ensemble
     limits name=1                 set RaftConfig fields for members created later
@@ -16,8 +14,7 @@ kind=Name.
     change M add A | promote X | remove X | replace X Y | members V L | priority X P | raise L
                                   change the membership
     transfer M X                  transfer leadership to X, or to the best voter if X is 0
-    ineligible M X reason         tell leader M that X should not lead; without a reason, that it
-    may
+    ineligible M X reason         tell leader M that X should not lead; without a reason, that it may
     preferred M                   show the member that leader M prefers to itself
     unreachable M X               break M's connection to X
     deliver FILTER                deliver pending messages in order
@@ -70,7 +67,7 @@ SETTLE_ROUNDS_MAX = 100
 
 
 class Node:
-    """One member's disk and core, with the work that is pending between them."""
+    """One member's disk and Raft core, and the work that the core has requested but that is not done yet."""
 
     def __init__(self, member_id: int, limits: dict[str, int]) -> None:
         self.id = member_id
@@ -94,7 +91,7 @@ class Node:
         self.fetch: SnapshotFetch | None = None
 
     def take(self) -> tuple[list[Message], list[str]]:
-        """Take all Readys, and return the messages to send immediately and the transcript lines."""
+        """Take every pending `Ready`, and return the messages to send immediately and the transcript lines."""
         messages: list[Message] = []
         lines: list[str] = []
         while self.alive.may_have_ready:
@@ -135,7 +132,7 @@ class Node:
 
 
 class ClusterScenario:
-    """The members and the network."""
+    """A scenario with several members and a simulated network between them."""
 
     def __init__(self) -> None:
         self.nodes: dict[int, Node] = {}
@@ -144,7 +141,7 @@ class ClusterScenario:
         self.limits: dict[str, int] = {}
 
     def do(self, line: str) -> str:
-        """Run one command and return its output. An error from the core is output too."""
+        """Run one command and return its output. If the Raft core raises an error, the error is the output."""
         name, *words = line.split()
         command: Callable[[list[str]], list[str]] = getattr(self, f"do_{name}")
         try:

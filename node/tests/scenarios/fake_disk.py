@@ -35,12 +35,12 @@ class Disk:
             self.log[entry.index] = entry
 
     def lose_from(self, index: int) -> None:
-        """Truncate the log from `index` on, and record where it used to end."""
+        """Truncate the log starting at `index`, and record the log's previous end so that the loss is detectable."""
         self.lost_tail = (self.log[self.last_index].term, self.last_index)
         self.log = {kept: entry for kept, entry in self.log.items() if kept < index}
 
     def recover(self) -> InitialState:
-        """Return the initial state, discarding a log that does not continue the snapshot."""
+        """Return the core's initial state. The log is discarded if it is inconsistent with the snapshot."""
         at_snapshot = self.log.get(self.snapshot.index)
         first = min(self.log, default=self.snapshot.index + 1)
         conflicts = at_snapshot is not None and at_snapshot.term != self.snapshot.term

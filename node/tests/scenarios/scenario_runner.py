@@ -1,7 +1,6 @@
 """Runs a scenario: a text file of commands and the core's expected output.
 
-Each paragraph has optional comment lines (#), one command, `----`, and the output. These commands
-drive a single
+Each paragraph has optional comment lines (#), one command, `----`, and the output. These commands drive a single
 member's disk and state machine manually; cluster_runner.py has the commands for several members.
 
     start election-ticks=10     start a core from the disk
@@ -39,7 +38,7 @@ from raftkeeper.raft import (
 
 
 class Scenario:
-    """One member's disk and core."""
+    """A scenario with a single member, consisting of a disk and a Raft core."""
 
     def __init__(self) -> None:
         self.hard_state = HardState(0, 0)
@@ -51,7 +50,7 @@ class Scenario:
         self.to_apply: list[Entry] = []
 
     def do(self, line: str) -> str:
-        """Run one command and return its output. An error from the core is output too."""
+        """Run one command and return its output. If the Raft core raises an error, the error is the output."""
         name, *words = line.split()
         command: Callable[[list[str]], str] = getattr(self, f"do_{name}")
         try:
@@ -200,7 +199,7 @@ def _options(words: list[str]) -> dict[str, str]:
 
 
 def replay(path: Path) -> tuple[str, str]:
-    """Run a scenario file, and return its recorded text and the text with the actual output."""
+    """Run a scenario file, and return both its recorded text and the same text with the actual output."""
     text = path.read_text()
     # A `nodes` command marks a multi-member scenario.
     is_cluster = any(line.startswith("nodes ") for line in text.splitlines())

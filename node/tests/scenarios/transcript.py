@@ -96,7 +96,7 @@ def show_membership(membership: Membership) -> str:
 
 
 def show_entry(entry: Entry) -> str:
-    """Format an entry. Memberships are shown separately, when they take effect."""
+    """Format a log entry. The content of a membership entry is shown separately, when it takes effect."""
     kind = EntryKind(entry.kind)
     text = f" {entry.payload.decode()}" if kind is EntryKind.BATCH else f" {kind.name}"
     return f"{entry.index}/{entry.term}{text}"

@@ -1,12 +1,11 @@
 """Find new seeds for injected bugs that their current seeds no longer catch, and update mutations.toml.
 
-Any timing change alters the run that each seed produces, so run this afterwards:
+Any change to timing alters the run that each seed produces, so run this after such a change:
 
     cd node && ../.venv/bin/python -m tests.sim.reseed [SEEDS_TRIED]
 
-The new seed must trigger the same checker as the old one. Bugs that no seed catches are listed at
-the end. For each,
-find out whether the change made the bug harmless or broke the checker.
+A new seed must trigger the same checker as the old seed. Bugs that no seed catches are listed at
+the end. For each of them, find out whether the change made the bug harmless or broke the checker.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Checkers must not raise false alarms."""
+"""Tests that the simulator's checkers report no false positives."""
 
 from typing import Any
 

@@ -25,7 +25,7 @@ ROLES = ("leader", "follower")
 
 
 class LockContest:
-    """Three members and two lock clients: the holder on `faulty`, and a rival on another follower."""
+    """Three members and two clients competing for a lock. The holder uses the faulty member, its rival a follower."""
 
     def __init__(self, role: str, timeout_ms: int = 4_000) -> None:
         options = replace(
@@ -124,7 +124,7 @@ def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
 
 @pytest.mark.parametrize("role", ROLES)
 def test_stopped_process_does_not_respond_when_it_resumes(role: str) -> None:
-    """The holder's pings are already queued in the socket when the process resumes."""
+    """The lock holder's pings are already queued in the socket when the stopped process resumes."""
     contest = LockContest(role, 800)
     contest.faulty.stall(4 * SECOND_US)
     contest.run(3.5)
@@ -175,7 +175,7 @@ def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> Non
 
 
 def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Every commit takes longer than the stall threshold, but the log advances."""
+    """Every commit takes longer than the stall threshold, but the log advances, so sessions must still expire."""
     monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
     contest = LockContest("follower")
     leader, session = driver_of(contest.leader), contest.holder.session

@@ -18,7 +18,7 @@ def test_every_mutation_has_a_seed() -> None:
 
 
 def test_every_checker_catches_a_mutation() -> None:
-    """This matters because a checker that never fails could be broken without anyone noticing."""
+    """A checker that never reports a failure could be broken without anyone noticing."""
     caught = {entry["checker"] for entry in CAUGHT.values()}
     assert [checker.__name__ for checker in CHECKERS if checker.__name__ not in caught] == []
 

@@ -43,7 +43,7 @@ def test_regression_seed_passes(regression: dict[str, object]) -> None:
 
 @pytest.mark.parametrize("level", LEVELS)
 def test_finished_simulation_is_freed(level: str) -> None:
-    """A leak would matter because each simulation holds megabytes, and `make sim` runs thousands in one process."""
+    """Each simulation holds megabytes, and `make sim` runs thousands in one process, so a leak would add up."""
 
     def count_worlds() -> int:
         gc.collect()

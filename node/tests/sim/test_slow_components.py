@@ -100,7 +100,7 @@ def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> No
 def test_distant_members_elect_a_lasting_leader(
     voters: int, round_trip_ms: int, fsync_ms: int
 ) -> None:
-    """The round trip is several times the election timeout."""
+    """The round-trip time between the members is several times the election timeout."""
     cluster = Cluster(voters=voters)
     cluster.slow.slow_disks(cluster.machines, fsync_ms * 1000)
     cluster.set_round_trip(round_trip_ms)
@@ -112,7 +112,7 @@ def test_distant_members_elect_a_lasting_leader(
 
 
 def test_distant_follower_serves_after_a_restart() -> None:
-    """The follower is so far away that its first read barrier takes longer than two election timeouts."""
+    """The follower's latency is so high that its first read barrier takes longer than two election timeouts."""
     cluster = Cluster()
     cluster.set_round_trip(300)
     follower = cluster.followers()[0]

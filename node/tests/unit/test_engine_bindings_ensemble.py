@@ -140,7 +140,7 @@ def test_lost_batch_disconnects_its_clients(ensemble: Ensemble) -> None:
 
 
 def test_malformed_peer_input_raises_value_error(ensemble: Ensemble) -> None:
-    """The type matters because a ValueError closes the peer's connection, whereas an EngineError stops the node."""
+    """A ValueError only closes the peer's connection, whereas an EngineError would stop the node."""
     with pytest.raises(ValueError, match="batch"):
         ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02", False)
     with pytest.raises(ValueError, match="activity report"):

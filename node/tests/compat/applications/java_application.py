@@ -16,7 +16,7 @@ DEADLINE_S = InteractiveProcess.timeout_s
 
 
 class JavaApplication(InteractiveProcess):
-    """An application whose data stays in `directory`, so that it can be started again with another ensemble."""
+    """A Java application whose data persists in `directory`, so that it can be restarted against another ensemble."""
 
     def __init__(self, name: str, directory: Path, connection_string: str) -> None:
         self.kind = name

@@ -1,4 +1,4 @@
-"""Offline and live migration from a real ZooKeeper behind one interface, as in docs/migrating/README.md."""
+"""A common interface for offline and live migration from a real ZooKeeper, following docs/migrating/README.md."""
 
 from __future__ import annotations
 

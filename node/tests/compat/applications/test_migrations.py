@@ -1,7 +1,7 @@
-"""ClickHouse, HBase and Kafka work on ZooKeeper, move to RaftKeeper, and continue there.
+"""Tests that ClickHouse, HBase and Kafka keep working after their data is migrated from ZooKeeper to RaftKeeper.
 
-Each test relies on state that only the ensemble has, so it fails on an empty target. It ends with a restart of both
-the application and RaftKeeper.
+Each test relies on state that is stored only in the ensemble, so it would fail on an empty target.
+Each test ends by restarting both the application and RaftKeeper.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def migration(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Migrat
 
 @contextmanager
 def clickhouse(directory: Path, keeper: Server | Ensemble) -> Iterator[Engine]:
-    """Start ClickHouse, and wait until its replicas are writable: the previous session must expire first."""
+    """Start ClickHouse and wait until its replicas are writable, which requires its previous session to expire."""
     members = keeper.members if isinstance(keeper, Ensemble) else [keeper]
     with Engine(directory / "clickhouse", [member.port for member in members]) as engine:
         engine.query("CREATE DATABASE IF NOT EXISTS app ENGINE = Atomic")

@@ -1,4 +1,4 @@
-"""A current ClickHouse on RaftKeeper, including features that otherwise need ClickHouse Keeper."""
+"""Tests that run a current ClickHouse on RaftKeeper, including features that otherwise need ClickHouse Keeper."""
 
 from __future__ import annotations
 

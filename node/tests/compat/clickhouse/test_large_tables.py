@@ -66,7 +66,7 @@ def engine(node: Node, tmp_path: Path) -> Iterator[Engine]:
 
 
 def test_table_with_many_parts(engine: Engine, node: Node) -> None:
-    """Parts are cloned on disk, because inserting this many would take minutes."""
+    """The test creates the table's data parts by cloning them on disk, because inserting this many takes minutes."""
     engine.query(CREATE_TABLE)
     engine.query("INSERT INTO d.t VALUES (0), (1)")
     originals = engine.query("SELECT path FROM system.parts WHERE database = 'd'")
@@ -147,7 +147,7 @@ def clone_part(node: Node, original: Path, count: int) -> None:
 
 
 def append(node: Node, prefix: str, values: Iterable[str]) -> None:
-    """Create a sequential znode below the table for each value."""
+    """Create a sequential znode under the table's ZooKeeper path for each value."""
     create(node, ((f"{TABLE}/{prefix}", value.encode()) for value in values), wire.SEQUENTIAL)
 
 

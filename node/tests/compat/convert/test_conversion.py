@@ -31,7 +31,7 @@ SETTINGS = ServerProfile(
     environment={"JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"},
 )
 ROUNDS = int(os.environ.get("CONVERSION_ROUNDS", "1"))
-"""The number of rounds per test case. Each round kills the server at a different time."""
+"""The number of rounds per test case. Each round kills ZooKeeper at a different point in the workload."""
 
 SYSTEM_PATHS = ("/zookeeper", "/zookeeper/config")
 
@@ -113,7 +113,7 @@ class Member(OldZooKeeper):
 
 
 def test_all_members_of_an_ensemble_convert_to_the_same_state(tmp_path: Path) -> None:
-    """The leader is restarted, so the members' logs differ and span two epochs."""
+    """The leader is restarted during the test, so that the members' logs differ and span two epochs."""
     with Ensemble(server=Member, profile=SETTINGS) as old:
         with clients_writing(old, 1, extended=True):
             time.sleep(2)

@@ -20,7 +20,7 @@ MAIN = "raftkeeper.compat.Recipes"
 RUN_DEADLINE_S = 240.0
 
 ASK, DONE = "RESTART", "RESTARTED"
-"""The line with which the program requests a restart, and the confirmation."""
+"""The output line with which the program requests a server restart, and the input line that confirms it."""
 
 
 @dataclass(frozen=True, slots=True)

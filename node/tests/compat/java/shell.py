@@ -19,7 +19,7 @@ COMMANDS = Path(__file__).with_name("shell_session.txt")
 SESSION_DEADLINE_S = 180.0
 
 MARK = "/no-such-znode-behind-command-"
-"""A nonexistent path whose failing `get` marks the end of each command, since the shell prints no prompt to a pipe."""
+"""A nonexistent path. The shell prints no prompt to a pipe, so a failing `get` of it marks where each command ends."""
 
 _MARKED = re.compile(rf"^Node does not exist: {MARK}(\d+)$")
 _EVENT = "WatchedEvent "
@@ -30,7 +30,7 @@ _OWNER = re.compile(r"^(\s*ephemeralOwner = )(0x[0-9a-f]+)$", re.MULTILINE)
 _MEMBER_PORT = re.compile(r"(?<=127\.0\.0\.1):\d+(:\d+)?")
 _CONFIG_VERSION = re.compile(r"^version=[0-9a-f]+$", re.MULTILINE)
 _NOT_SESSIONS = re.compile(r"0x(?:0|8000000000000000|ff[0-9a-f]{14})$")
-"""Owner values of persistent, container and TTL znodes, which are compared unmasked."""
+"""The `ephemeralOwner` values of persistent, container and TTL znodes. They are not session IDs and are not masked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +111,7 @@ def _masked_event(event: str) -> str:
 
 
 class _Numbered:
-    """Numbers distinct values in order of appearance."""
+    """Assigns a sequence number to each distinct value, in order of first appearance."""
 
     def __init__(self, kind: str) -> None:
         self._kind = kind

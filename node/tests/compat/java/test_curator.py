@@ -1,4 +1,4 @@
-"""Curator's recipes and its own reconfiguration tests."""
+"""Tests that run Curator's recipes and Curator's upstream reconfiguration tests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from harness.cluster import make
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 ATTEMPTS = 5
-"""The number of attempts per test. A race in Curator's own tests fails about one attempt in five."""
+"""The number of attempts per test. Curator's upstream tests have a race that fails about one attempt in five."""
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""Flink's JobManager leader election, with its default settings."""
+"""Tests that Flink's JobManager leader election works with Flink's default settings."""
 
 from __future__ import annotations
 

@@ -3,13 +3,13 @@
 PLUGIN = "tests.compat.kazoo_suite.plugin"
 
 PEER_VARIABLE = "RAFTKEEPER_SUITE_PEER"
-"""The kind of server, a key of `harness.cluster.SERVERS`."""
+"""The environment variable that selects the kind of server. Its value is a key of `harness.cluster.SERVERS`."""
 
 OUTCOMES_VARIABLE = "RAFTKEEPER_SUITE_OUTCOMES"
-"""The file to which the plugin writes each test's outcome, as JSON."""
+"""The environment variable that names the JSON file to which the plugin writes each test's outcome."""
 
 ONLY_VARIABLE = "RAFTKEEPER_SUITE_ONLY"
-"""The tests to run, one per line. Empty for all."""
+"""The environment variable that lists the tests to run, one per line. If it is empty, all tests run."""
 
 NODES_VARIABLE = "RAFTKEEPER_SUITE_NODES"
-"""The number of servers: 1, or the size of the ensemble."""
+"""The environment variable that sets the number of servers: 1 for a standalone server, or the ensemble size."""

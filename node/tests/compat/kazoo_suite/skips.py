@@ -19,6 +19,6 @@ def load_skips(nodes: int = 1) -> dict[str, str]:
 
 
 def names(nodeid: str) -> list[str]:
-    """Return a test's names, most specific first: `file::class::test`, `file::class` and `file`."""
+    """Return a test's possible keys in skips.toml, most specific first: `file::class::test`, `file::class`, `file`."""
     parts = nodeid.rpartition("/")[2].split("::")
     return ["::".join(parts[:count]) for count in range(len(parts), 0, -1)]

@@ -42,9 +42,10 @@ class Logins:
         )
 
     def settings(self, mechanism: str, *, short: bool = False) -> ServerProfile:
-        """Return a server profile for a mechanism.
+        """Return the server settings for a SASL mechanism.
 
-        With `short`, names lose their host and realm, and one is mapped by a rule.
+        With `short`, the host and realm are removed from principal names, and one principal is
+        mapped by a rule.
         """
         rules = "RULE:[2:$1;$2](.*;worker)s/;.*/x/DEFAULT" if short else "DEFAULT"
         users = self.directory / "users"

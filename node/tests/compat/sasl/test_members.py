@@ -120,7 +120,7 @@ async def test_ticket_and_secret_are_required_in_both_directions(
 
 @on_uvloop
 async def test_intercepted_ticket_is_rejected(kdc: Kdc) -> None:
-    """Only the ticket's owner can sign the handshake, so even a ticket that was never used is rejected."""
+    """Only the ticket's owner can sign the handshake, so a stolen ticket is rejected even if it was never used."""
     own = tickets(kdc, "keeper/a")
     one = await PeerNode(1, tickets=own).serve()
     ticket, _ = await tickets(kdc, "keeper/b").get_ticket(own.principal)

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
 SESSION_TIMEOUT_S = 40.0
 STALL_S = 5.0
-"""The response deadline. It is shorter than the 8 to 13 s that a stalled kazoo waits for its next ping."""
+"""The response deadline. A stalled kazoo client only recovers at its next ping, after 8 to 13 s, and misses it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     "ignore:Exception ignored in. <ssl.SSLSocket:pytest.PytestUnraisableExceptionWarning",
 )
 def test_kazoo_does_not_stall_after_watch_event(servers: Servers) -> None:
-    """The event and the response to the triggering request arrive together, so TLS could buffer one of them."""
+    """The watch event and the response arrive together, so one could stay in the TLS buffer, where polling misses it."""
     client = KazooClient(
         servers.hosts,
         timeout=SESSION_TIMEOUT_S,

@@ -60,7 +60,8 @@ class Client:
     ) -> None:
         """Connect to a server.
 
-        `catch_up` must block until that server has applied every write that other clients saw.
+        `catch_up` must block until the server has applied every write that the scenario's other
+        clients have seen.
         """
         self.name = name
         self.session = 0
@@ -68,7 +69,7 @@ class Client:
         self.timeout_ms = 0
         self.last_zxid = 0
         self.pipelined = False
-        """Whether requests return without waiting for a response. `drain` collects the responses."""
+        """Whether request methods return without waiting for a response. If so, `drain` collects the responses."""
         self.connection = Connection(*address)
         self.address = address
         self._recording = recording
@@ -90,7 +91,7 @@ class Client:
         read_only: bool | None = False,
         protocol: int = 0,
     ) -> Self:
-        """Send a connect request. `read_only=None` omits the trailing byte, like clients before 3.4."""
+        """Send a connect request. `read_only=None` omits the trailing read-only flag, as clients before 3.4 do."""
         masks = self._recording.masks
         writer = Writer()
         writer.i32(protocol)

@@ -38,16 +38,16 @@ class Masks:
 
     @property
     def newest_zxid(self) -> int:
-        """The highest zxid in any response header so far, or 0."""
+        """The highest zxid seen in any response header so far (0 before the first response)."""
         return self._zxids[-1] if self._zxids else 0
 
     def learn_session(self, session: int, password: bytes, name: str) -> None:
-        """Name a new session and its password after the client that opened it."""
+        """Record a new session, so that its ID and password are masked with the name of the client that opened it."""
         self._names_by_session.setdefault(session, name)
         self._names_by_password.setdefault(password, name)
 
     def header_zxid(self, zxid: int, position: str) -> str:
-        """Mask a response header's zxid as `new` if it is the highest so far, else as the step that first had it."""
+        """Mask a header's zxid as `new` if it is the highest so far, or else as the step where it first appeared."""
         if zxid > 0 and (not self._zxids or zxid > self._zxids[-1]):
             self._zxids.append(zxid)
             self._positions_by_zxid[zxid] = position

@@ -13,7 +13,7 @@ from .masks import Masks
 
 @dataclass(slots=True)
 class Step:
-    """One action and everything received until its response was complete."""
+    """One client action, and all frames received up to and including its response."""
 
     number: int
     action: str

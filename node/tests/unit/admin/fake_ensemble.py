@@ -34,7 +34,7 @@ def member(number: int) -> Member:
 
 @dataclass
 class FakeEnsemble:
-    """Implements the admin API's node interfaces for the member `own`."""
+    """A fake of the node interfaces that the admin API uses, from the viewpoint of the member whose ID is `own`."""
 
     own: int = 1
     leader: int = 1
@@ -64,11 +64,11 @@ class FakeEnsemble:
     priorities: dict[int, int] = field(default_factory=dict)
     """The priorities that nodes report to discovery."""
     ineligible: dict[int, str] = field(default_factory=dict)
-    """The reason that each member should not lead."""
+    """For each member that is ineligible to lead, the reason."""
     removed: set[int] = field(default_factory=set)
     """Removed members that still have their old data directory."""
     status_role: str = ""
-    """Overrides this member's role in the status."""
+    """If set, the role that this member reports in its status instead of its actual role."""
 
     def status(self) -> EnsembleStatus:
         return EnsembleStatus(

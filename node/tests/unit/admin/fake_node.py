@@ -96,7 +96,7 @@ class FixedEngine:
 
 
 def build_view(**four_letter: Any) -> NodeView:
-    """Return the view of a serving node with fixed metrics."""
+    """Return the `NodeView` of a serving node with fixed metrics."""
     config = Config.model_validate(
         {"four_letter": {"whitelist": four_letter.get("whitelist", "*")}}
     )

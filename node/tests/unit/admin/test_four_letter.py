@@ -23,7 +23,7 @@ Node count: 7
 
 
 COMMAND_CONNECTION = " /10.0.0.9:4000[0](queued=0,recved=1,sent=0)\n"
-"""The line for the connection that sent the command."""
+"""The output line that describes the connection on which the four-letter command was sent."""
 
 
 def run_command(word: str) -> str:

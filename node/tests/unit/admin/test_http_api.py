@@ -67,7 +67,7 @@ async def test_readiness_fails_when_the_disk_is_full(served: tuple[NodeView, str
 
 
 async def test_probes_report_lease_and_storage_faults(served: tuple[NodeView, str]) -> None:
-    """Every fault fails readiness with its reason. Liveness fails only if this member's disk alone hangs."""
+    """Every fault fails the readiness probe. Liveness fails only if this member is the only one whose disk hangs."""
     view, address = served
     parts: Any = view.parts
     parts.engine.read_only = True

@@ -208,7 +208,7 @@ async def test_loopback_listener_rejects_foreign_hosts_and_origins(
 
 
 async def test_wildcard_listener_accepts_any_host() -> None:
-    """This is needed because pods are reached through service names that the node does not know."""
+    """Pods are reached through Service names that the node does not know."""
     served, sock = Served(), socket.create_server(("", 0))
     served.sock.close()
     served.address = ("127.0.0.1", sock.getsockname()[1])

@@ -110,7 +110,7 @@ async def test_concurrent_change_fails_the_request_with_bad_version() -> None:
     ensemble = FakeEnsemble(lagging={4})
 
     async def sleep(_seconds: float) -> None:
-        """Let the learner catch up while another caller removes member 3."""
+        """Simulate a wait during which the learner catches up and another caller removes member 3."""
         ensemble.lagging.clear()
         await ensemble.change(Remove(3), ensemble.config_index, timeout_s=1)
 
@@ -156,7 +156,7 @@ async def test_full_member_list_replaces_the_voters_atomically() -> None:
     ],
 )
 async def test_no_op_request_only_increments_the_version(request_body: bytes) -> None:
-    """As in ZooKeeper, joining overrides leaving, unknown IDs are ignored and a full list overrides both."""
+    """As in ZooKeeper, `joining` overrides `leaving`, unknown IDs are ignored, and a full list overrides both."""
     ensemble = FakeEnsemble()
     before = ensemble.membership
     assert await command(ensemble).run(request_body) == 0

@@ -75,7 +75,7 @@ def test_corrupt_record_is_skipped_with_warning(
 
 
 def test_record_with_newer_version_is_not_skipped(tmp_path: Path, file: Path) -> None:
-    """Such a record must not be skipped, because it is valid and probably belongs to the newest backup."""
+    """A backup record with a newer format version is not corrupt, and probably describes the newest backup."""
     repository, _ = open_repository(str(tmp_path))
     for name in ("a", "b"):
         repository.store(replace(RECORD, name=name), file)

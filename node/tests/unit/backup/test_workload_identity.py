@@ -183,7 +183,7 @@ def test_access_token_of_the_pod_is_sent_to_the_store(
 
 
 def test_round_trip_with_the_gcs_xml_api(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The XML API is compatible with S3. fake-gcs-server does not implement its uploads."""
+    """The test uses the S3 server, because the XML API is S3-compatible and fake-gcs-server lacks its uploads."""
     monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)
     port = free_port()
     (tmp_path / "gcs" / BUCKET).mkdir(parents=True)

@@ -59,7 +59,7 @@ def test_non_admin_server_is_detected() -> None:
 
 
 class ScriptedClient(AdminClient):
-    """A client whose leader rejects a change with each of the given codes in turn, then accepts it."""
+    """An admin client whose request fails with each of the given error codes in turn, and then succeeds."""
 
     def __init__(self, *rejections: str) -> None:
         super().__init__(Access(("here",), timeout_s=5.0))

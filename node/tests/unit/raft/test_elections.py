@@ -34,7 +34,7 @@ def test_leader_ignores_campaign_and_unreachable_follower() -> None:
 
 
 def test_candidate_does_not_lead_before_own_vote_is_durable() -> None:
-    """A candidate that led earlier could crash and then vote for another member in the same term."""
+    """If the candidate became leader first, it could crash and then vote for another member in the same term."""
     scenario = ClusterScenario()
     for line in ("nodes 3", "campaign 1", "deliver", "deliver", "deliver"):
         scenario.do(line)

@@ -129,7 +129,7 @@ def test_entry_truncated_before_persisting_is_not_acknowledged() -> None:
 
 
 def test_restored_entry_is_not_durable_from_earlier_write() -> None:
-    """The entry is written, truncated and written again. Only the last write counts."""
+    """The entry is written, truncated and written again. It is durable only when the second write completes."""
     core = core_of(ensemble(), 3)
     numbers = []
     for leader, term, entry in (

@@ -1,4 +1,4 @@
-"""The core's in-memory log: term runs and cached payloads."""
+"""Tests of the core's in-memory log: the terms of its entries and the cached payloads."""
 
 import pytest
 

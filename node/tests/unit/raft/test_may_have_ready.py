@@ -1,6 +1,6 @@
-"""Check when `may_have_ready` is set, in addition to invariant 27 of `check_core`.
+"""Tests of when `may_have_ready` is set. They complement the invariant that `check_core` verifies.
 
-If it is not set although there is work, that work is delayed until the next tick.
+If the flag is not set although the core has pending work, that work is delayed until the next tick.
 """
 
 from tests.unit.raft.ensemble import core_of, ensemble
@@ -22,7 +22,7 @@ def acknowledge(core: RaftCore, follower: int, index: int, sequence: int = 0) ->
 
 
 def take(core: RaftCore) -> Ready:
-    """Assert that a Ready is announced, and take it."""
+    """Assert that `may_have_ready` is set, and take the next `Ready`."""
     assert core.may_have_ready
     ready = core.ready()
     assert not core.may_have_ready

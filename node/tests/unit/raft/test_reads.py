@@ -1,4 +1,4 @@
-"""Linearizable reads of followers."""
+"""Tests of linearizable reads on followers."""
 
 from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble

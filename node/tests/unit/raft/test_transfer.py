@@ -67,7 +67,7 @@ def test_preferred_leader_is_chosen_by_zone_then_priority() -> None:
 
 
 def test_new_leader_transfers_to_longest_log() -> None:
-    """No follower is known to have caught up yet, so log length outranks preference."""
+    """No follower is known to have caught up yet, so the target is chosen by log length instead of by priority."""
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("change 1 priority 3 2")

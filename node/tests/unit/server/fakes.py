@@ -6,7 +6,7 @@ from typing import Any
 
 
 class FakeEngine:
-    """A fake engine that echoes its input. Input starting with `W` is a write, and gets its response when applied."""
+    """A fake engine that echoes its input. Input that starts with `W` is a write, which is echoed once applied."""
 
     def __init__(self) -> None:
         self.fed: list[tuple[int, bytes]] = []
@@ -16,7 +16,7 @@ class FakeEngine:
         self.applied: list[tuple[int, bytes]] = []
         self.applied_index = 0
         self.turns: dict[int, int] = {}
-        """The number of `apply` calls that each entry takes, by index. The default is 1."""
+        """The number of `apply` calls needed to apply each entry, by log index. The default is 1."""
         self.entry_in_progress = False
         self.last_zxid = 0
         self.bootstrapped = False

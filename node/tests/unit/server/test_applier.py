@@ -15,7 +15,7 @@ from raftkeeper.storage import StorageFull
 
 
 class Fixture:
-    """An applier under test whose entries each take half a time slice. The fixture also acts as its dependencies."""
+    """An applier under test, with fakes of its dependencies. Applying one entry takes half a time slice."""
 
     at = 0
 
@@ -77,7 +77,7 @@ def test_entries_are_applied_in_slices() -> None:
 
 
 def test_entries_committed_together_are_applied_in_slices() -> None:
-    """Each entry fits into one loop iteration, but applying all of them in one would delay heartbeats."""
+    """Each entry can be applied within one loop iteration, but applying all of them together would delay heartbeats."""
     fixture = Fixture()
     apply = fixture.engine.apply
 

@@ -50,7 +50,7 @@ def test_close_on_full_disk_logs_error_and_returns() -> None:
 
 
 def test_lines_are_buffered_until_writable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The test blocks log rotation by putting a directory in its way, and later removes that directory."""
+    """The test blocks log rotation by creating a directory at the rotated file's path, and later removes it."""
     monkeypatch.setattr(limits, "AUDIT_FILE_BYTES_MAX", 10)
     monkeypatch.setattr(limits, "AUDIT_FILES_KEPT", 1)
     monkeypatch.setattr(limits, "AUDIT_RETRY_S", 0.01)

@@ -14,7 +14,7 @@ TLS = {"--client-tls-certificate": "node.pem"}
 
 
 def problems_of(tmp_path: Path, text: str, environment: dict[str, str] | None = None) -> list[str]:
-    """Return the errors for an invalid file, without the directory prefix."""
+    """Return the validation errors of an invalid configuration file, with the directory removed from its path."""
     file = tmp_path / "node.toml"
     file.write_text(text)
     with pytest.raises(ConfigError) as raised:
@@ -23,7 +23,7 @@ def problems_of(tmp_path: Path, text: str, environment: dict[str, str] | None = 
 
 
 def errors_of(tmp_path: Path, text: str) -> tuple[str, ...]:
-    """Return the errors for a file that may be valid."""
+    """Return the validation errors of a configuration file, which are empty if it is valid."""
     file = tmp_path / "node.toml"
     file.write_text(text)
     try:
@@ -309,7 +309,7 @@ def test_at_most_nine_initial_members() -> None:
 
 
 def test_default_whitelist_excludes_administrative_commands() -> None:
-    """These commands are off by default because four-letter commands are unauthenticated."""
+    """Administrative four-letter commands are disabled by default because they are unauthenticated."""
     whitelist = FourLetter().whitelist
     assert {"lgif", "uptm", "mntr"} <= set(whitelist)
     assert {"csnp", "rqld", "ydld", "dump", "wchc", "wchp"}.isdisjoint(whitelist)

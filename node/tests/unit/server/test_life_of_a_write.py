@@ -58,7 +58,7 @@ def test_write_path_matches_architecture_table() -> None:
     ],
 )
 def test_function_count_matches_architecture(row: str, client_at: int, member: int) -> None:
-    """The CPU cost of a write depends mostly on the number of calls, so a change must be documented."""
+    """The CPU cost of a write depends mostly on the number of function calls, so changes to it must be documented."""
     functions = {call for call in trace_create(client_at)[member] if "<locals>" not in call}
     files = {call.partition(":")[0] for call in functions}
     assert f"| {row} | {len(functions)} | {len(files)} |" in ARCHITECTURE.read_text().splitlines()

@@ -39,7 +39,7 @@ SMALLEST = Config(client=Client(frame_bytes_max=4 * KIB), storage=Storage(batch_
 
 
 class Node:
-    """An engine that has applied its first entry."""
+    """An engine that has applied its first log entry."""
 
     def __init__(self, config: Config) -> None:
         self.config = config
@@ -79,7 +79,7 @@ class Node:
         return self.engine.feed(conn, frame, self.now_us)
 
     def identify(self, conn: int, count: int) -> int:
-        """Add up to `count` long identities to a connection, and return how many were accepted."""
+        """Add up to `count` long authentication identities to a connection, and return how many were accepted."""
         for number in range(count):
             credentials = f"{number:04}".ljust(ID_BYTES, "u").encode() + b":p"
             body = struct.pack(">i", 0) + string("digest") + buffer(credentials)
@@ -145,7 +145,7 @@ def test_overfilled_batch_with_a_large_write_fits_into_a_segment() -> None:
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
 def test_leader_generated_requests_fit_record_limit(config: Config) -> None:
-    """The entry holds nearly the maximum of expired TTL znodes, and a full group of expired sessions."""
+    """The entry deletes nearly the maximum number of TTL znodes and expires the maximum number of sessions."""
     node = Node(config)
     creator = node.client()
     node.commit()

@@ -18,7 +18,7 @@ from raftkeeper.server.settings.sources import ConfigError, load_config
 
 
 def make_certificate(directory: Path) -> tuple[Path, Path]:
-    """Create a self-signed certificate and return its path and its key's."""
+    """Create a self-signed certificate, and return the paths of the certificate and its key."""
     certificate, key = directory / "tls.crt", directory / "tls.key"
     arguments = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
     arguments += [

@@ -1,4 +1,4 @@
-"""Tests for the ordering and time limits of work that remote parties trigger."""
+"""Tests for the scheduler that orders and limits the work triggered by remote clients."""
 
 import asyncio
 import os
@@ -18,7 +18,7 @@ from raftkeeper.server.settings.config import Config
 
 
 class Recorder:
-    """A scheduler on a fake clock, and the names of the steps that it has run."""
+    """A scheduler on a fake clock that records the names of the work items it has run."""
 
     def __init__(self) -> None:
         self.clock = FakeClock()
@@ -39,7 +39,7 @@ class Recorder:
         return peer
 
     async def run_until(self, count: int) -> str:
-        """Wait for `count` steps in total, checking that no loop iteration runs more than one."""
+        """Wait until `count` work items have run, checking that no event loop iteration runs more than one."""
         while (before := len(self.ran)) < count:
             await asyncio.sleep(0)
             assert len(self.ran) <= before + 1
@@ -47,14 +47,14 @@ class Recorder:
 
 
 async def test_addresses_take_turns() -> None:
-    """An address with one step does not wait for another address's backlog."""
+    """A client address with one queued work item does not wait for the backlog of another address."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "aaaabbc")
     assert await recorder.run_until(7) == "abcabaa"
 
 
 async def test_lanes_share_time_and_cannot_save_it_up() -> None:
-    """A lane whose steps cost a third as much runs three times as often, regardless of the number of addresses."""
+    """A kind of work that costs a third as much per item runs three times as often, however many addresses send it."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "abcdefgh", 300)
     await recorder.run_until(4)

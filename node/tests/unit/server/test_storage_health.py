@@ -30,7 +30,7 @@ def test_hung_write_escalates_and_recovers() -> None:
 
 
 def test_liveness_needs_recent_proof_that_the_others_work() -> None:
-    """A restart needs evidence of a healthy leader, which neither a stalled leader nor an old lease grant gives."""
+    """Liveness fails only with evidence of a healthy leader. A stalled leader or an old lease is not such evidence."""
     for has_leader in (True, False):
         health = StorageHealth(EnsembleSettings())
         health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
@@ -43,7 +43,7 @@ def test_liveness_needs_recent_proof_that_the_others_work() -> None:
 
 
 def test_slow_disk_is_not_reported_as_hung() -> None:
-    """Every member takes 2 s per write, and from the second write on this member always finishes last."""
+    """A write takes 2 s on every member. From the second write on, this member always finishes last."""
     health = StorageHealth(EnsembleSettings())
     for done in range(10):
         for _ in range(8):

@@ -1,4 +1,4 @@
-"""Certificate trust, and warnings about validity dates, which never prevent startup."""
+"""Tests of certificate trust, and of validity date warnings, which never prevent startup."""
 
 import ssl
 import subprocess
@@ -207,7 +207,7 @@ def test_dates_are_checked_at_startup_and_on_reload(
 
 
 def connection_hook(setting: str, authority: CertificateAuthority, certificate: Path) -> Any:
-    """Return the function that a port calls before each new connection."""
+    """Return the TLS callback that the listener configured by `setting` runs before each new connection."""
     if setting == "peer.tls":
         return PeerTls(PeerTlsSettings(certificate, certificate, authority.file)).server
     if setting == "admin.tls":

@@ -7,7 +7,7 @@ from raftkeeper.server.ensemble.zookeeper_config import render_config
 
 
 def line_of(address: str, client_address: str = "") -> str:
-    """Return the config line of a sole member."""
+    """Return the /zookeeper/config line of the only member of an ensemble."""
     member = Member(1, address=address, client_address=client_address)
     text = render_config(Membership.initial([member]), 26).decode()
     line, version = text.splitlines()
@@ -29,7 +29,7 @@ def test_learner_is_observer_and_voter_is_participant() -> None:
     [("a:2888", "a:2888:3888"), ("a:64535", "a:64535:65535"), ("a:64536", "a:64536:63536")],
 )
 def test_member_has_two_distinct_valid_ports(address: str, expected: str) -> None:
-    """This matters because ZooKeeper's config parser rejects equal or invalid ports."""
+    """ZooKeeper's config parser rejects a member whose two ports are equal or invalid."""
     assert line_of(address) == f"server.1={expected}:participant"
 
 

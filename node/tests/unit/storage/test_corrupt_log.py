@@ -17,7 +17,7 @@ LAST = 14
 
 
 class Member(RestartableDirectory):
-    """A member that wrote LAST entries and shut down cleanly."""
+    """A member that wrote `LAST` entries and shut down cleanly."""
 
     def __init__(self) -> None:
         super().__init__(member_id=1)
@@ -178,7 +178,7 @@ def test_truncation_is_reported_and_remembered_until_log_catches_up(
 
 
 def test_truncated_log_restarts_after_snapshot(member: Member) -> None:
-    """The process is killed between accepting the loss and restarting the log."""
+    """The process is killed after it accepts the loss of entries, but before it starts a new log after the snapshot."""
     member.snapshot(12)
     assert remove_last_segments(member) == 10
     data = member.open()

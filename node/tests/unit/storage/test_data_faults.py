@@ -1,4 +1,4 @@
-"""Fault markers survive restarts and apply only to their own incarnation."""
+"""Tests that data fault markers survive restarts and apply only to the incarnation that wrote them."""
 
 from pathlib import Path
 

@@ -165,7 +165,7 @@ def test_crash_at_any_step_leaves_old_or_new_data(
 
 @pytest.mark.slow
 def test_stage_left_by_killed_process_is_synced_before_use() -> None:
-    """Without the sync, a power failure would undo the stage change, and the new log would overwrite the old one."""
+    """Without the fsync, a power failure could undo the swap's progress, and the new log would overwrite the old one."""
     reference = FaultyFiles()
     populate(reference)
     stages: list[int] = []
@@ -241,7 +241,7 @@ def test_corrupt_data_can_be_discarded(name: str) -> None:
 
 
 def test_second_discard_in_an_epoch_uses_a_new_name() -> None:
-    """A second discard happens if the identity file is corrupt, because its epoch is then unreadable."""
+    """Data can be discarded twice in one epoch, because a corrupt identity file makes the epoch unreadable."""
     files = FaultyFiles()
     populate(files)
     assert discard_data(ROOT, OPTIONS, 1, files=files) == ROOT / "discarded-1"

@@ -22,7 +22,7 @@ def test_preallocation_without_fallocate_keeps_the_contents(
 
 
 def fake_macos(monkeypatch: pytest.MonkeyPatch, error: int) -> list[str]:
-    """Add an F_FULLFSYNC that fails with `error` unless it is 0, and return the calls made."""
+    """Add a fake F_FULLFSYNC that fails with errno `error` (0 for success). Return the list that records the calls."""
     calls: list[str] = []
 
     def control(fd: int, command: int) -> None:

@@ -31,7 +31,7 @@ def files() -> FaultyFiles:
 
 
 def write(files: FaultyFiles, term: int, vote: int, *, slots: int = 2) -> None:
-    """Write a term and vote to the first `slots` of the two copies in the hard state file."""
+    """Write a term and vote to the hard state file. `slots` is how many of its two copies are updated."""
     hard_state = HardStateFile.open(files, PATH)
     for offset, data in hard_state.writes(term, vote)[:slots]:
         files.write(hard_state.fd, data, offset)

@@ -104,7 +104,7 @@ def test_bad_block_followed_by_valid_blocks_is_corruption(log: LogFixture, victi
 
 
 def test_checksum_chain_detects_missing_block(log: LogFixture) -> None:
-    """The missing block was later superseded, so the entry indexes show no gap and only the checksums reveal it."""
+    """The missing block's entries were later overwritten, so there is no index gap and only the checksums reveal it."""
     log.append((1, 1, 2, BIG))
     log.append((2, 1, 2, BIG))
     sequence, _ = log.append((2, 2, 2, BIG))
@@ -186,7 +186,7 @@ def test_same_entry_can_be_written_twice(log: LogFixture) -> None:
 
 
 def test_missing_first_segment_is_corruption(log: LogFixture) -> None:
-    """A log with only a spare segment left must not be mistaken for a new one."""
+    """A log of which only the preallocated segment is left must not be mistaken for a new log."""
     log.append((1, 1, 2, b"acknowledged"))
     log.wal.add_spare(log.allocator.make(2))
     log.files.remove(log.wal._segments[0].path)

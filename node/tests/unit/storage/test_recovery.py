@@ -137,7 +137,7 @@ def test_corrupt_snapshot_not_covered_by_log_fails_startup(
 def test_older_snapshot_cannot_replace_the_one_that_restarted_the_log(
     member: Member,
 ) -> None:
-    """Falling back is unsafe, because the member has already acknowledged the newer snapshot to its leader."""
+    """Falling back to the older snapshot is unsafe, because the member has acknowledged the newer one to its leader."""
     member.write(2, entries(1, 3))
     for index in (50, 90):
         member.snapshot(index, 2, installed=True)
@@ -151,7 +151,7 @@ def test_older_snapshot_cannot_replace_the_one_that_restarted_the_log(
 
 
 def test_restarted_log_without_its_snapshot_fails_startup(member: Member) -> None:
-    """After a restore only the snapshot has data, so losing it must not look like an empty node."""
+    """After a restore, the snapshot holds all the data. If it is lost, the node must not start as if it were empty."""
     member.snapshot(7, 1, installed=True)
     member.write(1, [])
     member.files.remove(ROOT / "snapshots" / snapshot_name(7, 1, installed=True))

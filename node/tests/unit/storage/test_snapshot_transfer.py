@@ -1,4 +1,4 @@
-"""Receiving snapshots and restarting the log after them, including crashes in between."""
+"""Tests of receiving a snapshot and starting a new log after it, including crashes between these steps."""
 
 import dataclasses
 
@@ -207,7 +207,7 @@ def test_recovery_keeps_vote_from_later_term_than_snapshot() -> None:
 
 
 def test_matching_log_is_kept_after_received_snapshot() -> None:
-    """A member is in this state after it has repaired a divergence."""
+    """A member's log matches a received snapshot when the snapshot was fetched to repair a diverged state."""
     follower = Follower()
     data, writer = follower.start()
     writer.write(1, (4, 1), [(index, 4, 2, b"right") for index in range(1, 61)])
@@ -233,7 +233,7 @@ def test_keep_only_removes_all_other_snapshots() -> None:
 
 
 def test_keep_only_retains_snapshots_received_later() -> None:
-    """A later snapshot must be kept, because the Raft core may already have restarted its log after it."""
+    """A snapshot received later must be kept, because the Raft core may already have started a new log after it."""
     data, writer = Follower().start()
     first = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
     receive(data.snapshots, bytes_of_snapshot(90, 4), 90, 4)

@@ -140,7 +140,7 @@ def test_snapshot_must_be_newer_than_existing_ones(store: SnapshotStore) -> None
 
 
 def test_retention_and_purge_index(files: FaultyFiles, store: SnapshotStore) -> None:
-    """With only one snapshot nothing is purged, because that snapshot might be corrupt."""
+    """While there is only one snapshot, the log is not purged, because that snapshot might be corrupt."""
 
     def before_tail(last: int) -> int:
         return last - 5

@@ -57,7 +57,7 @@ class WriterFixture:
 
 
 def test_write_is_durable_only_after_its_last_job() -> None:
-    """A write's jobs are both copies of the hard state, the block and the log mark. Only the mark is not awaited."""
+    """A write consists of disk jobs for both hard state copies, the block and the `LogMark`, which is not awaited."""
     fixture = WriterFixture()
     fixture.writer.write(1, (2, 1), [(1, 1, 2, b"x")])
     assert len(fixture.disk.waiting) == 4
@@ -173,7 +173,7 @@ def test_empty_write_completes_with_the_previous_one() -> None:
 
 
 def test_hard_state_is_durable_before_log_restart() -> None:
-    """A crash between the two must not leave a log that is ahead of its hard state."""
+    """A crash between the two writes must not leave a log whose term is ahead of the hard state."""
     fixture = WriterFixture()
     fixture.writer.write(1, (4, 0), [(51, 4, 2, b"x")], restart=(50, 4))
     kinds = [job[2][:4] for job in fixture.disk.waiting]
@@ -187,7 +187,7 @@ def test_hard_state_is_durable_before_log_restart() -> None:
 
 
 def mark_on_disk(fixture: WriterFixture) -> LogMark:
-    """Return the mark that would survive a power failure."""
+    """Return the `LogMark` (the recorded end of the durable log) that would survive a power failure."""
     files = fixture.files.after_crash(Survival.LOST, random.Random(0))
     return HardStateFile.open(files, Path("/data/hard_state")).mark
 
@@ -233,7 +233,7 @@ def test_mark_is_synced_periodically_only_if_it_moved() -> None:
 
 
 def test_mark_is_synced_at_start_of_each_segment() -> None:
-    """Syncing the mark there ensures that a missing segment is always detected."""
+    """Syncing the `LogMark` at the start of each segment ensures that a missing segment is always detected."""
     fixture = WriterFixture(manual=False)
     for index in range(1, 12):
         fixture.writer.write(index, None, [(index, 1, 2, bytes(1500))])
@@ -312,7 +312,7 @@ def test_descriptor_exhaustion_blocks_writes_until_it_ends() -> None:
 
 
 def fail_with_emfile(step: str) -> None:
-    """Fail the fake disk operations for which a real one opens a file."""
+    """Raise EMFILE in those fake disk operations whose real counterparts open a file."""
     if step.startswith(("create", "sync directory")):
         raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
 

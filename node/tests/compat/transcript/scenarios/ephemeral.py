@@ -1,4 +1,4 @@
-"""Ephemeral znodes: ownership, the ban on children, and deletion when the session closes or expires."""
+"""Ephemeral znodes: ownership, rejection of children, and deletion when the session closes or expires."""
 
 from __future__ import annotations
 

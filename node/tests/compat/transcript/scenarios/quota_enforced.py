@@ -168,7 +168,7 @@ def _set_limits(
 
 
 def _format_limits(hard: str, soft: str = "count=-1,bytes=-1") -> bytes:
-    """Format limits like ZooKeeper's setquota. The lone `=` terminates the values for older parsers."""
+    """Format quota limits as ZooKeeper's `setquota` does: the soft limits, the separator `=;`, and the hard limits."""
     return (f"{soft}=;{hard}" if hard else soft).encode()
 
 

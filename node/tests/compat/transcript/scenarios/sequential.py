@@ -1,4 +1,4 @@
-"""Sequential znodes: which operations advance the parent's counter, and unusual prefixes."""
+"""Sequential znodes: which operations advance the sequence number, and unusual name prefixes."""
 
 from __future__ import annotations
 

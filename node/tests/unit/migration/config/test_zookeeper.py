@@ -383,7 +383,7 @@ def test_translation_follows_the_effect_of_a_setting(
 
 
 def test_wildcard_enables_only_commands_that_zookeeper_has(server: ServerFiles) -> None:
-    """RaftKeeper's `*` includes commands that transfer leadership, which ZooKeeper's does not."""
+    """In RaftKeeper, `*` would also enable leadership transfer commands, which ZooKeeper does not have."""
     words = server.translate("4lw.commands.whitelist=*").values["four_letter.whitelist"]
     assert {"mntr", "*", "ydld", "rqld", "csnp"}.intersection(words) == {"mntr"}
 
@@ -394,7 +394,7 @@ def test_wildcard_enables_only_commands_that_zookeeper_has(server: ServerFiles) 
 def test_sasl_user_named_super_is_reported(
     server: ServerFiles, user: str, *, is_reported: bool
 ) -> None:
-    """Making that user a superuser automatically would grant more access than ZooKeeper did."""
+    """Making a SASL user named `super` a superuser automatically would grant more access than ZooKeeper did."""
     jaas = server.directory / "jaas.conf"
     jaas.write_text(f'Server {{ x.DigestLoginModule required {user} user_kafka="b"; }};')
     (server.directory / "java.env").write_text(f"JVMFLAGS=-Djava.security.auth.login.config={jaas}")
@@ -441,7 +441,7 @@ def test_untranslatable_security_setting_is_an_error(
 def test_jaas_file_without_server_section_leaves_sasl_off(
     server: ServerFiles, location: str
 ) -> None:
-    """A file that only authenticates the members must not produce a keytab setting for clients."""
+    """A JAAS file that only configures authentication between members must not enable Kerberos for clients."""
     (server.directory / "jaas.conf").write_text(
         'QuorumServer { x.DigestLoginModule required user_a="b"; };'
     )

@@ -55,5 +55,5 @@ def test_property_that_depends_on_the_environment_is_unknown(script: str) -> Non
 
 
 def test_pasted_flags_are_accepted() -> None:
-    """This is needed because operators copy Java flags from a service file into java.env."""
+    """Administrators often copy Java flags from a service file into java.env."""
     assert properties("JVMFLAGS=-Da=1\n-Db=2 -Dc=3") == {"a": "1", "b": "2", "c": "3"}

@@ -43,7 +43,7 @@ def create_typed(client: EngineClient, path: str, *, ttl_ms: int = 0) -> None:
 
 
 def dump(client: EngineClient, root: str = "/") -> dict[str, tuple[bytes, bytes]]:
-    """Return data, ACL, Stat and type of a subtree, as they are on the wire."""
+    """Return the data, ACL, Stat and type of each znode in a subtree, in their wire encoding."""
     found, pending = {}, [root]
     while pending:
         path = pending.pop()
@@ -57,7 +57,7 @@ def dump(client: EngineClient, root: str = "/") -> dict[str, tuple[bytes, bytes]
 
 
 def alter_imports(server: "FakeServer", alter: Callable[[bytes], bytes]) -> None:
-    """Change the body of each import before the server applies it."""
+    """Make the server apply `alter` to the body of each import request before executing it."""
     start = wire.request(wire.IMPORT, b"")
     server.call = lambda request: server.client.call(
         start + alter(request.removeprefix(start)) if request.startswith(start) else request
@@ -91,9 +91,9 @@ class FakeServer:
         self.call: Callable[[bytes], Reply] = self.client.call
         """The handler for znode requests."""
         self.ignores_watches = False
-        """Ignore addWatch without responding, like RaftKeeper 2.x (C++)."""
+        """Whether the server ignores addWatch without responding, like RaftKeeper 2.x (C++)."""
         self.is_raftkeeper = False
-        """Expose the znode by which a migration detects RaftKeeper."""
+        """Whether the server exposes the znode by which a migration detects RaftKeeper."""
         self.zxids_ahead = 0
         """Offset added to the zxid in every response."""
         self.commands = {b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n", b"mntr": ""}

@@ -121,7 +121,7 @@ async def test_late_change_keeps_counter_advanced_by_target_clients() -> None:
 
 
 async def test_late_ephemeral_deletion_is_not_copied() -> None:
-    """The old session expires after a client has created the same path on the target."""
+    """The ephemeral znode's session on the source expires after a client has created the same path on the target."""
     source, target = EngineClient(bootstrapped_engine()), EngineClient(bootstrapped_engine())
     create(target, "/member", b"new")
     assert await (await tree_copy(source, target)).follow_late(["/member"]) == []

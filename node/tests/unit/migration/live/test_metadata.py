@@ -47,7 +47,7 @@ def set_acl(client: EngineClient, path: str, acl: bytes) -> None:
 
 
 def populate(client: EngineClient) -> None:
-    """Create versions, a counter, null and large values, and a read-only parent."""
+    """Create znodes with nonzero versions, a sequence counter, null and large values, and a read-only parent."""
     for path in ("/a/empty", "/a/gone", "/a/null", "/a/null/below", "/zookeeper/db"):
         create(client, path, b"")
     create(client, "/large", bytes(300_000))
@@ -80,7 +80,7 @@ async def test_all_fields_are_preserved_and_source_is_not_written(
 async def test_acl_change_without_watch_event_is_copied(
     source: FakeServer, target: FakeServer, path: str
 ) -> None:
-    """The final scan reads only the ACL versions of small znodes, not their ACLs."""
+    """For small znodes, the final scan detects an ACL change by the ACL version alone, without reading the ACL."""
     populate(source.client)
     source.is_raftkeeper, source.watches = True, lambda: True
     outcome = await migrate(source, target, lambda: set_acl(source.client, path, READ_ONLY))
@@ -92,7 +92,7 @@ async def test_acl_change_without_watch_event_is_copied(
 async def test_verification_covers_every_field(
     source: FakeServer, target: FakeServer, offset: int
 ) -> None:
-    """Flip one bit in transit in each Stat field, in the data and in the ACL."""
+    """Each case flips one bit of an import request: in a Stat field, in the data or in the ACL."""
 
     def corrupt(body: bytes) -> bytes:
         before, path, rest = body.partition(wire.buffer(b"/a"))
@@ -107,7 +107,7 @@ async def test_verification_covers_every_field(
 
 
 async def test_migration_resumes_after_any_request(source: FakeServer) -> None:
-    """The target applies one request without reporting success, and the source changes before the next run."""
+    """The target applies one request but its response is lost, and the source changes before the migration resumes."""
     populate(source.client)
     source.watches = lambda: True
     for last in range(1, 100):
@@ -142,7 +142,7 @@ async def test_migration_resumes_after_any_request(source: FakeServer) -> None:
 async def test_delayed_import_of_an_earlier_connection_is_rejected(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """The delayed import may have been queued on a partitioned follower."""
+    """An import request can arrive late if it was queued on a partitioned follower."""
     requests = record_requests(target)
     assert (await migrate(source, target)).is_done
     delayed = [request for request in requests if wire.buffer(b"/a") in request]
@@ -166,7 +166,7 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
 
 
 async def test_value_near_request_size_limit_is_copied() -> None:
-    """This is an edge case because an import record is larger than the setData request that wrote the value."""
+    """An import record is larger than the setData request that wrote the value, so it could exceed the limit."""
     source, target = EngineClient(bootstrapped_engine()), superuser(bootstrapped_engine())
     limit = 1000
     for length in range(limit - 130, limit):

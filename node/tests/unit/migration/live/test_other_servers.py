@@ -119,7 +119,7 @@ async def test_counter_includes_children_without_watch_events(
 async def test_source_zxid_may_decrease_after_reconnect(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """RaftKeeper 2.x (C++) consumes a zxid for each getACL, on one member only, and forgets it on restart."""
+    """RaftKeeper 2.x (C++) increments the local zxid on each getACL, and loses these increments on restart."""
     source.zxids_ahead = 1000
 
     def restart() -> None:

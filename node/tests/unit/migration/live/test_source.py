@@ -1,4 +1,4 @@
-"""Tests that a migration accounts for every source znode, and reads the source no more than is safe and necessary."""
+"""Tests that a migration accounts for every source znode, and avoids unsafe or unnecessary reads of the source."""
 
 import asyncio
 import socket
@@ -163,7 +163,7 @@ async def test_raftkeeper_member_is_read_if_harmless_or_forced(
 async def test_cutover_scans_the_source_once(
     source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch, moment: str
 ) -> None:
-    """A scan in progress is abandoned, and the last write before the cutover is still copied."""
+    """The cutover cancels any scan in progress, but still copies the last write made before the cutover."""
     monkeypatch.setattr(
         "raftkeeper.migration.live.migration.SCAN_INTERVAL_S", 0 if moment == "scanning" else 60
     )

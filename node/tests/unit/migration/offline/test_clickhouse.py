@@ -60,7 +60,7 @@ def test_snapshot_of_each_version_is_read(tmp_path: Path, version: int) -> None:
 
 
 def test_permissions_are_signed(tmp_path: Path) -> None:
-    """The field is signed, because ClickHouse Keeper stores -1 if a client sends it for all permissions."""
+    """ClickHouse Keeper stores the permissions as -1 if a client sends -1 to grant all of them."""
     acl = AclList(1, (AclEntry(-1, USER),))
     file = tmp_path / "snapshot_77.bin.zstd"
     file.write_bytes(writer.zstd(writer.snapshot(6, SnapshotHeader(77, 2, 77, 7), [acl], [], [])))

@@ -24,7 +24,7 @@ from raftkeeper.server.startup import lock_data
 
 @pytest.fixture
 def old(tmp_path: Path) -> Path:
-    """The data directory of a ZooKeeper with one session."""
+    """The data directory of a ZooKeeper server with one session."""
     directory = tmp_path / "zookeeper" / "version-2"
     directory.mkdir(parents=True)
     server = Server()
@@ -84,7 +84,7 @@ def test_report_ends_with_start_command(
 def test_converted_snapshot_can_be_restored_as_backup(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """This matters because a Kubernetes cluster starts from converted data by restoring it as a backup."""
+    """A Kubernetes cluster is started from converted data by restoring that data as a backup."""
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     other = str(tmp_path / "other")
@@ -95,7 +95,7 @@ def test_converted_snapshot_can_be_restored_as_backup(
 def test_target_containing_foreign_files_is_rejected(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Directory names are not enough to tell, because ClickHouse Keeper also uses `log` and `snapshots`."""
+    """ClickHouse Keeper also uses directories named `log` and `snapshots`, so the files inside must be checked."""
     directory = tmp_path / "coordination"
     shutil.copytree(old / "version-2", directory / "snapshots")
     arguments = ["data", "convert", str(directory / "snapshots"), "--to", str(directory)]

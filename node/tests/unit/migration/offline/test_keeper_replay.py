@@ -23,7 +23,7 @@ USER = AuthIdentity("digest", "user:smGaoVKd/cQkjm7b88GyorAUz20=")
 
 
 class RecordingState:
-    """A fake state that records every call."""
+    """A fake of the state being imported, which records every call."""
 
     def __init__(self) -> None:
         self.zxid = 0

@@ -133,7 +133,7 @@ def test_log_without_its_snapshot_is_rejected(tmp_path: Path) -> None:
 
 
 def test_log_must_reach_index_of_corrupt_snapshot(tmp_path: Path) -> None:
-    """If the log ended earlier, an older state would be mistaken for the latest."""
+    """If the log ended before the corrupt snapshot's index, an older state would be mistaken for the latest."""
     write_clickhouse(tmp_path)
     (tmp_path / f"snapshot_{INDEX + 3}.bin.zstd").write_bytes(b"corrupt")
     convert(tmp_path)
@@ -181,7 +181,7 @@ def test_orphan_znode_is_rejected(tmp_path: Path) -> None:
 
 
 def test_entries_after_recorded_commit_index_are_reported(tmp_path: Path) -> None:
-    """These entries may be committed, because the commit index file can lag behind acknowledged writes."""
+    """The commit index file can lag behind acknowledged writes, so entries after it may be committed."""
     write_raftkeeper(tmp_path)
     (tmp_path / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
     warnings = detect_source(tmp_path).load(lambda _: None, verify_digest=True).warnings
@@ -293,7 +293,7 @@ def test_user_data_at_a_reserved_path_is_an_error(tmp_path: Path, path: str) -> 
 
 
 def test_logged_creation_of_the_zookeeper_znode_is_replayed(tmp_path: Path) -> None:
-    """A new ClickHouse Keeper has no /zookeeper, so this multi succeeded there."""
+    """A new ClickHouse Keeper has no /zookeeper znode, so a multi that creates it succeeds there."""
     bodies = [
         (997, struct.pack(">qqi", 1, 4000, 1)),
         (14, in_multi(creation("/zookeeper"), creation("/a"))),

@@ -26,7 +26,7 @@ EPOCH = 1 << 32
 
 @pytest.fixture
 def members(tmp_path: Path) -> tuple[Path, Path]:
-    """Empty directories for a stale and a recent member."""
+    """Two empty data directories: one for a stale member and one for an up-to-date member."""
     for name in ("stale", "recent"):
         (tmp_path / name).mkdir()
     return tmp_path / "stale", tmp_path / "recent"
@@ -105,7 +105,7 @@ def test_corrupt_member_is_not_ignored(
 def test_member_without_writes_since_synchronization_converts(
     tmp_path: Path, zxid: int, epoch: int, *, has_log: bool
 ) -> None:
-    """This is an edge case because ZooKeeper logs neither an election nor a snapshot received from the leader."""
+    """ZooKeeper logs neither elections nor snapshots received from the leader, so the log ends before the snapshot."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, epoch)
     file = directory / f"snapshot.{zxid:x}"
@@ -142,7 +142,7 @@ def test_omitted_log_directory_is_an_error(
 
 
 def test_old_member_without_a_log_is_an_error(tmp_path: Path) -> None:
-    """A member with a separate dataLogDir differs from a new member only by the age of its first snapshot."""
+    """Only the age of the first snapshot distinguishes a member whose log is elsewhere from a new member."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)
     (directory / "log.100000001").unlink()

@@ -42,7 +42,7 @@ ZNODES = [
 def write_snapshot(
     directory: Path, version: int, *, count: int = 5, acls: list[AclList] | None = None
 ) -> list[Path]:
-    """Write five objects: counters, sessions, ACLs, and two with znodes."""
+    """Write a snapshot as five files: one each for counters, sessions and ACLs, and two for znodes."""
     numbers = [writer.number("ZXID", 1000), writer.number("SESSIONID", 8)]
     if count:
         numbers.append(writer.number("OBJECTCOUNT", count))
@@ -88,7 +88,10 @@ def test_snapshot_with_missing_object_is_rejected(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("length", [0, 4096])
 def test_empty_or_zeroed_object_is_rejected(tmp_path: Path, length: int) -> None:
-    """Power loss can leave such a file, and it must not be mistaken for headerless version 0."""
+    """Power loss can leave an empty or zeroed file.
+
+    It must not be mistaken for format version 0, which has no header.
+    """
     objects = write_snapshot(tmp_path, 2)
     objects[-1].write_bytes(bytes(length))
     with pytest.raises(CorruptFile, match=f"{objects[-1].name} at byte 0"):
@@ -174,7 +177,7 @@ def test_commit_index_file_is_read_and_validated(tmp_path: Path) -> None:
 
 
 def test_file_discovery_orders_snapshots_and_ignores_gaps(tmp_path: Path) -> None:
-    """File names from before release 2.1 have no term."""
+    """The test includes a snapshot file name from before release 2.1, which contains no term."""
     assert find_raftkeeper_files(tmp_path) is None
     for name in (
         *(f"snapshot/snapshot_20260102030405_2_77_{number}" for number in range(1, 12)),

@@ -215,7 +215,7 @@ def test_corrupt_sector_is_not_mistaken_for_end_of_log(tmp_path: Path, zeros: in
 
 
 def test_epoch_change_without_digests_produces_warning(tmp_path: Path) -> None:
-    """ZooKeeper 3.4 and 3.5 write no digests, so a missing end of an epoch is undetectable."""
+    """ZooKeeper 3.4 and 3.5 write no digests, so transactions missing at the end of an epoch cannot be detected."""
     for writes_digest in (True, False):
         server = Server(writes_digest=writes_digest)
         for zxid in (1, 2, (1 << 32) + 1):

@@ -1,4 +1,4 @@
-"""Each read barrier completes exactly once, and the engine's barriers are retried until they pass."""
+"""Tests that each read barrier completes exactly once, and that the engine's barriers are retried on failure."""
 
 from tests.unit.server.ensemble.fakes import BatchEngine, FakeCore
 

@@ -24,7 +24,7 @@ MEMBERS = ("1=a:1", "2=b:1", "3=c:1")
 
 
 class Network:
-    """A fake peer network for discovery and adoption."""
+    """A fake peer network through which members discover each other and join the ensemble."""
 
     def __init__(self) -> None:
         self.identities: dict[str, Identity] = {}
@@ -159,7 +159,7 @@ def test_mismatch_between_config_and_membership_is_logged(
 
 
 def test_default_zone_and_priority_are_not_a_mismatch() -> None:
-    """A default is no mismatch, because the Kubernetes operator sets zone and priority only in the membership."""
+    """The Kubernetes operator sets zone and priority only in the membership, and leaves the settings at their defaults."""
     with capture_logs() as lines:
         warn_on_member_config_mismatch(
             config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9)

@@ -67,7 +67,7 @@ def test_drained_leader_transfers_leadership() -> None:
 
 
 def test_ineligible_leader_stays_without_eligible_caught_up_follower() -> None:
-    """A transfer in this case would make leadership flap, or block writes while a lagging target catches up."""
+    """A transfer would make leadership flap, or block writes while a lagging target catches up."""
     placement, core, scenario = make_leader()
     core.mark_ineligible(2, "no space")
     scenario.do("cut 3")

@@ -177,7 +177,7 @@ def test_leader_combines_all_batches_in_one_entry(fixture: Fixture) -> None:
 
 
 def test_batch_from_another_term_is_dropped(fixture: Fixture) -> None:
-    """The sender resends the batch to the current leader, so also proposing it here could reorder batches."""
+    """The sender resends the batch to the current leader, so proposing the stale copy too could reorder batches."""
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     assert not fixture.peering.on_batch(2, ForwardedBatch(5, 1, b"late"))
@@ -409,7 +409,7 @@ def test_member_whose_addition_is_truncated_is_never_dialed(fixture: Fixture) ->
 
 
 def test_bootstrap_member_dials_only_after_first_entry_is_durable() -> None:
-    """If the member dialed earlier and then crashed, it would bootstrap again and strand members that had joined."""
+    """If the member dialed its peers first and then crashed, it would bootstrap again and orphan those that had joined."""
     core = FakeCore()
     core.before = Membership.of(())
     core.config_index, core.persisted_index, core.commit_index = 1, 0, 0

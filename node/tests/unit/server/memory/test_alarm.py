@@ -62,7 +62,7 @@ def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> N
 
 
 def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) -> None:
-    """The capacity also binds a new leader that never received a report from the stopped member."""
+    """The stopped member's capacity also limits a new leader that never received a report from that member."""
     create(nodes, range(11))
     nodes.all[2].driver.runner.stop()
     nodes.leader.core.transfer(2)

@@ -71,7 +71,7 @@ def test_shares_fit_the_limit(mib: int) -> None:
 
 
 def test_pressure_has_hysteresis_and_follows_a_resize() -> None:
-    """Raising the limit of a running container ends the pressure and raises the capacity."""
+    """Raising the memory limit of a running container clears the memory pressure and increases the capacity."""
     budget = MemoryBudget.divide(1000 * MIB)
     monitor = MemoryMonitor(budget, budget.limit_bytes, FakeClock())
     for used_mib, expected in [(890, False), (900, True), (860, True), (840, False), (950, True)]:

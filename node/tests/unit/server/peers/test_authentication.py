@@ -26,7 +26,7 @@ def prove(
     sent: bytes = b"hello",
     received: bytes = b"hello",
 ) -> bool:
-    """Return whether a dialer with the secrets `known` authenticates to an acceptor with the secrets `to`."""
+    """Return whether a dialing peer with the secrets `known` can authenticate to a peer with the secrets `to`."""
     dialer, acceptor = Transcript(known), Transcript(to)
     dialer.add(sent)
     acceptor.add(received)

@@ -262,7 +262,7 @@ def test_take_rest_passes_unread_bytes_to_next_reader() -> None:
 
 
 def test_long_payloads_between_short_ones_round_trip() -> None:
-    """This needs its own test because the encoder copies long fields into the frame by a separate code path."""
+    """The encoder copies long fields into the frame by a separate code path."""
     lengths = (300_000, 10, 0, 400_000, 300_000, 10)
     entries = tuple(
         Entry(index, 1, EntryKind.BATCH, bytes([index]) * length)

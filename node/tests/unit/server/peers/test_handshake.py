@@ -42,7 +42,7 @@ def member(member_id: int) -> LocalMember:
 
 
 def hello(**changes: object) -> Hello:
-    """Return the hello with which member 1 dials member 2."""
+    """Return the `Hello` handshake message that member 1 sends when it connects to member 2."""
     return replace(Hello.of(member(1), Purpose.MESSAGES, 2, DISKS[2]), **changes)  # type: ignore[arg-type]
 
 

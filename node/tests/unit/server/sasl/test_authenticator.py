@@ -61,7 +61,10 @@ async def exchange(*tokens: tuple[int, bytes]) -> list[tuple[object, ...]]:
 
 
 async def run_bursts(*bursts: list[tuple[int, str | None, bytes]]) -> list[tuple[object, ...]]:
-    """Send bursts of (conn, address, token) and return the responses. Without an address, the connection closes."""
+    """Send bursts of (connection, address, token) and return the responses.
+
+    An address of None closes the connection.
+    """
     engine, done = FakeEngine(), asyncio.Event()
     logins = SaslAuthenticator(
         cast("Engine", engine),
@@ -115,6 +118,6 @@ async def test_closed_connection_loses_its_exchange_and_its_queued_step() -> Non
 
 
 async def test_addresses_share_the_thread() -> None:
-    """A client does not wait for another address's backlog of tokens."""
+    """A client does not have to wait until the queued tokens of another IP address have been processed."""
     responses = await run_bursts([(conn, address, b"") for conn, address in enumerate("aaaab")])
     assert [response[0] for response in responses] == [0, 4, 1, 2, 3]

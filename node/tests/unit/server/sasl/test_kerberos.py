@@ -1,4 +1,4 @@
-"""The last step of SASL GSSAPI, with a fake security context. The compatibility tests use a real KDC."""
+"""Tests of the last step of SASL GSSAPI, with a fake security context. The compatibility tests use a real KDC."""
 
 import importlib
 import sys
@@ -14,7 +14,7 @@ MODULE = "raftkeeper.server.sasl.kerberos"
 
 @pytest.fixture
 def kerberos(monkeypatch: pytest.MonkeyPatch) -> Iterator[ModuleType]:
-    """Import the module without the optional gssapi package."""
+    """Import the Kerberos module without requiring the optional gssapi package."""
     monkeypatch.setitem(sys.modules, "gssapi", SimpleNamespace(SecurityContext=object))
     monkeypatch.delitem(sys.modules, MODULE, raising=False)
     yield importlib.import_module(MODULE)

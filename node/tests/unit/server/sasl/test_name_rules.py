@@ -34,7 +34,10 @@ def test_names_are_shortened_only_in_default_realm(principal: str, ids: list[str
     ],
 )
 def test_rules_match_zookeeper(rules: str, names: str) -> None:
-    """The expected names come from ZooKeeper 3.9.4. Where it rejects a name (-), RaftKeeper keeps the principal."""
+    """The expected names come from ZooKeeper 3.9.4.
+
+    `-` marks a principal that it rejects and RaftKeeper keeps as is.
+    """
     found = NameRules(True, True, parse_rules(rules))
     principals = ("alice@HERE", "alice@OTHER", "hbase/w@HERE", "hbase/w@OTHER")
     ids = [found.id_of(principal, "HERE") for principal in principals]

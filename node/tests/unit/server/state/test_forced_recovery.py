@@ -1,4 +1,4 @@
-"""Forced recovery turns a survivor's whole log into a new single-member ensemble, or changes nothing."""
+"""Tests that forced recovery atomically turns a surviving member's whole log into a new single-member ensemble."""
 
 import os
 from collections.abc import Iterator

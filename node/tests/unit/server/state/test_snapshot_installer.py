@@ -1,4 +1,4 @@
-"""Installing another member's snapshot, either for the core or to repair a diverged state."""
+"""Tests of installing another member's snapshot, either at the Raft core's request or to repair a diverged state."""
 
 import asyncio
 import threading

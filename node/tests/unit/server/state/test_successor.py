@@ -1,4 +1,4 @@
-"""Restoring a state into an empty directory either completes, or leaves a directory that does not start."""
+"""Tests that a restore into an empty directory either completes or leaves a directory from which no node starts."""
 
 import random
 from pathlib import Path
@@ -39,7 +39,7 @@ def restore(files: FaultyFiles) -> None:
 
 
 def check_restored(files: FaultyFiles) -> None:
-    """Check that the directory holds a sole member whose log starts after the backup's last entry."""
+    """Check that the directory holds a single-member ensemble whose log starts after the backup's last entry."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes)
     assert directory.identity == IDENTITY
     found = directory.recover()
