@@ -20,6 +20,7 @@ FROM base AS wheels
 RUN apt-install python3-venv && python3 -m venv /opt/build
 ENV PATH=/opt/build/bin:$PATH PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 ARG WHEELS=source
+# cargo-web is a current Rust. The base image must include Debian's security repository, which updates it.
 RUN [ "$WHEELS" = prebuilt ] || apt-install cargo-web gcc libc6-dev
 WORKDIR /src
 COPY . .

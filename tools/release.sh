@@ -12,6 +12,8 @@ declare -A MACHINES=([amd64]=x86_64 [arm64]=aarch64)
 # The image name for each Dockerfile target. An archive is named after its image.
 declare -A IMAGES=(
   [node]=raftkeeper:$VERSION
+  [zookeeper]=raftkeeper:$VERSION-zookeeper
+  [bitnami-zookeeper]=raftkeeper:$VERSION-bitnami
   [operator]=raftkeeper-operator:$VERSION
 )
 declare -A PROGRAMS=([packages]=cargo [manifests]=$HELM [images]=buildah [sbom]="skopeo syft" [checksums]=sha256sum)
