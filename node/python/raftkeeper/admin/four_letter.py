@@ -47,7 +47,8 @@ EVENTS = {
 """Supported ClickHouse Keeper profile events, each with its `mntr` metric and description."""
 
 COMMAND_CONNECTIONS = 1
-"""Added to connection counts: ZooKeeper includes the connection that sent the command, and the engine does not."""
+"""The offset added to connection counts, because ZooKeeper counts the connection that sent the command and the engine does not.
+"""
 
 Report = Callable[[NodeView, NodeParts], str | Iterator[str]]
 
@@ -289,7 +290,7 @@ def _clrs(_view: NodeView, _parts: NodeParts) -> str:
 
 
 def _ydld(_view: NodeView, parts: NodeParts) -> str:
-    """Transfer leadership if possible. As in ClickHouse Keeper, the output is always the same."""
+    """Transfer leadership if possible. As in ClickHouse Keeper, the output does not depend on whether that succeeds."""
     _yield_leadership(parts)
     return "Sent yield leadership request.\n"
 
@@ -391,4 +392,4 @@ LISTS: dict[str, Callable[[NodeView, NodeParts, str], Iterator[str]]] = {
     "cons": _cons,
     "stat": _stat,
 }
-"""Commands that list connections and therefore also take the caller's address."""
+"""The commands that list connections. Their handlers also take the caller's address."""

@@ -25,7 +25,10 @@ class HttpCommand(NamedTuple):
     """A command under /commands."""
 
     word: str
-    """The four-letter command that reveals the same information. The whitelist enables both or neither."""
+    """The four-letter command that reveals the same information.
+
+    This command is enabled only if that one is in the whitelist.
+    """
     aliases: tuple[str, ...]
     report: Report
     needs_data: bool

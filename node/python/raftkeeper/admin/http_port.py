@@ -136,7 +136,7 @@ class HttpPort:
         return check_local_request(headers.get("Host"), headers.get("Origin"), allowed)
 
     def _touch(self, connection: "_Connection") -> asyncio.TimerHandle:
-        """Mark the connection as most recently used. Returns its restarted idle timer."""
+        """Mark the connection as most recently used, and return its restarted idle timer."""
         self.remove(connection)
         timer = asyncio.get_running_loop().call_later(limits.HTTP_IDLE_TIMEOUT_S, connection.abort)
         self._connections[connection] = timer
@@ -174,7 +174,7 @@ class _Connection(web.RequestHandler):
         self._input: ScheduledTransport | None = None
 
     async def open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
-        """Hand the socket to the loop and complete the TLS handshake, if any."""
+        """Register the socket with the event loop, and complete the TLS handshake if the port uses TLS."""
         accepted.setblocking(False)
         if tls is not None:
             # The event loop processes the ClientHello as soon as it owns the socket. Wait for the

@@ -234,7 +234,10 @@ class MembershipChanges:
         return {"operation": "transfer", "leader_id": leader_id, "changed": True}
 
     def _require_leader(self, *, settled: bool = True) -> Status:
-        """Return this member's status. Raise if it is not the leader or, with `settled`, if a change is pending."""
+        """Return this member's status, or raise AdminApiError if it is not the leader.
+
+        With `settled`, also raise if a membership change is in progress.
+        """
         status = self._views.status()
         if status.leader_id != status.member_id or not status.member_id:
             raise not_leader(status.leader_id, self._address(status.leader_id))
@@ -419,7 +422,10 @@ CHECKS: dict[str, Callable[[Any], None]] = {
     "zone": check_zone,
     "priority": check_priority,
 }
-"""Validators by field. Only changed fields are validated: a standalone member may have no address."""
+"""The validator for each member field.
+
+Only changed fields are validated, because a standalone member may have no address.
+"""
 
 
 def _bad_request(message: str, hint: str) -> AdminApiError:

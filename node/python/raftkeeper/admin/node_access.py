@@ -97,7 +97,7 @@ class Views(Protocol):
     def status(self) -> Status: ...
     def members(self) -> Sequence[MemberView]: ...
     def next_id(self) -> MemberId:
-        """Return the ID that the next member will get. IDs are never reused."""
+        """Return the ID that the next new member will get. IDs are never reused."""
 
 
 class Operations(Protocol):
@@ -135,7 +135,7 @@ class Operations(Protocol):
         """Disconnect up to `count` clients without rejecting new ones, and return how many."""
 
     def shed_rounds(self) -> Sequence[ShedRound]:
-        """Return the recent rounds of shedding, oldest first."""
+        """Return the recent requests to shed connections, oldest first."""
 
 
 class Discovery(Protocol):

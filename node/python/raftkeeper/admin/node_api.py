@@ -112,7 +112,10 @@ class NodeApi:
         return json_response({"operation": "undrain"})
 
     async def _shed(self, request: web.Request) -> web.Response:
-        """Run one round of shedding. With `round`, do nothing unless that is the next round's number."""
+        """Disconnect some clients so that they move to other members.
+
+        If the request has a `round` number, do nothing unless it is the next one in sequence.
+        """
         fields = {"count": (int, None), "round": (int, OPTIONAL), "imbalance": (int, 0)}
         body = await read_body(request, {**fields, **TIMEOUT_FIELD})
         if not 1 <= body["count"] <= limits.SHED_CONNECTIONS_MAX:

@@ -72,7 +72,7 @@ _PEER_STATES = {
 
 
 class Summary(NamedTuple):
-    """The data of a ZooKeeper summary. Dividing a value by `divisor` converts it to ZooKeeper's unit."""
+    """The data of a ZooKeeper summary metric. Values are divided by `divisor` to convert them to ZooKeeper's unit."""
 
     values: Histogram
     divisor: int = US_PER_MS
@@ -234,7 +234,7 @@ def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
 
 
 def read_proc_metrics() -> dict[str, int]:
-    """Return the metrics that come from /proc, or none on a system without it."""
+    """Return the metrics that come from /proc, or an empty dict on a system without /proc."""
     try:
         return {
             "open_file_descriptor_count": open_files(),
@@ -361,7 +361,7 @@ def _single_sample(value: int) -> Histogram:
 
 
 def _ones(count: int) -> Histogram:
-    """Return `count` samples of 1, for requests that ZooKeeper batches and this node does not."""
+    """Return a histogram of `count` samples with the value 1, for batch sizes where this node does no batching."""
     return _histogram(count, count, min(count, 1), min(count, 1))
 
 

@@ -57,7 +57,7 @@ class NodeCollector(Collector):
         self._view = view
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the metric families. All scalar values are read at the same time."""
+        """Yield the metric families. All scalar values are read together, so they are consistent with each other."""
         view, parts = self._view, self._view.parts
         has_lease = parts is not None and not parts.engine.read_only
         yield _scalar("serving", int(has_lease and not view.not_serving()))

@@ -26,7 +26,7 @@ PART_BYTES = 8 * 1024 * 1024
 """Size of one uploaded part or downloaded chunk."""
 
 PARTS_MAX = 10_000
-"""S3's limit on the parts of one upload. Larger files use larger parts."""
+"""S3's limit on the number of parts in one upload. Larger files use larger parts."""
 
 UPLOAD_CONCURRENCY = 2
 """Number of parts in flight. Each one is held in memory."""

@@ -368,7 +368,7 @@ def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
 
 
 def _fetch(repository: Repository, name: str, file: Path, progress: Progress) -> LoadedSnapshot:
-    """Download a backup to `file`, verify it against its record, and load it."""
+    """Download a backup to `file`, verify it against its metadata record, and load it."""
     record = repository.record(name)
     repository.fetch(name, file, progress)
     progress("Verifying", 0, 0)

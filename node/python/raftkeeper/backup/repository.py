@@ -48,7 +48,7 @@ class BackupError(Exception):
 
 
 class CorruptRecord(BackupError):
-    """A backup record cannot be parsed. Retrying does not help."""
+    """A backup's metadata record cannot be parsed. Retrying does not help."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,7 @@ class Repository(Protocol):
         """Return the names of the complete backups, sorted alphabetically."""
 
     def record(self, name: str) -> BackupRecord | None:
-        """Return a backup's record, or None if it has none."""
+        """Return a backup's metadata record, or None if it does not exist."""
 
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
         """Copy a backup's snapshot to `target` without verifying it."""
@@ -325,7 +325,7 @@ def _split_name(path: str) -> tuple[str, str]:
 
 
 def _complete_backups(file_names: Iterable[str]) -> list[str]:
-    """Return the names of the backups that have both a snapshot and a record."""
+    """Return the names of the backups that have both a snapshot file and a metadata record."""
     names = set(file_names)
     return sorted(
         name.removesuffix(RECORD)

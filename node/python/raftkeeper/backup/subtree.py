@@ -19,7 +19,7 @@ from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore
 
 CONNECT_TIMEOUT_S = 30.0
-"""Time allowed for opening a session on the target ensemble."""
+"""Timeout for opening a session on the target ensemble."""
 
 
 def extract_subtree(engine: Engine, meta: SnapshotMeta, root: str, directory: Path) -> Path:
@@ -60,7 +60,7 @@ def _children(client: EngineClient, path: str) -> list[str]:
 
 
 def _delete(client: EngineClient, root: str) -> None:
-    """Delete a subtree, children first, except for the znodes that every server has."""
+    """Delete a subtree, children first, except for the built-in system znodes."""
     roots = [f"{root}/{name}" for name in _children(client, root)] if root == ZOOKEEPER else [root]
     pending = [path for path in roots if path not in {CONFIG, QUOTA}]
     while pending:

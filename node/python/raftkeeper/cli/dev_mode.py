@@ -14,9 +14,9 @@ PORT_FLAG = "--client-port"
 
 @contextmanager
 def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
-    """Create a temporary data directory, and yield the user's flags with those that --dev implies.
+    """Create a temporary data directory, and yield the user's flags merged with those that --dev implies.
 
-    The directory is removed if the block exits. After an exec, the new program must remove it.
+    The directory is removed when the block exits. If the process calls exec first, the new program must remove it.
     """
     if DATA_FLAG in flags:
         raise ConfigError(

@@ -35,7 +35,7 @@ from raftkeeper.migration.offline.report import Report
 from raftkeeper.migration.offline.source import Loaded
 
 EXIT_CUTOVER_FAILED = 4
-"""Exit code for a cutover that must not be retried before the source's writers have been checked."""
+"""Exit code for a failed cutover. Do not retry until the source's writers are confirmed to have stopped."""
 
 PathOption = Annotated[str, typer.Option(help="Import only the subtree at this path.")]
 DirectoryArgument = Annotated[Path, typer.Argument(help="Data directory of a stopped member.")]

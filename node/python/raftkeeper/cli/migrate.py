@@ -142,7 +142,10 @@ async def _run(plan: Plan) -> Outcome:
 
 
 def _read_key(migration: Migration) -> None:
-    """Cut over on Enter, but only after the prompt: an accidental early cutover would lose later writes."""
+    """Start the cutover when the user presses Enter.
+
+    Input before the prompt is ignored, because an accidental early cutover would lose later writes.
+    """
     if os.read(0, 1024):
         if migration.is_following:
             migration.changes.cut_over()

@@ -21,7 +21,7 @@ from raftkeeper.server.settings.sources import (
 
 
 def run_server(arguments: Sequence[str]) -> int:
-    """Exec a node with these arguments. Returns an exit code only for --help or an invalid configuration."""
+    """Replace this process with a running node. Return an exit code only for --help or an invalid configuration."""
     if "--help" in arguments or "-h" in arguments:
         with suppress(BrokenPipeError):  # for example, when piped to `head`
             print(build_help(), flush=True)

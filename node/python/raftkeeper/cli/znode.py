@@ -58,7 +58,7 @@ class Connector:
 
     @contextmanager
     def session(self, path: str) -> Iterator[KazooClient]:
-        """Open a session. Any failure is reported as an error about `path`, and exits."""
+        """Open a session. On any failure, report an error for `path` and exit."""
         # kazoo would log the same errors that this command reports.
         logging.getLogger("kazoo").setLevel(logging.CRITICAL)
         try:

@@ -63,7 +63,7 @@ def _client_context(ca: Path | None) -> ssl.SSLContext:
 
 
 def read_token(file: Path | None, environment: str) -> str:
-    """Return the first token in `file`, or `environment` if no file is given."""
+    """Return the first token in `file`. If no file is given, return `environment`, the token from the environment."""
     if file is None:
         return environment
     try:

@@ -49,7 +49,10 @@ class MemberReport:
     metrics: dict[str, str] = field(default_factory=dict)
     """The output of `mntr`, without the `zk_` prefix."""
     peers: dict[int, str] = field(default_factory=dict)
-    """Each member's client address by ID, according to this server. Empty for a member that advertises none."""
+    """Each member's client address by ID, according to this server.
+
+    The address is empty if a member advertises none.
+    """
 
 
 def send_command(address: str, command: str, timeout_s: float) -> str:
@@ -138,7 +141,7 @@ def assess_health(reports: Sequence[MemberReport]) -> tuple[Health, str]:
 
 
 def _replication_summary(reports: Sequence[MemberReport], problems: list[str]) -> str:
-    """Describe the replication state, and append any shortfall to `problems`."""
+    """Describe the replication state, and append any replication problems to `problems`."""
     leader = next((report for report in reports if report.role == "leader"), None)
     unreachable = sum(bool(report.error) for report in reports)
     if leader is None or not {"quorum_size", "synced_followers"} <= leader.metrics.keys():

@@ -33,7 +33,7 @@ ZooKeeper has a high latency per request on one connection: under write load, 9,
 on one connection and 1 s on sixteen.
 """
 SHARE_MIN: Final = 8
-"""The smallest number of requests worth sending on a separate session."""
+"""The minimum number of requests for which using an additional session is worthwhile."""
 REPLY_BYTES_MAX: Final = 1 << 30
 """The largest accepted frame. A larger length indicates that the server speaks another protocol."""
 
@@ -296,7 +296,7 @@ async def _join(batches: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]
 
 @asynccontextmanager
 async def reader_pool(first: Session, server: Server) -> AsyncIterator[ReaderPool]:
-    """Yield a pool of `first` and as many additional sessions as the server's connection limit allows."""
+    """Yield a pool that consists of the session `first` and as many more as the server's connection limit allows."""
     others = [_open(server, 0, lambda *_: None) for _ in range(READERS - 1)]
     opened = await asyncio.gather(*others, return_exceptions=True)
     sessions = [session for session in opened if isinstance(session, Session)]

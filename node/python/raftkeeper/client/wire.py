@@ -68,14 +68,14 @@ class Stat(NamedTuple):
     cversion: int
     aversion: int
     owner: int
-    """The session of an ephemeral znode, or the type of a container or TTL znode if the server reveals it."""
+    """The session ID of an ephemeral znode. Some servers also use this field to mark containers and TTL znodes."""
     data_length: int
     children: int
     pzxid: int
 
     @property
     def is_ephemeral(self) -> bool:
-        """Whether the owner is a session."""
+        """Whether the znode is ephemeral, as opposed to persistent, a container or a TTL znode."""
         owner = self.owner
         return owner not in (0, _CONTAINER_OWNER) and owner >> _TTL_BITS != _TTL_MARK
 
@@ -251,7 +251,7 @@ def read_request_frame(xid: int, operation: int, path: str, *, watch: bool = Fal
 
 
 def add_watch_frame(xid: int, path: str) -> bytes:
-    """Encode `watch_request`, including its length and xid."""
+    """Encode an addWatch request for a persistent recursive watch, including its length and xid."""
     return buffer(_LENGTH.pack(xid) + watch_request(path))
 
 
@@ -353,7 +353,7 @@ def describe_error(error: int) -> str:
 
 
 def parse_multi_data(body: bytes) -> list[bytes | int]:
-    """Return, for each part of the response to `multi_data_request`, the body of a getData response or an error."""
+    """Decode the response to `multi_data_request`. Each item is the body of a getData response, or an error code."""
     found: list[bytes | int] = []
     at, unpack = 0, struct.Struct(">i5xi").unpack_from
     end = len(body) - len(MULTI_END)

@@ -456,7 +456,7 @@ class RaftCore(Elections):
         return ready
 
     def _take_rare_parts(self, ready: Ready) -> None:
-        """Fill in the fields that steady-state replication does not use."""
+        """Fill in the fields of the Ready that steady-state replication does not use."""
         ready.has_rare_parts = True
         ready.reads, self.reads_granted = tuple(self.reads_granted), []
         ready.reads_failed, self.reads_failed = tuple(self.reads_failed), []

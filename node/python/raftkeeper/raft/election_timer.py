@@ -34,10 +34,10 @@ BACKOFF_FREE_TERMS = 2
 """Number of timed-out terms before backoff starts. A failed leader followed by a split vote is normal."""
 
 BACKOFF_FACTOR_MAX = 32
-"""Limits every adaptive timeout, as a multiple of the configured election timeout: 8 seconds by default."""
+"""Upper bound on every adaptive timeout, as a multiple of the configured election timeout: 8 seconds by default."""
 
 BACKOFF_DECAY_TIMEOUTS = 8
-"""The backoff halves each time a leader lasts for this many current election timeouts."""
+"""The backoff multiplier is halved each time a leader lasts for this many election timeouts (including the backoff)."""
 
 
 class Backoff:

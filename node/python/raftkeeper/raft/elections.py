@@ -114,12 +114,16 @@ class Elections(RaftState):
         """This member's undecided election in the current term. It stays open during the next pre-vote."""
         self._yields = 0
         self._blocks_election = False
-        """Whether this member has rejected a pre-candidate that counts it as a voter, since it last had a leader."""
+        """Whether, since it last had a leader, this member has rejected a pre-vote from a member that considers it a voter.
+        """
         self.leader: Leader | None = None
         self.reset_election_timeout = False
         """Whether the next Ready requests a new randomized timeout."""
         self._removal_notified = False
-        """Whether a leader has reported this member's removal. Not persisted: the member asks again after a restart."""
+        """Whether a leader has reported this member's removal.
+
+        This is not persisted, so the member asks again after a restart.
+        """
 
     # Queries
 
@@ -158,7 +162,7 @@ class Elections(RaftState):
         return self.leader is not None or (self.leader_id != NO_MEMBER and is_recent)
 
     def _is_persisting_vote(self) -> bool:
-        """Return whether an undecided election is waiting for this member's disk."""
+        """Return whether this member's vote in an undecided election is still being written to disk."""
         return self.leader_id == NO_MEMBER and self.vote != NO_MEMBER and not self.is_vote_durable
 
     # Role transitions. Each leaves the core in a state that passes `check_core`.

@@ -36,7 +36,7 @@ class Follower:
         )
         self.reads = ForwardedReads(state, state.config.nonce)
         self.fetch: SnapshotFetch | None = None
-        """The snapshot fetch in progress, if any."""
+        """The snapshot fetch in progress, or None."""
         self.fetch_due = False
         """Whether the next Ready must include `fetch`."""
         self._acknowledged_commit: Index = 0
@@ -98,7 +98,7 @@ class Follower:
             self.fetch_due = True
 
     def take_fetch(self) -> SnapshotFetch | None:
-        """Return the fetch for the driver to start."""
+        """Return the snapshot fetch that the driver must start."""
         self.fetch_due = False
         return self.fetch
 

@@ -46,7 +46,7 @@ class Leader(Replication):
         self.change_open = True
         """Whether a membership change is in progress: the membership was joint or uncommitted when last checked."""
         self.step_down_due = False
-        """Whether a membership in which this member is not a voter has been committed."""
+        """Whether this leader must step down, because a membership in which it is not a voter has been committed."""
         self._heartbeat_ticks = 0
         # Extend the first quorum check, because heartbeat replies may take as long as the votes
         # did.
@@ -94,7 +94,7 @@ class Leader(Replication):
         return has_quorum(state.membership, [*active, config.member_id])
 
     def begin_reads(self) -> None:
-        """Start a confirmation round for the waiting reads."""
+        """Start a round of heartbeats that confirms leadership for the waiting linearizable reads."""
         self.sequence += 1
         self.reads.begin_round(self.sequence)
         if self.reads.rounds:

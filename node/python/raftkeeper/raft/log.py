@@ -131,7 +131,7 @@ class RaftLog:
     def entries(self, first: Index, last: Index, bytes_max: int = 0) -> tuple[Entry, ...]:
         """Return the cached entries from `first` to `last`.
 
-        `bytes_max` limits their size, but one is always returned.
+        `bytes_max` limits their total size, but at least one entry is always returned.
         """
         start = first - self.first_cached
         if start < 0:

@@ -139,7 +139,7 @@ class ChangeRejected(Exception):
         super().__init__(reason.value)
         self.reason = reason
         self.member = member
-        """The member that the rejection concerns, if any. For EXISTS, this is the incarnation's existing ID."""
+        """The member that the rejection concerns. For EXISTS, this is the ID that the node already has."""
 
 
 def decide_change(current: Membership, change: Change) -> Membership:

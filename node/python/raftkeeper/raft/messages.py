@@ -133,7 +133,7 @@ class Append(NamedTuple):
     entries: tuple[Entry, ...]
     commit: Index
     sequence: int
-    """The leader's latest read confirmation round, which the reply echoes."""
+    """The number of the leader's latest round of leadership confirmation for reads. The reply echoes it."""
 
 
 class AppendReply(NamedTuple):
@@ -161,7 +161,7 @@ class Heartbeat(NamedTuple):
     term: Term
     commit: Index
     sequence: int
-    """The read confirmation round, or 0 for a commit notice that needs no reply."""
+    """The number of the latest round of leadership confirmation for reads, or 0 if no reply is needed."""
 
 
 class HeartbeatReply(NamedTuple):

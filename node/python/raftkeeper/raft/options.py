@@ -42,7 +42,8 @@ class RaftConfig:
     level_max: int = BASE_LEVEL
     """The highest feature level that this member supports. A higher one raises MembershipTooNew."""
     nonce: int = field(kw_only=True)
-    """A random number below 2**62, new for each start, so that replies to reads from before a restart are ignored."""
+    """A random number below 2**62 that must differ for each start, so that replies to reads from before a restart are ignored.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +58,12 @@ class InitialState:
     config_index: Index = 0
     """The index of the entry that holds `membership`, or 0 if the snapshot does not record it."""
     term_starts: tuple[tuple[Index, Term], ...] = ()
-    """The (first index, term) of each term run in the log.
+    """The (first index, term) of each run of entries with the same term.
 
     The log may overlap the snapshot, but leaves no gap after it.
     """
     last_index: Index = 0
-    """The last entry of the log, or of the snapshot if the log is empty."""
+    """The index of the last log entry, or the snapshot's index if the log is empty."""
     configs: tuple[tuple[Index, bytes], ...] = ()
     """Index and payload of each CONFIG entry in the log."""
     lost_tail: tuple[Term, Index] = (0, 0)

@@ -37,7 +37,10 @@ from raftkeeper.raft.messages import DiskRead, Entry, Index, MemberId
 from raftkeeper.raft.state import RaftState
 
 CAUGHT_UP_ROUNDS = 3
-"""The number of consecutive short catch-up rounds after which a follower counts as caught up. One could be chance."""
+"""The number of consecutive short catch-up rounds after which a follower counts as caught up.
+
+A single short round could be a coincidence.
+"""
 
 CATCH_UP_COMMITS = 3
 """How far a healthy follower may lag, in multiples of the commit latency.
@@ -80,13 +83,13 @@ class CommitLatency:
     def __init__(self, state: RaftState) -> None:
         self._state = state
         self._target: Index = 0
-        """The entry that is being timed, or 0."""
+        """The index of the entry whose commit is being timed, or 0 if there is none."""
         self._ticks = 0
         self._last_ticks = 0
 
     @property
     def catch_up_ticks(self) -> int:
-        """The time in which a healthy follower persists everything that the leader has now."""
+        """The number of ticks within which a healthy follower persists all entries that the leader has now."""
         ticks = self._state.election_ticks + CATCH_UP_COMMITS * self._last_ticks
         return min(ticks, BACKOFF_FACTOR_MAX * self._state.config.election_ticks)
 
@@ -140,7 +143,10 @@ class Progress:
         """The highest commit index sent to the follower."""
         self.first_awaited: Index = 0
         self.last_awaited: Index = 0
-        """The first and last entries that the follower's clients are waiting for. Relevant only above `sent_commit`."""
+        """The index of the last entry that the follower's clients are waiting for.
+
+        Relevant only above `sent_commit`.
+        """
         self.paused = False
         """Whether sending is paused until a reply arrives or the next heartbeat is due."""
         self.probe_due = False
@@ -156,14 +162,17 @@ class Progress:
         self.ineligible = ""
         """The follower's reported reason for not being a transfer target, or '' if it is eligible."""
         self._match_at_resend: Index = -1
-        """`match_index` at the previous `allow_resend`. If it is unchanged at the next, replication has stalled."""
+        """The value of `match_index` at the previous call of `allow_resend`.
+
+        If it has not changed by the next call, replication has stalled.
+        """
         self._window: deque[tuple[Index, int]] = deque()
         """The last index and payload size of each message in flight."""
         self.free_count = window_count
         self.available_bytes = window_bytes
-        """The free space in the window.
+        """The free space in the flow control window.
 
-        While both bytes and message count remain, a message of any size may be sent.
+        As long as neither the byte limit nor the message limit is reached, a message of any size may be sent.
         """
         # A catch-up round ends when `match_index` reaches the target: the log's last index when the
         # round began.

@@ -35,7 +35,11 @@ def decide_commit_index(membership: Membership, match: Mapping[MemberId, Index])
 
 
 def decide_vote(membership: Membership, votes: Mapping[MemberId, bool]) -> VoteResult:
-    """Return WON if every voter set has a majority of grants, LOST if one can no longer get it, else PENDING."""
+    """Return the result of an election.
+
+    It is WON if a majority of every voter set granted its vote, LOST if any set can no longer reach
+    a majority, and PENDING otherwise.
+    """
 
     def can_win(voters: Collection[MemberId]) -> bool:
         return sum(votes.get(voter, True) for voter in voters) >= majority(len(voters))

@@ -37,7 +37,7 @@ as long as hung disks keep a new leader from committing its first entry.
 
 
 class ReadRound(NamedTuple):
-    """Reads that are granted once a quorum has replied to round `sequence` or a later one."""
+    """Reads that may be served once a quorum has replied to heartbeat round `sequence` or a later one."""
 
     sequence: int
     read_index: Index
@@ -56,13 +56,13 @@ class LeaderReads:
     def __init__(self, state: RaftState) -> None:
         self._state = state
         self.waiting: list[Read] = []
-        """Reads that are not yet part of a round."""
+        """Reads that are waiting for the next round of leadership confirmation."""
         self.rounds: deque[ReadRound] = deque()
-        """Unconfirmed rounds, oldest first."""
+        """The heartbeat rounds that a quorum has not confirmed yet, oldest first."""
         self._confirmed: dict[MemberId, int] = {}
 
     def on_request(self, request: ReadRequest) -> None:
-        """Queue a follower's request for the next round, unless the queue is full."""
+        """Queue a follower's read request for the next round of leadership confirmation, unless the queue is full."""
         if len(self.waiting) < WAITING_READS_MAX:
             self.waiting.append(request)
 
@@ -144,7 +144,7 @@ class ForwardedReads:
             ]
 
     def tick(self) -> None:
-        """Repeat each request with every heartbeat, and fail those that have timed out."""
+        """Resend each pending read request once per heartbeat interval, and fail those that have timed out."""
         config = self._state.config
         for context, forwarded in list(self._forwarded.items()):
             forwarded.ticks += 1
@@ -163,7 +163,7 @@ class ForwardedReads:
         self._forwarded.clear()
 
     def _set_timeout(self, waited_ticks: int) -> None:
-        """Set the read timeout to twice the latest wait.
+        """Set the read timeout to twice the time that the latest request waited.
 
         With a fixed timeout, reads over a slow link would never complete.
         """

@@ -59,9 +59,12 @@ class Replication:
         """The last index known to be durable on each member, including this one."""
         self.latency = CommitLatency(state)
         self.sequence = 1
-        """The latest read confirmation round. It starts at 1, because 0 means that no reply is needed."""
+        """The number of the latest round of leadership confirmation for reads.
+
+        It starts at 1, because 0 marks a heartbeat that needs no reply.
+        """
         self.appends_due = False
-        """Whether there may be appends or notices to send."""
+        """Whether there may be appends or commit notices to send."""
         self.holds_notices = False
         """Whether commit notices are deferred for followers with no waiting clients."""
         self.update_followers()

@@ -191,7 +191,7 @@ class RaftState:
     # Mutations used by the roles
 
     def allow_proposals(self, *, allowed: bool) -> None:
-        """Enable or disable proposals when a leadership or a transfer begins or ends."""
+        """Enable or disable proposals. Called when leadership or a leadership transfer begins or ends."""
         self.may_propose = allowed
 
     def append(self, kind: EntryKind, payload: bytes) -> Index:
@@ -233,7 +233,11 @@ class RaftState:
         self.restored_snapshot = meta
 
     def _cap_persisted(self, index: Index) -> None:
-        """Cap pending writes at `index`, so that persisting a truncated entry does not count for its replacement."""
+        """Lower the last index of pending disk writes to `index`.
+
+        Otherwise, persisting a truncated entry would count as persisting the entry that replaced
+        it.
+        """
         self.persisted_index = min(self.persisted_index, index)
         self.persisting_index = min(self.persisting_index, index)
         self._persisting = deque(

@@ -57,7 +57,7 @@ class Transfer:
             state.messages.append(TimeoutNow(state.config.member_id, self.to, state.term))
 
     def tick(self) -> None:
-        """Abort the transfer if the transferee does not catch up in time: writes are blocked meanwhile."""
+        """Abort the transfer if the transferee does not catch up in time, because writes are blocked until it ends."""
         if self.to == NO_MEMBER:
             return
         self._ticks += 1

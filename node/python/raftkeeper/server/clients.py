@@ -228,7 +228,7 @@ class Clients:
                 gone.cancel()
 
     def _respond(self, peer: str, word: str) -> Iterator[bytes]:
-        """Yield the parts of a response. The command runs when the first part is requested."""
+        """Yield the chunks of a four-letter command's output. The command runs when the first chunk is requested."""
         try:
             output = self._commands.execute(word.encode(), peer)
             if output is None:
@@ -247,7 +247,7 @@ class Clients:
             command.cancel = self._scheduler.submit(lane, command.address, step)
 
     def _send_part(self, number: int) -> None:
-        """Pass the next part of a command's output to its I/O thread, which asks for more once it is sent."""
+        """Pass the next chunk of a command's output to its I/O thread, which requests another once this one is sent."""
         command = self._in_progress.get(number)
         if command is None or self._server is None:
             return

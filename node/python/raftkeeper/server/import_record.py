@@ -8,7 +8,10 @@ from dataclasses import asdict, dataclass, fields
 from typing import Final, Literal, Self
 
 RECORD_BYTES_MAX: Final = 16 * 1024
-"""Maximum size of a record. The znode is reported in every status response, and a client can put anything there."""
+"""Maximum size of the import record.
+
+The znode is included in every status response, and a client can write arbitrary data to it.
+"""
 
 Phase = Literal["copying", "following", "cutting over", "complete"]
 
@@ -31,7 +34,7 @@ class ImportRecord:
 
     @classmethod
     def decode(cls, data: bytes) -> Self | None:
-        """Parse the znode's data, ignoring unknown fields. Return None if it is not a record."""
+        """Parse the znode's data, ignoring unknown fields. Return None if it is not a valid import record."""
         if len(data) > RECORD_BYTES_MAX:
             return None
         try:

@@ -35,19 +35,22 @@ HTTP_IDLE_TIMEOUT_S: Final = 75.0
 """Idle timeout on the HTTP and admin ports. Most monitoring systems scrape at least once a minute."""
 
 HTTP_PARSE_BYTES: Final = 1024
-"""HTTP input parsed in one step. A typical request fits, but only a few dozen pipelined ones do."""
+"""Bytes of HTTP input parsed in one scheduler step.
+
+A typical request fits, but only a few dozen pipelined requests do.
+"""
 
 REMOTE_SLICE_US: Final = 2_000
-"""Time spent on work triggered by remote requests, such as HTTP, before the scheduler pauses that work.
+"""Time that the scheduler spends on work triggered by remote requests, such as HTTP, before it pauses that work.
 
-A client write needs several event loop iterations, and during the pause it completes them without
-being delayed in each.
+A client write needs several event loop iterations. During the pause it can complete them all
+without waiting behind such work.
 """
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
-"""Maximum time that the scheduler charges to a lane for one step of work.
+"""Maximum time that the scheduler charges to one kind of work (a lane) for a single step.
 
-A longer step means that the process was descheduled, which is not the lane's fault.
+A longer step means that the process was descheduled, which should not count against that lane.
 """
 
 SPARE_DESCRIPTORS: Final = 256
@@ -60,23 +63,32 @@ SPARE_DESCRIPTORS: Final = 256
 # ---- log lines --------------------------------------------------------------------------------
 
 LOG_BURST_LINES: Final = 30
-"""Log lines of one event type before the rate limit applies: more than a restart or an election produces."""
+"""Number of log lines of one event type that may be written in a burst before the rate limit applies.
+
+This is more than a restart or an election produces.
+"""
 
 LOG_LINE_INTERVAL_US: Final = 1_000_000
-"""After the burst, one line per event is written in this interval: enough to identify the source of a flood."""
+"""Minimum interval between log lines of one event type once its burst is used up.
+
+This is frequent enough to identify the source of a flood.
+"""
 
 LOG_EVENTS_MAX: Final = 1024
 """Maximum event types with their own log rate limit, several times as many as exist. Any others share one limit."""
 
 LOG_REPORT_INTERVAL_S: Final = 5.0
-"""Interval between reports of suppressed lines, so that they add little to the lines that are written."""
+"""Interval between reports of suppressed log lines, long enough that the reports themselves add little volume."""
 
 LOG_FIELD_MAX: Final = 1500
 """Maximum characters logged for one field. The longest error messages fit, including their paths."""
 
 LOG_TRACEBACK_LINE_MAX: Final = 300
 LOG_TRACEBACK_MAX: Final = 6000
-"""Characters kept of each line of a traceback, which may quote remote input, and of all lines: about 30 frames."""
+"""Maximum characters logged for a traceback: about 30 frames.
+
+The limit also applies to each line separately, because a line may quote remote input.
+"""
 
 # ---- the loop ---------------------------------------------------------------------------------
 
@@ -130,7 +142,7 @@ SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 # ---- the ensemble -----------------------------------------------------------------------------
 
 BATCHES_IN_FLIGHT: Final = 2
-"""Batches in flight at which the next batch is delayed, for clients that pause between requests.
+"""Number of batches in flight at which the next batch is delayed, when clients pause between requests.
 
 With three nodes on two cores, one or two give twice the throughput of four, because batches grow
 larger.
@@ -140,7 +152,10 @@ BATCHES_IN_FLIGHT_MAX: Final = 16
 """Maximum number of batches in flight, reached on high-latency networks. More would only queue at the disks."""
 
 BATCH_LINK_LOSSES_MAX: Final = 3
-"""Link failures tolerated while one batch is pending before it is discarded. A failover causes one."""
+"""Number of times that the link to the leader may fail before a pending batch is discarded.
+
+A failover causes one failure.
+"""
 
 BATCH_SPACING_US: Final = 3_000
 """Maximum time after the previous batch to wait for clients that write again as soon as they get a response.
@@ -183,14 +198,18 @@ DISK_STALL_ELECTIONS: Final = 4
 """A log write counts as hung after this many minimum election timeouts. Shorter stalls are normal on a busy disk."""
 
 DISK_STALL_FACTOR: Final = 3
-"""On a slow disk, a write counts as hung only after this many times the duration of the previous one."""
+"""On a slow disk, a log write counts as hung only once it has taken this many times as long as the previous write."""
 
 LOG_STALL_S: Final = 5.0
-"""An entry that stays unapplied for this long fails readiness. If it is committed, clients are disconnected too, which
-bounds how stale a read can be. Several one-second fsyncs fit in; ZooKeeper's usual syncLimit is ten seconds."""
+"""How long an entry may stay unapplied before the readiness check fails.
+
+If the entry is committed, clients are also disconnected, which bounds how stale a read can be. The
+limit allows for several one-second fsyncs; ZooKeeper's usual syncLimit is ten seconds.
+"""
 
 DISK_DEAD_STALLS: Final = 4
-"""The liveness check fails once one log write has taken this many times LOG_STALL_S, if the other members work."""
+"""The liveness check fails once a log write has taken this many times LOG_STALL_S while the other members are healthy.
+"""
 
 HELD_RESPONSES_MAX: Final = 4096
 """Maximum groups of Raft replies that wait for an fsync. Beyond it the oldest are dropped, which Raft tolerates."""
@@ -212,7 +231,10 @@ It has recovered at half of that threshold. Healthy local and network volumes di
 """
 
 SLOW_DISK_INTERVALS: Final = 5
-"""Consecutive slow intervals before a member avoids leadership. A snapshot or a single stall affects fewer."""
+"""Number of consecutive slow intervals before a member avoids leadership.
+
+A snapshot or a single stall does not last this long.
+"""
 
 SLOW_DISK_RECOVERY_INTERVALS: Final = 30
 """Consecutive normal intervals before a member with a slow disk may lead again. This prevents flapping."""
@@ -245,7 +267,8 @@ SHED_CONNECTIONS_MAX: Final = 500
 """Connections that one request may shed. Their clients all reconnect at the same time."""
 
 SHED_ROUNDS_KEPT: Final = 32
-"""Recent rounds of shedding that the status reports, so that a caller can tell whether they had an effect."""
+"""Number of recent requests to shed connections that the status reports, so that a caller can tell whether they had an effect.
+"""
 
 FOLLOWER_LOG_FACTOR: Final = 8
 """The log is retained for active followers up to this multiple of snapshot.every_log_bytes.

@@ -15,7 +15,7 @@ from raftkeeper.server import limits
 @dataclass(slots=True)
 class _Bucket:
     full_at_us: int = 0
-    """The time at which this event's token bucket is full again."""
+    """The time at which this event's token bucket will be full again."""
     suppressed: int = 0
 
 
@@ -56,7 +56,10 @@ class LogLimiter:
 
 
 def truncate(text: str, length_max: int) -> str:
-    """Shorten a text by removing its middle: errors and tracebacks end with their most useful part."""
+    """Shorten a text by removing its middle.
+
+    The end is kept because it is the most useful part of an error or traceback.
+    """
     if len(text) <= length_max:
         return text
     half = length_max // 2

@@ -94,14 +94,14 @@ async def report_suppressed() -> None:
 def _limit_event(
     _logger: object, level: str, fields: MutableMapping[str, Any]
 ) -> MutableMapping[str, Any]:
-    """Drop one of our own lines before any time is spent on formatting it."""
+    """Apply the rate limit to a RaftKeeper log event, before any time is spent on formatting it."""
     if not limiter.allows(f"{level}:{fields.get('event')}"):
         raise structlog.DropEvent
     return fields
 
 
 def _limit_record(record: logging.LogRecord) -> bool:
-    """Limit standard library records by call site, because their text may vary with remote input."""
+    """Rate-limit standard library log records by call site, because their text may vary with remote input."""
     # This record comes from structlog, which has already applied the limit.
     if isinstance(record.msg, dict):
         return True

@@ -17,7 +17,7 @@ class Reconciliation:
     """Skipped znodes by reason."""
 
     def skip_copied(self, count: int, reason: str) -> None:
-        """Reclassify znodes that were counted as copied."""
+        """Reclassify `count` znodes from copied to skipped."""
         self.copied -= count
         self.skipped[reason] += count
 

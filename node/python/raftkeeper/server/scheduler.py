@@ -46,7 +46,7 @@ class Lane(Enum):
 
 @dataclass(slots=True)
 class _Queue:
-    """The waiting steps of one lane."""
+    """The queued work of one lane (one kind of work)."""
 
     by_address: OrderedDict[str, OrderedDict[object, Callable[[], None]]] = field(
         default_factory=OrderedDict
@@ -61,7 +61,7 @@ class Scheduler:
     def __init__(self, clock: Clock) -> None:
         self.waiting_count = 0
         self.busy_us = 0
-        """Total time spent in steps."""
+        """Total time spent running scheduled work."""
         self._clock = clock
         self._queues = {lane: _Queue() for lane in Lane}
         self._floor_us = 0
@@ -73,7 +73,7 @@ class Scheduler:
         self._is_scheduled = False
 
     def submit(self, lane: Lane, address: str, step: Callable[[], None]) -> Cancel:
-        """Queue a step on behalf of a remote address (without its port)."""
+        """Queue a short callback in `lane` on behalf of a remote IP address, and return a function that cancels it."""
         queue, key = self._queues[lane], object()
         queue.by_address.setdefault(address, OrderedDict())[key] = step
         self.waiting_count += 1
@@ -81,7 +81,7 @@ class Scheduler:
         return partial(self._remove, queue, address, key)
 
     async def wait_turn(self, lane: Lane, address: str) -> None:
-        """Wait until the steps that this address has already queued in the lane have run."""
+        """Wait until the work that this address has already queued in `lane` has run."""
         turn = asyncio.Event()
         cancel = self.submit(lane, address, turn.set)
         try:
@@ -99,11 +99,11 @@ class Scheduler:
         return await self._drive(lane, address, work().__await__())
 
     def pause(self, lane: Lane) -> None:
-        """Keep a lane's steps queued until `resume`, for example while its worker thread is busy."""
+        """Hold back the queued work of one kind until `resume` is called, for example while its worker thread is busy."""
         self._queues[lane].is_paused = True
 
     def resume(self, lane: Lane) -> None:
-        """Let a paused lane run again."""
+        """Resume running the queued work that `pause` held back."""
         self._queues[lane].is_paused = False
         self._schedule()
 

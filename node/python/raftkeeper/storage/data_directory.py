@@ -233,7 +233,7 @@ class DataDirectory:
         disk: Disk | None = None,
         executor: Executor | None = None,
     ) -> Writer:
-        """Start the log writer. Call this once, after `recover`. If `Recovered.lost` is set, this accepts the loss.
+        """Start the log writer. Call this once, after `recover`. This accepts any loss of entries in `Recovered.lost`.
 
         Args:
             channel: The channel through which background threads wake the event loop.

@@ -58,7 +58,10 @@ _MAGIC = b"RKHS"
 SLOT_OFFSETS = (0, 4096)
 """File offsets of the two copies of the term and vote. They are in different pages, so no write touches both."""
 MARK_OFFSET = 8192
-"""File offset of the log mark. It has its own page, so writing it without an fsync cannot corrupt the term or vote."""
+"""File offset of the durability mark.
+
+The mark has its own page, so writing it without an fsync cannot corrupt the term or vote.
+"""
 
 
 class LogEnd(NamedTuple):
@@ -88,7 +91,7 @@ class LogMark(NamedTuple):
 
     end: LogEnd = UNKNOWN_END
     last: LogPosition = EMPTY_LOG
-    """The last entry before `end`."""
+    """The position of the last entry before `end`."""
     lost_tail: LogPosition = EMPTY_LOG
     """The last acknowledged entry that the disk has lost. Kept until the log reaches that position again."""
     closed: bool = False
@@ -135,7 +138,7 @@ class HardStateFile:
         self.fd = fd
         self.state = state
         self.mark = mark
-        """The log mark as read at startup. The writer advances the copy on disk with each block."""
+        """The durability mark as read at startup. The writer advances the copy on disk with each block."""
 
     @classmethod
     def create(cls, files: Files, path: Path, term: int = 0) -> None:

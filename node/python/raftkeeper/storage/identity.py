@@ -25,7 +25,10 @@ class Identity:
     bootstraps: bool = False
     """Whether this member may bootstrap an ensemble while its log is empty. Later configuration cannot change this."""
     recovery_epoch: int = 0
-    """The latest forced recovery that this data has been through. Data from an older epoch must be discarded."""
+    """The epoch of the latest forced recovery that this data has been through.
+
+    Data from an older epoch must be discarded.
+    """
 
     @classmethod
     def waiting(cls, incarnation: bytes, recovery_epoch: int = 0) -> "Identity":

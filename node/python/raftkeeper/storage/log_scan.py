@@ -53,7 +53,7 @@ class LogImage:
     torn: tuple[Segment, int, int] | None = None
     """The partial block after the last valid one, as (segment, start offset, end offset)."""
     ends_early: StorageError | None = None
-    """The error to report if the log ends before the durable mark."""
+    """The error to report if the log ends before the position recorded as durable, or None."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
     """The (index, payload) of each record of the kind that the scan was asked to collect."""
 
@@ -257,7 +257,7 @@ class LogScan:
         self._image.torn = (segment, offset, offset + len(rest.rstrip(b"\0")))
 
     def _find_early_end(self) -> StorageError | None:
-        """Return an error if the log ends before the durable mark, otherwise None."""
+        """Return an error if the log ends before the position recorded as durable, otherwise None."""
         if not self._image.segments:
             return None  # `recover` checks an empty log against the hard state and the snapshots.
         last = self._image.segments[-1]

@@ -183,7 +183,11 @@ def _find_last(image: LogImage, snapshot: SnapshotMeta | None) -> LogPosition:
 
 
 def _sync_all(files: Files, root: Path, image: LogImage, hard_state: HardStateFile) -> None:
-    """Fsync all recovered files, since a process killed between write and fsync leaves readable but volatile data."""
+    """Fsync all recovered files.
+
+    A process that was killed between a write and its fsync leaves data that is readable but not yet
+    durable.
+    """
     files.sync(image.segments[-1].fd)
     files.sync(hard_state.fd)
     for directory in (root / LOG, root / SNAPSHOTS, root):
@@ -234,7 +238,7 @@ def _check_log_covers_snapshot(
 def _adopt_term(
     files: Files, root: Path, hard_state: HardStateFile, snapshot: SnapshotMeta
 ) -> None:
-    """Advance the hard state to the term of a received snapshot, after a crash between persisting the two.
+    """Advance the hard state to the term of a received snapshot, if a crash came before the term was persisted.
 
     Clearing the vote is safe. A member votes or acknowledges only once its term is durable, so it
     has sent nothing in the newer term. The old vote belongs to an older term, and any message from

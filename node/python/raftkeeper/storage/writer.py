@@ -164,7 +164,7 @@ class Writer(LogWriter):
         return self._wal.first_index
 
     def before_tail(self, last: int) -> int:
-        """Return the highest index that may be purged while keeping entries up to `last` for lagging followers."""
+        """Return the highest index that may be purged while retaining the entries just before `last` for lagging followers."""
         by_bytes = self._wal.before_tail(last, self._tail_bytes)
         return max(by_bytes, last - self._tail_entries, 0)
 

@@ -44,7 +44,7 @@ NO_EQUIVALENT = {
     "check_node_acl_on_remove": "a delete checks only the ACL of the parent",
     "client_password": "there is no connection password; use auth.required_schemes with ACLs, or TLS certificates",
 }
-"""Reasons for rejecting a security setting, by the start of its name."""
+"""The reason for rejecting each untranslatable security setting, keyed by name prefix."""
 
 SERVER_SECTIONS = (KEEPER, "logger", "listen_", "openSSL", "prometheus", "max_connections")
 """Prefixes of the ClickHouse server settings that also apply to its embedded Keeper."""
@@ -194,7 +194,7 @@ def _put_tls(translation: Translation, reader: SettingReader, *, is_peer_secure:
 
 
 def _check_security(translation: Translation, reader: SettingReader) -> None:
-    """Reject the security settings that are in effect and that no other function has translated."""
+    """Reject the active security settings that have not been translated."""
     for name in reader.names():
         tag = name.rpartition(".")[2]
         is_off = reader.peek(name).lower() in FALSE and "password" not in tag

@@ -28,7 +28,7 @@ SECURITY_NAME = re.compile(
     r"superdigest|four_letter_word_\w+|openSSL|verificationMode|caConfig|client_password\w*"
     r"|(\w+_)?(secure|acl)(_\w+)?"
 )
-"""Elements that must cause an error if their value cannot be read or translated, instead of taking a default."""
+"""Elements that must not fall back to a default. If their value cannot be read or translated, that is an error."""
 INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
 

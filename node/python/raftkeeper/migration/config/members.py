@@ -115,7 +115,11 @@ def _put_peer(
 
 
 def _assign_ids(translation: Translation, members: Sequence[Member]) -> dict[int, int]:
-    """Map source IDs to new IDs. If any is out of range, all are renumbered in order, identically on every node."""
+    """Map source member IDs to new IDs.
+
+    If any ID is out of range, all members are renumbered in order, which gives the same result on
+    every node.
+    """
     old = sorted(member.number for member in members)
     if old[0] >= 1 and old[-1] <= ID_MAX:
         return {number: number for number in old}

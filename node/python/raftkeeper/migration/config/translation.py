@@ -35,7 +35,7 @@ UnusedTable = tuple[tuple[str, str], ...]
 
 
 class SettingReader:
-    """The source settings by name. Reading a setting consumes it, so those that remain have no equivalent."""
+    """The source settings by name. Reading a setting consumes it, so those left at the end were not translated."""
 
     def __init__(self, file: str, settings: dict[str, str]) -> None:
         self.file = file
@@ -185,7 +185,7 @@ class Translation:
         return int(nearest)
 
     def _fit_segments(self) -> dict[str, dict[str, object]]:
-        """Enlarge log segments if they cannot hold four maximum-size entries, and return all values."""
+        """Increase the log segment size if a segment cannot hold four maximum-size entries, and return all settings."""
         frame, batch = self.get("client.frame_bytes_max"), self.get("storage.batch_bytes_max")
         assert isinstance(frame, int)
         assert isinstance(batch, int)

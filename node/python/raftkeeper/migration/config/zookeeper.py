@@ -42,7 +42,11 @@ AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
 """The audit log's path, in the log directory of examples/raftkeeper.service."""
 
 WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp wchs".split()
-"""The four-letter commands that both servers have. ZooKeeper's `*` must not enable those that move leadership."""
+"""The four-letter commands that both servers have.
+
+ZooKeeper's `*` expands to this list, so that it does not enable RaftKeeper's commands that move
+leadership.
+"""
 
 
 def translate_zookeeper(file: Path, text: str) -> Translation:

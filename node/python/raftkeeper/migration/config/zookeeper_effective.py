@@ -40,7 +40,7 @@ BOOLEANS = {
         "admin.forceHttps admin.needClientAuth ssl.*crl ssl.*ocsp ssl.*ostnameVerification"
     ): "(?i)true",
 }
-"""Name patterns, and the values that ZooKeeper reads as true. It reads every other value as false."""
+"""The values that ZooKeeper reads as true, by setting name pattern. It reads every other value as false."""
 
 INTEGERS = (
     "jute.maxbuffer maxCnxns globalOutstandingLimit snapCount snapSizeLimitInKb admin.serverPort "
@@ -54,7 +54,7 @@ _SECURITY = re.compile(
     r"java\.security\.auth\..*|zookeeper\..*(acl|auth|sasl|ssl|super|kerberos|audit|4lw|admin\.).*",
     re.IGNORECASE,
 )
-"""Properties that must not be silently dropped if their value cannot be determined from the scripts."""
+"""Properties that must not be silently dropped if their value cannot be determined from the environment scripts."""
 
 
 def select_effective_settings(

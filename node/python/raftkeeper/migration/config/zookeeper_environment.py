@@ -15,7 +15,10 @@ _UNKNOWN = "\0"
 """A placeholder for text that cannot be determined without running the script."""
 
 VALUE_CHARACTERS_MAX = 1 << 20
-"""The length above which a variable is treated as unknown, because each line of a script can double it."""
+"""The length above which a variable's value is treated as unknown.
+
+A limit is needed because each line of a script can double the length.
+"""
 
 _DOUBLE_QUOTED = r'"(?:\\.|\$\([^)]*\)|[^"\\])*+"'
 _EXPANSION = r"\$\{[^}]*\}|\$\([^)]*\)|`[^`]*`|\$\w+"

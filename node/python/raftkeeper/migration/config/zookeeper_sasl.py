@@ -104,7 +104,10 @@ def _read_section(jaas: str, name: str) -> str | None:
 
 
 def _uses_passwords(server: str) -> bool:
-    """Return whether clients use DIGEST-MD5. ZooKeeper takes the `user_` options of any module, such as Kafka's."""
+    """Return whether the JAAS server section configures DIGEST-MD5 passwords.
+
+    ZooKeeper accepts `user_` options from any login module, including Kafka's.
+    """
     has_users = "DigestLoginModule" in server or re.search(r"\buser_\S+?\s*=", server) is not None
     return has_users and KERBEROS_MODULE not in server
 

@@ -16,7 +16,7 @@ NO_HTTPS = "the HTTP port has no TLS and no authentication"
 
 
 def take_providers(translation: Translation, reader: SettingReader) -> set[str]:
-    """Consume the authProvider settings, and return the kinds of the built-in ones, such as `SASL`."""
+    """Consume the authProvider settings, and return the built-in providers among them, such as `SASL`."""
     classes = {
         name: reader.text(name) for name in reader.names() if name.startswith("authProvider.")
     }
@@ -27,7 +27,7 @@ def take_providers(translation: Translation, reader: SettingReader) -> set[str]:
 
 
 def reject_if_set(translation: Translation, reader: SettingReader, reasons: dict[str, str]) -> None:
-    """Reject each of these settings that is neither empty nor false."""
+    """Reject each setting named in `reasons` whose value is neither empty nor false."""
     for name, reason in reasons.items():
         if reader.peek(name) not in {"", "false"}:
             translation.reject(name, reason)

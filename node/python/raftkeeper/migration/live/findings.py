@@ -49,14 +49,17 @@ class Findings:
     changed: int = 0
     deleted: int = 0
     data_bytes: int = 0
-    """Total size of the records written."""
+    """Total bytes of import records written to the target. In a dry run, the size of the data to copy."""
     ephemerals: PathReport = field(default_factory=PathReport)
     unreadable: PathReport = field(default_factory=PathReport)
     unwritten: PathReport = field(default_factory=PathReport)
     reserved: PathReport = field(default_factory=PathReport)
     foreign: PathReport = field(default_factory=PathReport)
     reconciliation: Reconciliation | None = None
-    """Totals of source, copied and skipped znodes from the last complete scan of the source, or None before that."""
+    """The numbers of source, copied and skipped znodes in the last complete scan of the source.
+
+    None until a scan completes.
+    """
 
     def first_problem(self) -> str:
         """Describe a znode that keeps the target from being a complete copy. Return '' if none is known."""

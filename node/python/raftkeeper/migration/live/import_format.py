@@ -60,23 +60,33 @@ def encode_znode(path: str, head: ZnodeMetadata, content: bytes) -> Record:
 
 
 def encode_deletion(path: str) -> Record:
-    """Encode the deletion of a znode. It needs the option DELETE."""
+    """Encode the deletion of a znode. The record must be sent with the DELETE flag."""
     return Record(path, wire.buffer(path.encode()), 0, 0)
 
 
 def encode_options(flags: int, stamp: int | None = None) -> bytes:
-    """Encode a record's options. With a stamp, the record applies only to that version (0: only if no znode exists)."""
+    """Encode the flags of an import record.
+
+    With a `stamp`, the record applies only to that version of the znode. A stamp of 0 requires that
+    the znode does not exist.
+    """
     return bytes([flags]) if stamp is None else bytes([flags | CONDITIONAL]) + _STAMP.pack(stamp)
 
 
 def stamp_of(path: str, stat: Stat) -> int:
-    """Return the stamp of a znode. It changes with the data and the ACL, but not with the children."""
+    """Return the stamp of a znode, a checksum that identifies its version.
+
+    The stamp changes with the data and the ACL, but not with the children.
+    """
     versions = _VERSIONS.pack(*stat[:5], stat.aversion)
     return crc32(wire.buffer(path.encode()) + versions) | 1
 
 
 def split_data(record: Record, first_bytes: int) -> tuple[bytes, bytes] | None:
-    """Split a record into two bodies, with `first_bytes` of the data in the first. None if the data is too short."""
+    """Split an import record into two bodies, with `first_bytes` of the data in the first.
+
+    Return None if the data is too short to split.
+    """
     body = record.body
     length_at = _LENGTH.size + _LENGTH.unpack_from(body)[0] + _VERSIONS.size + _COUNTERS.size
     (length,) = _LENGTH.unpack_from(body, length_at)

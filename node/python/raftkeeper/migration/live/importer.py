@@ -28,14 +28,14 @@ from raftkeeper.migration.live.import_format import Record, Result
 from raftkeeper.server.superuser_token import read_token
 
 BATCH_BYTES: Final = 256 * 1024
-"""The usual size of a request. Clients of the target wait a few milliseconds while it is applied."""
+"""The target size of an import request. The target's clients wait a few milliseconds while one is applied."""
 HEADER_BYTES: Final = 12
 """Size of an import request's header: xid, opcode and epoch."""
 OPTIONS_BYTES_MAX: Final = 5
 SPLIT_BYTES_MAX: Final = 128 * 1024
 """Maximum size of a value that the target can append to."""
 ATTEMPTS_MAX: Final = 10
-"""Attempts to send a request while other migrations keep starting new epochs."""
+"""Maximum attempts to send a request that is rejected because another migration has started a new zxid epoch."""
 EPOCH_SHIFT: Final = 32
 
 _STATUS = struct.Struct(">?i")
@@ -111,7 +111,7 @@ class Importer:
     async def begin(
         cls, session: SingleSession, source_zxid: int, guard: Guard | None = None
     ) -> Self:
-        """Start a new epoch in the target, after which it rejects delayed imports of earlier connections."""
+        """Start a new zxid epoch on the target, so that it rejects delayed import requests from earlier connections."""
         if guard is not None:  # The guard's request also brings the session's zxid up to date.
             await guard(session)
         status = await _read_status(session)
@@ -123,12 +123,16 @@ class Importer:
         return importer
 
     async def advance(self, source_zxid: int) -> None:
-        """Move the target's zxid beyond the epoch of a source zxid."""
+        """Advance the target's zxid to a later epoch than that of `source_zxid`."""
         self._epoch = max(self._epoch, _next_epoch(source_zxid))
         await self._send([b""])
 
     def is_writing(self, path: str) -> bool:
-        """Return whether this importer may have caused a watch event for `path`. Events precede the response."""
+        """Return whether a write of this importer may have caused a watch event for `path`.
+
+        Only writes in progress count, because a watch event arrives before the response to its
+        write.
+        """
         return any(path in paths for paths in self._writing)
 
     async def write(self, writes: Sequence[Write]) -> list[Result]:
@@ -173,7 +177,7 @@ class Importer:
         ]
 
     async def _write_in_two(self, options: bytes, record: Record, bytes_max: int) -> Result:
-        """Write a znode whose data fits into a request, but not together with its metadata."""
+        """Write a znode in two requests, because its data and metadata together exceed the request size limit."""
         excess = len(record.body) - bytes_max
         parts = import_format.split_data(record, excess)
         if parts is None or excess > SPLIT_BYTES_MAX or len(parts[0]) > bytes_max:

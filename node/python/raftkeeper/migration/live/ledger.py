@@ -13,16 +13,19 @@ from typing import Final
 from raftkeeper.migration.live.import_format import STAMP_SHIFT
 
 CHANGED_MAX: Final = 200_000
-"""Number of pending changes (about 100 bytes each) at which they are merged into the arrays."""
+"""Number of pending changes (about 100 bytes each) at which they are merged into the ledger's compact arrays."""
 BUCKETS: Final = 1 << 16
 """Number of checksum buckets used to compare the ledger with a scan of the source."""
 SMALL_BYTES: Final = 2048
-"""Znodes up to this size can be read in bulk without asking for their lengths first."""
+"""Znodes up to this size can be read in bulk without first reading their Stat to learn their size."""
 _MODULUS: Final = 1 << 64
 
 
 class Ledger:
-    """Digests by path. Paths are stored as `hash()` values, so a ledger is valid only within one process."""
+    """The digest of each verified znode, by path.
+
+    Paths are stored as `hash()` values, so a ledger is valid only within one process.
+    """
 
     def __init__(self) -> None:
         self._hashes = array("q")
@@ -80,7 +83,7 @@ class Ledger:
         return len(self) if len(self._hashes) < CHANGED_MAX else len(self._hashes)
 
     def buckets(self) -> "array[int]":
-        """Return the sum of the stamps in each bucket. See `add_to_bucket`."""
+        """Return the sum of the znode stamps (version checksums) in each bucket. See `add_to_bucket`."""
         self._merge_changes()
         sums = array("Q", bytes(8 * BUCKETS))
         for path_hash, digest in zip(self._hashes, self._digests, strict=True):
@@ -98,7 +101,7 @@ class Ledger:
         return {path: found.get(path, 0) for path in paths}
 
     def stamps_in(self, buckets: set[int]) -> dict[int, int]:
-        """Return the stamps in these buckets, by the hash of the path."""
+        """Return the znode stamps (version checksums) in these buckets, keyed by path hash."""
         return {
             path_hash: digest >> STAMP_SHIFT
             for path_hash, digest in self._entries()
@@ -125,5 +128,5 @@ class Ledger:
 
 
 def add_to_bucket(sums: "array[int]", path: str, stamp: int) -> None:
-    """Add a stamp to the sum of its path's bucket."""
+    """Add a znode's stamp (version checksum) to the sum for the bucket that its path belongs to."""
     sums[hash(path) % BUCKETS] += stamp

@@ -99,7 +99,7 @@ class Changes:
 
     @property
     def is_far_behind(self) -> bool:
-        """Whether more changed paths are queued than one chunk can hold."""
+        """Whether more changed paths are queued than can be copied in one chunk."""
         return self.overflowed or len(self.paths) > CHUNK_ZNODES
 
     def take(self) -> list[str]:
@@ -146,7 +146,7 @@ class Migration:
         )
         self._ledger = Ledger()
         self._importer: Importer | None = None
-        """The importer of the session that watches the target."""
+        """The importer that writes through the session on which the target is watched."""
         self._since = 0
         """All changes up to this source zxid have been copied."""
         self._watched_since = 0
@@ -267,7 +267,7 @@ class Migration:
 
     @property
     def _option(self) -> str:
-        """The flag that the user must add before existing target znodes may be changed, or '' if they already may."""
+        """The flag that the user must add to allow changes to existing target znodes, or '' if they are already allowed."""
         may_replace = self._plan.resume or self.outcome.findings.seen > 0
         return "" if may_replace else "--resume"
 
@@ -389,7 +389,11 @@ class Migration:
             self._scan_s, self._is_scan_final = now() - started_at, is_final
 
     async def _catch_up(self, copy: TreeCopy, source: Session) -> None:
-        """Copy the changes reported so far. Later ones are left for the next call, so that it ends on a busy source."""
+        """Copy the changes reported so far.
+
+        Later changes are left for the next call, so that this one finishes even if the source is
+        busy.
+        """
         if self.changes.overflowed:
             self.changes.overflowed = False
             await self._scan(copy, source)

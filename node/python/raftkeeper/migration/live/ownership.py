@@ -21,7 +21,7 @@ from raftkeeper.server.system_paths import IMPORT_RECORD
 
 CONNECT_TIMEOUT_S: Final = 60.0
 ATTEMPTS_MAX: Final = 10
-"""Attempts to write the record while connections are lost or other processes write it."""
+"""Maximum attempts to write the import record, despite lost connections or conflicting writes by other processes."""
 MESSAGE_CHARACTERS_MAX: Final = 1000
 
 
@@ -60,7 +60,7 @@ class Ownership:
         return await self._retry(attempt)
 
     async def check(self, session: RequestSender) -> int:
-        """Return the version of the record. Raise Superseded unless it names this process."""
+        """Return the znode version of the import record. Raise Superseded if another process owns the import."""
         record, version = await _read(session)
         if record is None or record.importer != self._initial.importer:
             owner = record.importer if record else "a client that deleted its record"
@@ -68,7 +68,7 @@ class Ownership:
         return version
 
     async def report(self, session: RequestSender, phase: Phase, znodes: int, message: str) -> None:
-        """Write the progress into the record.
+        """Write the progress into the import record.
 
         Raises:
             Superseded: Another process has taken over.
@@ -98,7 +98,7 @@ class Ownership:
 
 
 async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:
-    """Return the latest record and its version, or None and -1."""
+    """Return the latest import record and its znode version, or (None, -1) if there is none."""
     _, (error, body) = await session.send_batch(
         [
             wire.path_request(wire.SYNC, IMPORT_RECORD),
@@ -115,7 +115,7 @@ async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:
 
 
 async def _write(session: RequestSender, record: ImportRecord, version: int) -> None:
-    """Write the record if it still has this version. A conflict is retried like a lost connection."""
+    """Write the import record if its znode still has this version. A conflict is retried like a lost connection."""
     if version < 0:
         request = wire.create_request(IMPORT_RECORD, wire.Znode(record.encode(), wire.READ_ACL))
     else:

@@ -23,7 +23,10 @@ def check_path(path: str) -> None:
 
 
 async def _find_existing(source: RequestSender, target: RequestSender, root: str) -> str:
-    """Describe the children of `root` on the target, or its data if that differs from the source's. Otherwise ''."""
+    """Describe the existing data under `root` on the target, or return '' if there is none.
+
+    Data in `root` itself counts only if it differs from the source's.
+    """
     request = wire.read_request(wire.GET_DATA, root)
     (source_root,), (target_root,) = (
         await source.send_batch([request]),
@@ -74,7 +77,10 @@ async def check_source_and_target(
 
 
 async def check_is_empty(source: RequestSender, target: RequestSender, root: str) -> None:
-    """Raise MigrationError unless `root` is readable on the source and empty on the target. No flag overrides it."""
+    """Raise MigrationError unless `root` is readable on the source and empty on the target.
+
+    This check cannot be overridden.
+    """
     await check_source_and_target(TreeReader(source), target, root, "")
     if found := await _find_existing(source, target, root):
         raise MigrationError(

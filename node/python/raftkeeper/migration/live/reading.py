@@ -111,7 +111,7 @@ class TreeReader:
 
 
 def _check_served(found: Sequence[bytes | int]) -> None:
-    """Raise on errors that are not about a particular znode.
+    """Raise if any read failed with an error that is not specific to its znode.
 
     Ignoring them would skip the znode, and the digest comparison would not notice.
     """
@@ -125,7 +125,7 @@ def _check_served(found: Sequence[bytes | int]) -> None:
 def _readable(
     paths: Sequence[str], found: Sequence[bytes | int], unreadable: PathReport
 ) -> Iterator[tuple[str, bytes]]:
-    """Yield the successful reads and record the rest.
+    """Yield the successful reads and report the znodes that could not be read.
 
     ZooKeeper 3.4 lets anyone read ACLs, so NO_AUTH first appears here.
     """
@@ -171,6 +171,6 @@ def select_for_copy(
 
 
 def _is_masked(acl: bytes) -> bool:
-    """Return whether the ACL's digests are masked. Copying such an ACL would lock out its owners."""
+    """Return whether the ACL's password hashes are masked. Copying such an ACL would lock out its owners."""
     identities = wire.parse_identities(acl)
     return any(scheme == "digest" and name.endswith(MASKED) for scheme, name in identities)

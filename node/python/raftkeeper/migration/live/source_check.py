@@ -65,7 +65,7 @@ async def check_source(server: Server, session: Session) -> str:
 
 
 async def _has_several_addresses(host: str, port: int) -> bool:
-    """Return whether a name may lead to several members, as that of a headless Service does."""
+    """Return whether a host name resolves to several addresses, as the name of a headless Service does."""
     try:
         async with asyncio.timeout(CONNECT_S):
             found = await asyncio.get_running_loop().getaddrinfo(host, port)
@@ -85,7 +85,10 @@ async def _is_standalone(server: Server, session: Session, status: str) -> bool:
 
 
 async def _drops_unknown_requests(server: Server) -> bool:
-    """Return whether addWatch gets no response. Other servers respond or close the connection."""
+    """Return whether the server silently ignores addWatch, as RaftKeeper 2.x does.
+
+    Other servers respond or close the connection.
+    """
     async with connected(server, CONNECT_S) as probe:
         with suppress(ConnectionLost):
             await probe.send_batch([wire.watch_request("/"), wire.read_request(wire.EXISTS, "/")])
@@ -93,7 +96,7 @@ async def _drops_unknown_requests(server: Server) -> bool:
 
 
 async def _run_command(server: Server, session: Session, command: bytes) -> str:
-    """Return as much of the response to a four-letter command as the session's server sends."""
+    """Send a four-letter command to the session's server, and return its response, which may be incomplete."""
     response = b""
     with suppress(OSError):  # includes TimeoutError
         async with asyncio.timeout(CONNECT_S):

@@ -35,7 +35,7 @@ async def count_all(source: TreeReader, root: str, findings: Findings) -> None:
 
 
 async def reconcile(source: TreeReader, root: str, findings: Findings) -> None:
-    """Count the source's znodes into `findings.reconciliation`."""
+    """Scan the source, and store its znode counts in `findings.reconciliation`."""
     await _scan(source, root, findings, lambda _: None)
 
 
@@ -81,7 +81,7 @@ async def find_late(
 async def _read_heads(
     source: TreeReader, paths: Sequence[str], findings: Findings, ledger: Ledger | None
 ) -> dict[str, ZnodeMetadata | int]:
-    """Return the ACL and Stat of each znode. With a ledger, the ACL of an already copied znode is not valid.
+    """Return the ACL and Stat of each znode. The ACL is a placeholder for znodes that are already in the ledger.
 
     That ACL need not be read again, because the stamp in the ledger covers the ACL version.
     Skipping it allows the use of multiRead, which is several times faster but does not support
@@ -110,7 +110,7 @@ async def _scan(
     consume: Callable[[Heads], None],
     ledger: Ledger | None = None,
 ) -> None:
-    """Pass every znode that is copied to `consume`, and account for all znodes in `findings.reconciliation`."""
+    """Pass every znode that should be copied to `consume`, and count all znodes in `findings.reconciliation`."""
     walk, account = Walk(root, include_reserved=True), Reconciliation()
 
     async def visit(visits: Sequence[Visit]) -> None:

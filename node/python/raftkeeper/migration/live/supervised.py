@@ -23,7 +23,7 @@ from raftkeeper.migration.live.source_scan import QUOTAS
 from raftkeeper.server.import_record import Phase
 
 POLL_S: Final = 0.1
-"""Interval between checks for the cutover request. It is short because it prolongs the pause in writes."""
+"""Interval between checks for the cutover request. It is short because writes are paused during this wait."""
 REPORT_S: Final = 2.0
 """Minimum interval between progress reports, each of which is a write to the target."""
 ALREADY_COMPLETE: Final = "the target has already completed an import; nothing was written"
@@ -127,7 +127,7 @@ async def import_tree(
 
 
 async def _report(ownership: Ownership, progress: Progress, notify: Callable[[str], None]) -> None:
-    """Write the progress into the record whenever it changes. A failure here does not stop the import."""
+    """Write the progress into the import record whenever it changes. A failure here does not stop the import."""
     reported = None
     try:
         while True:

@@ -21,7 +21,7 @@ from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
 
 
 class TreeCopy:
-    """Copies the subtree at `root`. The ledger and the findings outlive the sessions."""
+    """Copies the subtree at `root`. The ledger and the findings are kept across reconnects."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class TreeCopy:
         self._flags = import_format.KEEP_COUNTER if keep_counters else 0
 
     async def copy_all(self, since: int, is_abandoned: Callable[[], bool] = lambda: False) -> None:
-        """Copy all znodes that may have changed after the zxid `since`; 0 for all."""
+        """Copy all znodes that may have changed after the zxid `since`. If `since` is 0, copy every znode."""
         walk = Walk(self._root)
         await visit_all(walk, lambda visits: self._visit(walk, visits, since), is_abandoned)
 
@@ -54,11 +54,11 @@ class TreeCopy:
             await self._import(heads, self._options)
 
     async def follow(self, paths: Sequence[str]) -> None:
-        """Copy changed znodes, and their parents, whose counters change without an event."""
+        """Copy changed znodes and their parents. A parent's cversion and pzxid change without a watch event."""
         await self.copy({*paths, *(parent_of(path) for path in paths if path != self._root)})
 
     async def retry_differing(self) -> None:
-        """Copy the znodes whose digests differ once more, and report those that still do."""
+        """Retry copying the znodes whose source and target digests differ, and report those that still differ."""
         await self.follow(list(self._ledger.differing))
         for path in self._ledger.differing:
             if path not in self._findings.unwritten:
@@ -139,7 +139,10 @@ class TreeCopy:
         *,
         is_first: bool = False,
     ) -> dict[str, Result]:
-        """Import existing znodes, and return their results. One that has since been deleted has no result."""
+        """Copy these znodes to the target, and return the results by path.
+
+        Znodes that no longer exist in the source are omitted.
+        """
         wanted = [(path, head) for path, head in heads.items() if head is not None]
         results: dict[str, Result] = {}
         for piece in wire.split_by_size([head.stat.data_length for _, head in wanted], PIECE_BYTES):
@@ -234,7 +237,7 @@ def _children_to_delete(path: str, listing: bytes) -> list[str]:
 
 
 def _is_behind(copy: ZnodeMetadata | int, original: ZnodeMetadata) -> bool:
-    """Return whether the target would assign a sequence number that the source has used."""
+    """Return whether the target's sequence counter is behind, so that it would reuse a sequential name of the source."""
     if not isinstance(copy, ZnodeMetadata):
         return False
     target_count, source_count = (

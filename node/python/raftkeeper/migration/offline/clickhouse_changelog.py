@@ -108,7 +108,7 @@ class _LiveRecords:
     first: int
     """Index of the first entry."""
     ordinals: "array[int]"
-    """For each index from `first` on, the position in the files of the record that is valid for it."""
+    """For each log index from `first` on, the ordinal number of the record that holds its final entry."""
 
 
 def _find_live_records(files: Sequence[Path], warnings: list[str]) -> _LiveRecords:

@@ -90,7 +90,7 @@ def _read_znodes(content: Content, version: int) -> Iterator[Record]:
 
 
 def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
-    """Build a znode parser for one format version. Its second result is the inline ACL that only version 0 has."""
+    """Build a znode parser for one format version. The parser returns the znode and its inline ACL (version 0 only)."""
     layout = "<" + ("" if version == 0 else "Q" if version < 7 else "I")
     layout += ("B" if version < 6 else "") + "qqqqiiiq" + ("i" if version < 6 else "")
     layout += "iq" + ("i" if version < 7 else "q") + ("Q" if version in {4, 5} else "")

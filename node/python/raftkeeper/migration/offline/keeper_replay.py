@@ -103,7 +103,7 @@ class Replay:
         self._uncertain_roots = {KEEPER} if is_clickhouse else {KEEPER, ZOOKEEPER}
         """Subtrees in which the result of a logged write depends on the old server's release or build."""
         self.skipped: list[str] = []
-        """Paths of the old server's own znodes."""
+        """Paths of the old server's system znodes, which are not converted."""
         self.snapshot_position = (0, 0)
         """Term and index of the last entry in the snapshot."""
         self._next_session = 1
@@ -142,7 +142,7 @@ class Replay:
                 raise ConversionError(message) from error
 
     def _without_server_znodes(self, records: Iterable[Record]) -> Iterator[Record]:
-        """Filter out the old server's own znodes. An empty /keeper is kept only as the parent of user data."""
+        """Filter out the old server's system znodes. An empty /keeper is kept only as the parent of user data."""
         keeper, has_children = None, False
         for record in records:
             if not isinstance(record, Znode):
@@ -269,7 +269,7 @@ def _encode_acl(entries: Sequence[AclEntry]) -> bytes:
 
 
 def _check_multi(request: LogRequest, uncertain_roots: set[str]) -> None:
-    """Check that every operation in a multi can be replayed faithfully."""
+    """Check that every operation in a multi will have the same result on replay as it had on the old server."""
     body, pos = request.body, 0
     while True:
         op, is_end, _ = _MULTI_HEADER.unpack_from(body, pos)
@@ -282,7 +282,7 @@ def _check_multi(request: LogRequest, uncertain_roots: set[str]) -> None:
 
 
 def _check_operation(request: LogRequest, pos: int, op: int, uncertain_roots: set[str]) -> int:
-    """Check one operation, and return the position where it ends."""
+    """Check that one operation can be replayed, and return the offset at which it ends."""
     body = request.body
     encoded, pos = _parse_string(body, pos)
     path = encoded.decode(errors="replace")

@@ -43,7 +43,7 @@ HEAD, TAIL = b"SnapHead", b"SnapTail"
 VERSION_MAX = 3
 
 BATCH_BYTES_MAX = 1 << 30
-"""Upper bound on a batch, which holds 10,000 znodes: 100 KiB per znode."""
+"""Upper bound on the size of a batch. A batch holds 10,000 znodes, so this allows 100 KiB per znode."""
 
 ZNODES, SESSIONS, NUMBERS, ACLS = 0, 4, 6, 7
 """The batch kinds that are converted."""
@@ -101,7 +101,10 @@ def compute_crc(data: bytes) -> int:
 def _build_header(
     numbers: dict[str, int], index: int, term: int, objects: Sequence[Path]
 ) -> SnapshotHeader:
-    """Build the header. ZXID holds the next zxid, and OBJECTCOUNT exists from release 2.2 on."""
+    """Build the snapshot header from the stored counters.
+
+    ZXID holds the next zxid to assign, and OBJECTCOUNT exists from release 2.2 on.
+    """
     if "ZXID" not in numbers or "SESSIONID" not in numbers:
         raise CorruptFile(objects[0], 0, "the snapshot has no ZXID or SESSIONID")
     count = numbers.get("OBJECTCOUNT", len(objects))

@@ -28,7 +28,7 @@ class AclEntry(NamedTuple):
 
 
 class SnapshotHeader(NamedTuple):
-    """The position and counters of a snapshot."""
+    """The log position of a snapshot, and the counters stored with it."""
 
     log_index: int
     """Index of the last log entry in the snapshot."""

@@ -61,12 +61,12 @@ class Report:
     files: list[str]
     warnings: list[str]
     sessions: list[tuple[int, int, int]]
-    """The (ID, timeout in ms, ephemeral count) of the first sessions that own ephemeral znodes."""
+    """The (ID, timeout in ms, ephemeral count) of up to LISTED_SESSIONS_MAX sessions that own ephemeral znodes."""
     keeps_sessions: bool
     position: str
     reconciliation: Reconciliation
     members: dict[str, str] = field(default_factory=dict)
-    """Position of every member that was read, by directory."""
+    """The log position of every member that was read, by directory."""
     selected: str = ""
     """Directory of the member that was converted."""
 

@@ -12,7 +12,10 @@ from raftkeeper.migration.offline.content import ConversionError, CorruptData, P
 
 
 class Position(NamedTuple):
-    """How far a member's data reaches. The greatest position in an ensemble is the most recent."""
+    """The position of the last transaction in a member's data.
+
+    The member with the greatest position has the most recent data.
+    """
 
     order: tuple[int, ...] = ()
     text: str = ""
@@ -29,7 +32,7 @@ class Loaded:
     """Whether clients can resume their sessions on RaftKeeper."""
     position: Position = field(default_factory=Position)
     skipped: list[str] = field(default_factory=list)
-    """Paths of the old server's own znodes, which were not put into the state."""
+    """Paths of the old server's system znodes, which were not converted."""
 
 
 class Source(Protocol):

@@ -31,7 +31,7 @@ FIRST_TERM = 1
 
 JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
-"""Allowance for the headers of a request or response that carries the znode."""
+"""Bytes added to a znode's size for request and response headers, when computing the required jute.maxbuffer."""
 
 LEFTOVERS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
 """Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""

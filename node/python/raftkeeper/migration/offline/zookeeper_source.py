@@ -42,7 +42,10 @@ FIRST_ZXIDS = (0x1, 0x1_0000_0001)
 ZXIDS_PER_EPOCH = 1 << 32
 
 FIRST_SYNC_S_MAX = 600
-"""Maximum time between a new member's empty snapshot and the one from the leader. Far above a typical initLimit."""
+"""Maximum time between a new member's initial empty snapshot and the snapshot that it receives from the leader.
+
+This is far above a typical initLimit.
+"""
 
 SESSIONS_MAX = 1 << 30
 """A limit on listed sessions that is high enough to include all of them."""
@@ -127,7 +130,7 @@ class ZookeeperSource:
     def _is_new_member(self) -> bool:
         """Return whether all snapshots may date from the member's first start.
 
-        Otherwise it must have a log somewhere.
+        An older member must have written a transaction log.
         """
         oldest, newest = (self._snapshots[pos][1].stat().st_mtime for pos in (0, -1))
         after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)

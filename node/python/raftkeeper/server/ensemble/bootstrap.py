@@ -252,7 +252,7 @@ async def _wait_for_members(
 
 
 class _MissingMembersLog:
-    """Logs the unreachable members whenever the set changes, and periodically otherwise."""
+    """Logs the unreachable members whenever that set changes, and periodically while it stays the same."""
 
     def __init__(self) -> None:
         self._logged: tuple[str, ...] = ()

@@ -10,7 +10,7 @@ from raftkeeper.storage import Writer
 
 
 class ClientAddresses:
-    """Replicates changed client addresses. `own` is this member's address."""
+    """Replicates changes to the members' client addresses. `own` is this member's client address."""
 
     def __init__(self, *, core: RaftCore, writer: Writer, links: PeerLinks, own: str) -> None:
         self._core = core

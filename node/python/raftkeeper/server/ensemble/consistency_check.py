@@ -66,7 +66,7 @@ class ConsistencyCheck:
         self._responded.clear()
 
     def follow(self, membership: Membership) -> None:
-        """Update the checks for a new membership."""
+        """Update the set of members whose digests are compared, after a membership change."""
         self._digests.keep_members(membership.member_ids)
         self._schedule_next()
 
@@ -97,7 +97,7 @@ class ConsistencyCheck:
             self._respond(sender, index, mine)
 
     def _schedule_next(self) -> None:
-        """Set the next comparison index. A sole member never compares."""
+        """Set the next log index at which digests are compared. A single-member ensemble never compares digests."""
         every = self._every_entries
         if self._running and every and self._core.members:
             self.at = (self._engine.applied_index // every + 1) * every

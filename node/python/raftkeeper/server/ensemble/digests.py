@@ -61,7 +61,7 @@ class Digests:
         return self._evaluate(index, membership)
 
     def own_at(self, index: int) -> State | None:
-        """Return this member's recorded state at `index`, if any."""
+        """Return this member's zxid and digest at `index`, or None if they were not recorded."""
         return self._states.get(index, {}).get(self._me)
 
     def clear(self) -> None:
@@ -97,7 +97,7 @@ class Digests:
         return frozenset()
 
     def _log_mismatch(self, index: int, states: dict[MemberId, State]) -> None:
-        """Log a mismatch that is not attributed to this member, once per index."""
+        """Log a digest mismatch for which this member is not known to be at fault. Each index is logged once."""
         if index in self._disputed:
             return
         self._disputed.add(index)

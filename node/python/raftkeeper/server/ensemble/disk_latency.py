@@ -16,7 +16,10 @@ log = get_logger(__name__)
 
 
 class DiskLatency:
-    """Compares fsync times once per interval. Intervals without an fsync change nothing."""
+    """Compares this member's mean fsync time with the other voters' once per interval.
+
+    Intervals without an fsync are ignored.
+    """
 
     def __init__(self, core: RaftCore, links: PeerLinks) -> None:
         self.is_slow = False
@@ -31,7 +34,7 @@ class DiskLatency:
 
     @property
     def _quorum_us(self) -> int | None:
-        """The fsync time of the fastest quorum without this member, or None if no such quorum has reported."""
+        """The fsync time of the fastest quorum that excludes this member, or None if too few voters have reported."""
         voters = self._core.membership.voters
         times = sorted(
             fsync_us

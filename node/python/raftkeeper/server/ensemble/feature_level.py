@@ -9,13 +9,16 @@ from collections.abc import Iterable
 from typing import Final
 
 LEVELS: Final = {1: "all formats of the first release"}
-"""What each level introduced. Add new levels here, and gate new formats on `core.membership.level`."""
+"""The formats that each feature level introduced.
+
+Add new levels here, and gate new formats on `core.membership.level`.
+"""
 
 FEATURE_LEVEL: Final = max(LEVELS)
 """The highest level that this release supports."""
 
 LOWEST_LEVEL: Final = max(FEATURE_LEVEL - 1, 1)
-"""The lowest level of a member that this release can work with."""
+"""The lowest feature level that another member may have for this release to work with it."""
 
 
 def why_incompatible(own: int, other: int) -> str:

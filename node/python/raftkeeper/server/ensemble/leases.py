@@ -55,7 +55,10 @@ class Leases:
         )
 
     def tick(self, now_us: int) -> None:
-        """Close connections whose lease has lapsed, and send a report if one is due. Called on every Raft tick."""
+        """Close connections whose lease has expired, and send an activity report if one is due.
+
+        Called on every Raft tick.
+        """
         core, engine = self._core, self._engine
         # The grace period is long enough to replace a frozen leader, so that clients stay connected
         # during a failover.
@@ -108,7 +111,7 @@ class Leases:
 
     @property
     def _may_grant(self) -> bool:
-        """Whether this member leads, and has applied every expiry that earlier leaders decided."""
+        """Whether this member is the leader and has applied all session expiries that earlier leaders committed."""
         leader = self._core.leader
         return (
             leader is not None

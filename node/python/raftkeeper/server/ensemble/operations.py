@@ -18,11 +18,11 @@ class ShedRound:
     """One request to shed connections."""
 
     number: int
-    """The position among this process's rounds, starting at 1."""
+    """The sequence number of this request within the process, starting at 1."""
     age_ms: int
     shed: int
     imbalance: int
-    """The caller's measure of the imbalance before the round. The node only reports it back."""
+    """The caller's measure of the connection imbalance before shedding. The node only stores and reports it."""
 
 
 class Operations:
@@ -31,7 +31,7 @@ class Operations:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._shed_rounds: deque[tuple[int, ShedRound]] = deque(maxlen=limits.SHED_ROUNDS_KEPT)
-        """Each recent round with the time at which it ran."""
+        """The recent requests to shed connections, each with the time at which it ran."""
 
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
         """Change the membership, and wait until the change is committed and no longer joint.
@@ -130,7 +130,7 @@ class Operations:
         return driver.clients_left
 
     def undrain(self) -> None:
-        """Accept clients and leadership again."""
+        """Accept clients again, and make this member eligible for leadership again."""
         self._driver.draining = self._driver.leader_placement.drained = False
         self._driver.engine.undrain()
 
@@ -144,7 +144,7 @@ class Operations:
         return shed
 
     def shed_rounds(self) -> list[ShedRound]:
-        """Return the recent rounds of shedding, oldest first."""
+        """Return the recent requests to shed connections, oldest first."""
         now_us = self._driver.clock.now_us()
         return [replace(done, age_ms=(now_us - at_us) // 1000) for at_us, done in self._shed_rounds]
 

@@ -1,6 +1,6 @@
 """Dispatches events from the peer transport to the driver's components.
 
-Raft messages and batches advance the driver immediately. Other events schedule one pass for the
+Raft messages and batches advance the driver immediately. Other events schedule one driver run for the
 whole loop iteration.
 """
 

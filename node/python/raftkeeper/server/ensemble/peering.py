@@ -62,7 +62,7 @@ class Peering:
         self.may_serve = False
         """Whether this node has caught up and may submit its clients' batches."""
         self.has_others = False
-        """Whether there are other members."""
+        """Whether the ensemble has other members."""
         self.elections = ElectionMetrics()
         self.leaderless = False
         """Whether no leader has been known for a full election timeout."""
@@ -119,7 +119,7 @@ class Peering:
         self._choose_batcher()
 
     def on_ready(self, ready: Ready) -> None:
-        """Handle the parts of a Ready that need a peer connection or a random number."""
+        """Handle the parts of a Ready that involve peer connections or a new random election timeout."""
         if ready.reset_election_timeout:
             self._reset_election_timeout()
         if ready.membership is not None:

@@ -24,7 +24,7 @@ class EnsembleStatus:
     transferring: int
     read_only: bool
     diverged: str
-    """Why this member's state differs from the ensemble's, or '' if it is not known to."""
+    """Why this member's state differs from the ensemble's, or '' if no divergence has been detected."""
     serving: bool
     waiting: str
     """Why the member is not serving, or '' if it is."""

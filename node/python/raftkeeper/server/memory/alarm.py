@@ -26,7 +26,7 @@ PROPOSAL_RETRY_US: Final = 2_000_000
 
 @dataclass(frozen=True, slots=True)
 class AlarmStatus:
-    """The ensemble's memory state, as far as this member has applied the log."""
+    """The ensemble's memory alarm state, according to the entries that this member has applied."""
 
     level: Literal["ok", "warning", "alarm"]
     reason: str

@@ -22,10 +22,11 @@ CLIENTS_BYTES_MAX: Final = 512 * MIB
 
 WINDOW_BYTES_MIN: Final = 1 * MIB
 WINDOW_BYTES_MAX: Final = 4 * MIB
-"""Bounds of the replication window: from one full batch to 10 ms of a 2.5 Gbit/s link."""
+"""Maximum size of the replication window: 10 ms of a 2.5 Gbit/s link. The minimum is one full batch."""
 
 UNAPPLIED_WINDOWS: Final = 4
-"""A leader stops proposing when its log holds this many windows in memory, as happens when its own disk lags."""
+"""A leader stops proposing when its in-memory log reaches this many replication windows, as happens when its disk lags.
+"""
 
 REPLICATION_WINDOWS: Final = 2 * UNAPPLIED_WINDOWS + 4
 """Memory for replication, in windows: the log in memory, the log writer's copy, peer queues and forwarded batches."""
@@ -35,11 +36,11 @@ STATE_PERCENT: Final = 75
 request, and the kernel's socket buffers and dirty pages."""
 
 WARNING_PERCENT: Final = 80
-"""Share of the state limit at which members warn."""
+"""Percentage of the state size limit at which members warn."""
 
 PRESSURE_PERCENT: Final = 90
 RELIEF_PERCENT: Final = 85
-"""Measured memory use, as a percentage of the limit, at which memory pressure begins and at which it ends."""
+"""Measured memory use, as a percentage of the limit, at which memory pressure ends."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -52,7 +52,7 @@ class MemoryMonitor:
         self._release_at_us = 0
 
     def log_budget(self) -> None:
-        """Log the limit and its shares, and warn if they do not fit."""
+        """Log the memory limit and how it is divided, and warn if the shares exceed the limit."""
         budget = self.budget
         log.info(
             "memory.budget",
@@ -90,7 +90,7 @@ class MemoryMonitor:
             on_fatal(error)
 
     def record(self, limit: system.MemoryLimit, used_bytes: int) -> None:
-        """Update the capacity and the pressure from one measurement."""
+        """Update this member's capacity and memory pressure from one measurement."""
         self.limit, self.used_bytes = limit, used_bytes
         if limit.limit_bytes != self.budget.limit_bytes:
             # The container was resized in place. Buffers keep their sizes until a restart.

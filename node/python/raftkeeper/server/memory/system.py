@@ -11,7 +11,11 @@ SETTING = "memory.limit_bytes"
 
 _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 _LIMIT_FILES = {"cgroup": ("memory.limit_in_bytes",), "cgroup2": ("memory.max", "memory.high")}
-"""Limit files by cgroup version. Above memory.high the kernel throttles a process until it misses heartbeats."""
+"""The memory limit files by cgroup version.
+
+memory.high counts as a limit, because above it the kernel throttles a process until it misses
+heartbeats.
+"""
 
 _UNRECLAIMABLE_V1 = ("total_rss", "total_shmem")
 _UNRECLAIMABLE_V2 = ("anon", "shmem", "sock", "slab_unreclaimable", "kernel_stack", "pagetables")

@@ -55,7 +55,10 @@ USER_SECRET_FILE: Final = Path(".raftkeeper/peer.secret")
 
 
 class Role(Enum):
-    """The side that sends a proof. Including it in the proof prevents reflection attacks."""
+    """The side of the handshake that sends a proof of the shared secret.
+
+    The proof covers the role, to prevent reflection attacks.
+    """
 
     DIALER = b"raftkeeper peer dialer"
     ACCEPTOR = b"raftkeeper peer acceptor"
@@ -136,12 +139,12 @@ class SecretFile:
 
 
 def encode_challenge() -> bytes:
-    """Build the frame that requests a proof. Its nonce prevents replay."""
+    """Build the frame that asks the peer to prove that it knows the shared secret. Its nonce prevents replay."""
     return codec.pack({"challenge": secrets.token_bytes(NONCE_BYTES)})
 
 
 def is_challenge(body: bytes) -> bool:
-    """Return whether the frame requests a proof. Raise CodecError if it is malformed."""
+    """Return whether the frame asks for proof of the shared secret. Raise CodecError if it is malformed."""
     value = codec.unpack(body)
     return isinstance(value, dict) and "challenge" in value
 
@@ -245,10 +248,10 @@ class AcceptedPeer:
     """Why authentication failed, or None. If it failed, nothing in `hello` can be trusted."""
     transcript: Transcript
     is_challenged: bool
-    """Whether the peer was asked for a proof, and therefore expects one in return."""
+    """Whether the peer was asked to prove that it knows the shared secret, and therefore expects a proof in return."""
 
     def welcome(self, hello: Hello) -> None:
-        """Send this node's hello and, if required, its proof."""
+        """Send this node's hello and, if the peer expects it, a proof of the shared secret."""
         self.connection.write(self.transcript.add(encode_hello(hello)))
         if self.is_challenged:
             self.connection.write(self.transcript.prove(Role.ACCEPTOR))

@@ -114,7 +114,7 @@ _FIELDS = {
     "digest": "mark",
     "entries": "entries",
 }
-"""Wire types of fields for which the annotation is not enough. A `mark` is an opaque 64-bit value."""
+"""Wire types of the fields whose Python annotation does not determine one. A `mark` is an opaque 64-bit value."""
 
 
 def _describe(first: int, kinds: tuple[type, ...]) -> Iterator[tuple[int, type, list[str]]]:

@@ -172,7 +172,10 @@ class Link(MessageStream, asyncio.Protocol):
     # ---- flow control ----------------------------------------------------------------------------
 
     def _send_queued(self) -> None:
-        """Send as many fragments as the window allows, and renew the credit if the queue is empty."""
+        """Send as many fragments as the send window allows.
+
+        Once the queue is empty, renew the credit for direct sends.
+        """
         now_us = self._context.now_us()
         spent_bytes = self._granted_bytes - self.credit_bytes
         while (allowance := self._window.allowance(now_us)) and self._queue:

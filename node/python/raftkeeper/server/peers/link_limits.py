@@ -4,7 +4,7 @@ from typing import Final
 
 PROTOCOL_MIN: Final = 1
 PROTOCOL_MAX: Final = 1
-"""Range of supported peer protocol versions. Each release must also support the previous release's version."""
+"""The highest supported peer protocol version. Each release must also support the previous release's version."""
 
 # ---- connecting ----
 
@@ -42,7 +42,10 @@ STABLE_AFTER_S: Final = 1.0
 """A link that closes sooner than this counts as a failed attempt for backoff."""
 
 CROSSING_S: Final = HANDSHAKE_TIMEOUT_S + CONNECT_TIMEOUT_S
-"""Window in which two dials count as simultaneous. A peer that dials later has lost its end of the link."""
+"""Time within which two members dialing each other count as simultaneous.
+
+If a peer dials later than this, it must have lost the existing connection.
+"""
 
 ACCEPT_BACKLOG: Final = 128
 """Listen backlog, large enough for all members and snapshot connections to reconnect together."""
@@ -59,7 +62,7 @@ partition.
 KEEPALIVE_IDLE_S: Final = 3
 KEEPALIVE_INTERVAL_S: Final = 1
 KEEPALIVE_PROBES: Final = 3
-"""TCP keepalive settings, which detect dead links between followers. Those links carry no heartbeats."""
+"""Number of TCP keepalive probes. Keepalives detect dead links between followers, which carry no heartbeats."""
 
 MESSAGE_QUEUE_BYTES_MAX: Final = 8 * 1024 * 1024
 """Unsent bytes above which Raft messages are dropped.
@@ -80,7 +83,7 @@ FRAME_BYTES_MAX: Final = 16 * 1024 * 1024
 # ---- flow control of appends, batches and snapshots -------------------------------------------
 
 QUEUE_DELAY_US: Final = 50_000
-"""The queueing delay that bulk data may cause on a short path: a fifth of the default election timeout."""
+"""The queueing delay that bulk data may cause on a low-latency network: a fifth of the default election timeout."""
 
 WINDOW_BYTES_MIN: Final = 8 * 1024
 """Initial send window, used while the bandwidth is unknown: 65 ms at 1 Mbit/s."""
@@ -89,7 +92,7 @@ WINDOW_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum send window, equal to Raft's append window and Linux's default maximum send buffer."""
 
 WINDOW_FRAGMENTS: Final = 4
-"""Fragments per window: enough to keep the path busy while an acknowledgement returns."""
+"""Number of fragments per send window, enough to keep the connection busy while an acknowledgement returns."""
 
 FRAGMENT_BYTES_MAX: Final = 256 * 1024
 """Maximum fragment size, large enough to make the per-fragment cost negligible on a fast link."""
@@ -98,7 +101,10 @@ WINDOW_MEMORY_US: Final = 1_000_000
 """How long a measured bandwidth is trusted, so that short pauses between writes do not shrink the window."""
 
 ROUND_TRIP_MEMORY_US: Final = 5_000_000
-"""How long a saturated connection trusts its round-trip time. Measuring it again costs a few round trips."""
+"""How long a saturated connection relies on its measured round-trip time.
+
+Measuring it again costs a few round trips.
+"""
 
 # ---- snapshots --------------------------------------------------------------------------------
 

@@ -316,6 +316,6 @@ class LinkTable:
 
 
 def _name(member_id: int, connection: PeerConnection) -> str:
-    """Return the peer's name as the listener formats it, so that a successful link clears its logged rejections."""
+    """Return the peer's name in the listener's format, so that a successful connection clears the rejections logged under that name."""
     host, _, _ = connection.peer.rpartition(":")
     return f"member {member_id} at {host}"

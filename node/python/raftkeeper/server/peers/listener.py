@@ -27,7 +27,7 @@ AcceptHandler = Callable[[AcceptedPeer], Rejection | None]
 
 
 class RejectionLog:
-    """Logs each peer's rejection once per cause until it connects, so that retries do not flood the log."""
+    """Logs each cause of rejection once per peer until that peer connects, so that retries do not flood the log."""
 
     def __init__(self, metrics: PeerMetrics) -> None:
         self._metrics = metrics

@@ -102,7 +102,7 @@ class MemberTickets:
 
 
 def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
-    """Process the peer's final token and return the response token, if any."""
+    """Process the peer's final token, and return the token to send in response."""
     with _translate_errors():
         result = context.step(token)
         # The library may defer an error from the step until these attributes are read.

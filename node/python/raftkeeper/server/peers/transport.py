@@ -306,7 +306,10 @@ class PeerTransport:
         return tuple(self._link_table.views()) if self._link_table is not None else ()
 
     def errors(self) -> tuple[str, ...]:
-        """Return the connection errors of unreachable members or, before bootstrap, of the configured nodes."""
+        """Return the connection errors for unreachable members.
+
+        Before bootstrap, these are the errors for the configured nodes.
+        """
         if self._link_table is None:
             return tuple(error for _, error in sorted(self._discovery_errors.items()) if error)
         return tuple(view.last_error for view in self.views() if view.last_error)

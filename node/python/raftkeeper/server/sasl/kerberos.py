@@ -12,7 +12,7 @@ from raftkeeper.server.sasl.mechanism import AuthenticationFailed, StepResult
 from raftkeeper.server.sasl.name_rules import NameRules
 
 NO_LAYER = b"\x01\0\0\0"
-"""The only security layer offered: none. Use TLS for integrity and confidentiality."""
+"""The security layer offer, which allows only "no security layer". Use TLS for integrity and confidentiality."""
 
 LAYER_BYTES = 4
 

@@ -16,10 +16,10 @@ from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
 
 ENTRY_OVERHEAD_BYTES = 64 * KIB
-"""Upper bound on the size of an entry excluding its requests: headers, and the identities of the last client."""
-DECISIONS_BYTES_MAX = 128 * KIB
-"""Upper bound on the leader-generated part of an entry: 64 KiB plus the expiry of 4,096 sessions.
+"""Upper bound on the size of an entry excluding its requests: the headers, and the identities of the last client in the batch.
 """
+DECISIONS_BYTES_MAX = 128 * KIB
+"""Upper bound on the part of an entry that the leader generates: 64 KiB, plus the expiry of 4,096 sessions."""
 
 
 class Storage(Section):

@@ -223,7 +223,7 @@ def _all_keys() -> list[str]:
 
 
 def _unknown(origin: str, what: str, name: str, near: list[str], everywhere: list[str]) -> str:
-    """Describe an unknown name, suggesting a close match from its own section or else from another."""
+    """Format the error for an unknown name. Suggest a close match, preferably from the same section."""
     section, _, key = name.rpartition(".")
     match = difflib.get_close_matches(key, near, n=1, cutoff=0.6)
     if match:

@@ -51,9 +51,9 @@ class Survivor:
 
     epoch: int
     address: str
-    """Its peer address, as host:port."""
+    """The survivor's peer address, as host:port."""
     zone: str = ""
-    """Its zone, or '' to keep the zone in the old membership."""
+    """The survivor's zone, or '' to keep its zone from the old membership."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +142,7 @@ def recover_as_sole_member(directory: DataDirectory, engine: Engine, survivor: S
 
 
 class CompleteState(Protocol):
-    """A complete state that can be written as a snapshot: an `Engine` or a `StateImport`."""
+    """A fully loaded state machine that can be written as a snapshot: an `Engine` or a `StateImport`."""
 
     def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None: ...
     def snapshot_begin(self) -> tuple[int, int]: ...
@@ -201,7 +201,10 @@ def begin_successor(
 def begin_in(
     path: Path, state: CompleteState, identity: Identity, membership: Membership, term: int
 ) -> None:
-    """Do the work of `begin_successor` in an empty directory. After a crash, the caller must start over."""
+    """Write the engine's state into an empty directory as the first snapshot of a new ensemble, like `begin_successor`.
+
+    This is not atomic: after a crash, the caller must start over.
+    """
     directory = DataDirectory.open(path, StorageOptions(), restoring=True)
     try:
         begin_successor(directory, state, identity, membership, term)

@@ -65,7 +65,7 @@ class SnapshotInstaller:
     ) -> None:
         """Create an installer. It calls `suspend` with a reason when all clients must be disconnected."""
         self.diverged = ""
-        """Why this member's state is known to have diverged, or '' if it is not."""
+        """Why this member's state has diverged, or '' if no divergence has been detected."""
         self.on_replace: Callable[[SnapshotMeta], None] = lambda _meta: None
         """Called before the state is replaced."""
         self._runner = runner
@@ -86,7 +86,7 @@ class SnapshotInstaller:
         self._fetching: Purpose | None = None
         self._step = Step.NONE
         self._snapshot: SnapshotMeta | None = None
-        """The snapshot that `_step` applies to, or None if there is none or it has been superseded."""
+        """The snapshot being installed, or None if there is none or it has been superseded."""
         self._restoring: Iterator[None] | None = None
 
     @property
@@ -118,7 +118,7 @@ class SnapshotInstaller:
     # ---- catching up: fetch, install, restore ----
 
     def on_core_fetch(self) -> None:
-        """Note that the core has started a fetch, and cancel any repair that it supersedes."""
+        """Record that the core has started a snapshot fetch, and cancel any fetch for repairing a diverged state."""
         if self._fetching is Purpose.REPAIR:
             self._links.cancel_fetch()
         self._fetching = Purpose.CATCH_UP
@@ -192,7 +192,7 @@ class SnapshotInstaller:
     def _persist_marker(self) -> None:
         """Record the divergence on disk, so that the state is not served after a restart.
 
-        Retried if the disk is full.
+        The write is retried later if the disk is full.
         """
         if self._is_marked or self._faults is None:
             return
@@ -287,7 +287,7 @@ class SnapshotInstaller:
         self._loop.call_soon(self._runner.guarded, self._restore_slice, steps, meta)
 
     def _restore_slice(self, steps: Iterator[None], meta: SnapshotMeta) -> None:
-        """Restore for one time slice, so that votes and heartbeats are handled between slices."""
+        """Continue the restore for one time slice, so that votes and heartbeats are handled between slices."""
         if steps is not self._restoring:
             return
         if self._clients.connected:
@@ -301,7 +301,7 @@ class SnapshotInstaller:
         self._loop.call_later(pause_s, self._runner.guarded, self._restore_slice, steps, meta)
 
     def _run_for_a_slice(self, steps: Iterator[None]) -> bool:
-        """Run steps until the time slice ends, and return whether all are done."""
+        """Run restore steps until the time slice ends, and return whether the restore is complete."""
         until_us = self._clock.now_us() + limits.RESTORE_SLICE_US
         return all(self._clock.now_us() < until_us for _ in steps)
 

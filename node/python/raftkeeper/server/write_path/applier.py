@@ -37,7 +37,7 @@ class _Range:
     last: Index
     records: Iterator[LogRecord] | None = None
     unfinished: tuple[LogRecord, ...] = ()
-    """The record whose application is incomplete, if any. It is resumed before the rest of the range."""
+    """The partially applied record, or an empty tuple. It is finished before the rest of the range."""
 
 
 class Applier:

@@ -24,7 +24,7 @@ class Barriers:
         self._last_own = 0
         self._pending: dict[int, tuple[OnPassed, bool]] = {}
         self.granted: list[tuple[int, OnPassed]] = []
-        """Confirmed internal barriers, each waiting for an index to be applied."""
+        """Internal barriers whose read index is known, each waiting for that index to be applied."""
 
     def start_for_clients(self) -> None:
         """Start a barrier for the clients that are waiting for one."""

@@ -146,7 +146,10 @@ class LeaderBatcher:
         return True
 
     def _release_notices_in_time(self) -> None:
-        """Send the commit index to followers once proposals pause. Until then, append messages carry it."""
+        """Send the commit index to followers once proposals pause.
+
+        While proposals continue, append messages carry it.
+        """
         wait_us = self._pacer.last_sent_us + limits.COMMIT_NOTICE_WAIT_US - self._clock.now_us()
         self._has_notice_timer = wait_us >= limits.TIMER_US_MIN
         if self._has_notice_timer:

@@ -226,7 +226,7 @@ class Driver:
         return self.serving_gate.serving
 
     def leave(self) -> None:
-        """Start transferring leadership away in preparation for shutdown."""
+        """Start transferring leadership to another member, in preparation for shutdown."""
         self.leader_placement.leaving = True
         self.leader_placement.tick(ineligible="")
         self.runner.schedule()

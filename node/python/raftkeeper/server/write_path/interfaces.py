@@ -24,7 +24,7 @@ RandInt = Callable[[int, int], int]
 
 
 class Capacity(NamedTuple):
-    """A follower's report to the leader of `term` of how much state it can hold in memory."""
+    """A follower's report of how much state it can hold in memory, sent to the leader of `term`."""
 
     term: int
     state_bytes_max: int
@@ -102,7 +102,7 @@ class DataFaults(Protocol):
 
     @property
     def diverged(self) -> DataFault | None:
-        """The recorded divergence and the members with the correct state, or None."""
+        """The recorded divergence, including the members that have the correct state. None if there is no marker."""
 
     def mark_diverged(self, fault: DataFault) -> None:
         """Durably record a divergence.

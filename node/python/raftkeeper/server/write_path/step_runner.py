@@ -8,7 +8,7 @@ from raftkeeper.server.write_path.interfaces import Loop
 class StepRunner:
     """The entry point for all work that touches the Raft core or the engine.
 
-    Components use it to request another pass of the driver, so they need no reference to the driver itself.
+    Components use it to schedule another run of the driver, so they need no reference to the driver itself.
     """
 
     def __init__(self, loop: Loop, on_fatal: Callable[[BaseException], None]) -> None:
@@ -26,7 +26,7 @@ class StepRunner:
             self._loop.call_soon(self._run_scheduled)
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
-        """Run a step unless the node has stopped. Any exception, including a failed fsync, is fatal."""
+        """Call `step(*arguments)` unless the node has stopped. Any exception, including a failed fsync, is fatal."""
         if self.stopped:
             return
         try:
@@ -35,7 +35,7 @@ class StepRunner:
             self.fail(error)
 
     def stop(self) -> None:
-        """Run no further steps. The log writer still completes writes in flight."""
+        """Stop running driver work. The log writer still completes writes in flight."""
         self.stopped = True
 
     def fail(self, error: BaseException) -> None:

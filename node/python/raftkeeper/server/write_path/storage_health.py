@@ -67,7 +67,10 @@ class StorageHealth:
 
     @property
     def why_not_lead(self) -> str:
-        """Why this member should not lead, or '' if it may. A disk that is only as slow as its peers' is no reason."""
+        """Why this member should not lead, or '' if it may.
+
+        A slow disk does not count if the peers' disks are equally slow.
+        """
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a disk write is stalled"
@@ -77,7 +80,7 @@ class StorageHealth:
 
     @property
     def why_restart(self) -> str:
-        """Why this process should be restarted, or '' if that would not help, as when the whole quorum is stalled."""
+        """Why this process should be restarted, or '' if a restart would not help, for example when the whole quorum is stalled."""
         is_dead = self._write_samples >= limits.DISK_DEAD_STALLS * self._stall_samples
         if is_dead and self.behind and self._samples_since_healthy_leader < self._stall_samples:
             return (

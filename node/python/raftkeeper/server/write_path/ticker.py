@@ -14,7 +14,7 @@ log = get_logger(__name__)
 
 
 class Ticker:
-    """Ticks a driver until it stops."""
+    """Runs a driver's periodic work until the driver stops."""
 
     def __init__(self, driver: Driver, loop: Loop, clock: Clock) -> None:
         self._driver = driver
