@@ -19,17 +19,17 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+")
-"""The path of a relative link or image."""
+"""Matches the path of a relative Markdown link or image."""
 CODE = re.compile(r"(^ *```.*?^ *```|`[^`\n]+`)", re.DOTALL | re.MULTILINE)
 LIST_MARKER = re.compile(r" *(?:[-*]|\d+\.) +")
 REMOTE_RESOURCE = re.compile(
     r'<(?:script|img|link)\b[^>]*(?:src|href)="(?:https?:)?//[^"]*"|class="mermaid"'
 )
-"""HTML that makes the browser load something from another host. The theme fetches Mermaid from a CDN."""
+"""Matches HTML that makes the browser load a resource from another host, as the theme would do for Mermaid."""
 
 IMAGES = {".svg", ".png"}
 COLLECTIONS = ("docs/runbook", "docs/adr")
-"""Directories whose pages join the navigation without being listed in the index."""
+"""Directories whose pages are added to the navigation without being listed in docs/README.md."""
 UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n"
 
 
@@ -38,7 +38,7 @@ class DocumentationError(Exception):
 
 
 class Staging:
-    """A copy of the documents and of everything that they link to."""
+    """A staging directory with a copy of the documents and of every file that they link to."""
 
     def __init__(self, root: Path, target: Path) -> None:
         self._root = root
@@ -93,10 +93,10 @@ class Staging:
 
 
 def indent_lists(text: str) -> str:
-    """Indent the content of list items by four spaces for each level.
+    """Indent the content of list items by four spaces per nesting level.
 
-    GitHub aligns the content with the text after the marker. Zensical would end the list there, and
-    restart the numbering at the next item.
+    GitHub accepts content that is aligned with the text after the list marker. Zensical would end
+    the list at such content, and restart the numbering at the next item.
     """
     lines: list[str] = []
     columns = [0]  # where the content of each open list item starts

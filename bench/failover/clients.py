@@ -58,7 +58,7 @@ class Writes:
         return found
 
     def longest_gap_us(self, from_us: int) -> int:
-        """Return the longest interval between consecutive acknowledgements, from the last one before `from_us` onward."""
+        """Return the longest interval between acknowledgements, from the last one before `from_us` onward."""
         longest, later = 0, 0
         for write in reversed(self.acknowledged):
             if later:

@@ -28,7 +28,7 @@ UNBOUNDED_BYTES = 1 << 40
 
 
 class Crashed(Exception):
-    """A simulated machine crash, raised to stop the node's code at the current step."""
+    """A simulated machine crash. It is raised from a file operation to stop the node's code at that point."""
 
 
 class Survival(Enum):
@@ -113,10 +113,10 @@ class FaultyFiles:
     def __init__(self, *, capacity_bytes: int = UNBOUNDED_BYTES) -> None:
         self.capacity_bytes = capacity_bytes
         self.steps = 0
-        """The number of mutating operations and syncs so far."""
+        """The number of mutating operations and syncs so far. Faults are scheduled by this step number."""
         self.crash_at: int | None = None
         self.fail_at: dict[int, int] = {}
-        """The errno to raise at each step number."""
+        """The errno to raise, keyed by the number of the file operation (see `steps`) that should fail."""
         self.on_step: Callable[[str], None] = lambda _: None
         self.crashed = False
         self._directories: dict[Path, _Directory] = {}
@@ -317,7 +317,7 @@ class FaultyFiles:
 
 
 class FaultyDisk:
-    """A fake disk thread. It runs each job immediately or, if `manual`, only when `run` is called."""
+    """A fake disk thread. It runs each job immediately or, in manual mode, only when `run` is called."""
 
     def __init__(self, files: FaultyFiles, *, manual: bool = False) -> None:
         self.manual = manual
@@ -362,7 +362,7 @@ class FaultyDisk:
 
 
 class InlineExecutor(Executor):
-    """An executor that runs work inside `submit` or, if `manual`, in `run`. Crashed propagates to the caller."""
+    """An executor that runs work inside `submit` or, in manual mode, in `run`. `Crashed` propagates to the caller."""
 
     def __init__(self, *, manual: bool = False) -> None:
         self.manual = manual

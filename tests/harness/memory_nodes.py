@@ -234,7 +234,7 @@ class Node:
     # Process lifecycle
 
     def wake(self) -> bool:
-        """Run one iteration of the sockets, the disk and the loop. Return whether there was any work."""
+        """Process pending socket data, disk jobs and callbacks once. Return whether there was any work."""
         Node.awake = self.member
         had_work = bool(self.inbox or self.disk.is_due or self.loop.soon)
         while self.inbox:

@@ -98,17 +98,17 @@ class RawClient(RawConnection):
         return response
 
     def create(self, path: str, data: bytes = b"", flags: int = wire.PERSISTENT) -> Response:
-        """Call create."""
+        """Send a create request and return its response."""
         return self.call(wire.CREATE, wire.create_body(path, data, flags))
 
     def get(self, path: str) -> Response:
-        """Call getData."""
+        """Send a getData request and return its response."""
         return self.call(wire.GET_DATA, wire.read_body(path))
 
     def set(self, path: str, data: bytes) -> Response:
-        """Call setData."""
+        """Send a setData request and return its response."""
         return self.call(wire.SET_DATA, wire.set_body(path, data))
 
     def exists(self, path: str) -> Response:
-        """Call exists."""
+        """Send an exists request and return its response."""
         return self.call(wire.EXISTS, wire.read_body(path))

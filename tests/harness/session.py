@@ -75,7 +75,7 @@ class ResumableSession:
         self.id = 0
         self.last_zxid = 0
         self.node = 0
-        """The caller's label for the current server."""
+        """The number by which the caller identifies the server that this session is connected to."""
         self.contact_us = 0
         """The time of the latest response."""
         self.on_event: Callable[[wire.Response], None] | None = None
@@ -180,7 +180,7 @@ class ResumableSession:
         await self._wait(lambda: not self.connected, timeout_s)
 
     async def close(self) -> None:
-        """End the session. After ConnectionLostError it is unknown whether it has ended."""
+        """Close the session. If this raises ConnectionLostError, the session may or may not have been closed."""
         await self.call(lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION))
         self.disconnect()
 

@@ -29,7 +29,7 @@ class Direction:
 
     delay_s: float = 0.0
     bytes_per_s: int = 0
-    """The bandwidth limit, or 0 for none."""
+    """The bandwidth limit in bytes per second. 0 means unlimited."""
     passed_bytes: int = 0
     open: asyncio.Event = field(default_factory=asyncio.Event)
     """While this event is clear, incoming data is buffered instead of forwarded."""

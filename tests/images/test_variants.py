@@ -1,4 +1,4 @@
-"""The replacements for the official and Bitnami ZooKeeper images, on volumes that a real ZooKeeper wrote."""
+"""Tests of the drop-in replacements for the official and Bitnami ZooKeeper images, on real ZooKeeper data."""
 
 import re
 import secrets
@@ -36,7 +36,7 @@ READINESS_CHECKS = (
 
 @dataclass(frozen=True)
 class Variant:
-    """The conventions of an original image."""
+    """The paths, user and variables of the original ZooKeeper image that a RaftKeeper image replaces."""
 
     target: str
     mounts: tuple[str, ...]
@@ -49,7 +49,7 @@ class Variant:
     readiness_checks: tuple[str, ...]
 
     def member_variables(self, number: int) -> dict[str, str]:
-        """List the member itself as 0.0.0.0, as many Compose files do."""
+        """Return a member's environment. Its own address is listed as 0.0.0.0, as in many Compose files."""
         servers = (
             self.server_format.format(n=n, host="0.0.0.0" if n == number else f"zoo{n}")
             for n in (1, 2, 3)
@@ -83,7 +83,7 @@ BITNAMI = Variant(
 
 @dataclass(frozen=True)
 class Deployment:
-    """Containers of one variant on their own network."""
+    """The containers of one image variant, on their own Docker network."""
 
     docker: Engine
     variant: Variant
@@ -91,12 +91,12 @@ class Deployment:
     run_container: Callable[..., str]
 
     def create_volumes(self) -> str:
-        """Return an idle root container that owns a new set of volumes."""
+        """Start an idle container that runs as root and owns a new set of volumes, and return its ID."""
         mounts = [f"--volume={path}" for path in self.variant.mounts]
         return self.run_container("--user=0", *mounts, "--entrypoint=sleep", self.image, "infinity")
 
     def copy_in(self, server: Server, volumes: str) -> None:
-        """Copy a stopped ZooKeeper's files to where the original image keeps them."""
+        """Copy a stopped ZooKeeper server's files to the directories in which the original image stores them."""
         variant = self.variant
         self.docker.call("cp", server.data_directory, f"{volumes}:/tmp/old")
         data, log = f"{variant.data_dir}/version-2", f"{variant.log_dir}/version-2"
@@ -131,7 +131,7 @@ class Deployment:
         )
 
     def wait_until_serving(self, container: str) -> str:
-        """Return the mode."""
+        """Wait until the container serves clients, and return the mode that `zkServer.sh status` reports."""
         return self.eventually(container, "zkServer.sh status").split()[-1]
 
     def wait_for_log(self, container: str, text: str) -> None:
@@ -229,7 +229,7 @@ def test_runs_under_other_users_with_a_read_only_root(deployment: Deployment, us
 
 
 def test_custom_start_script_keeps_sasl_users(deployment: Deployment) -> None:
-    """Start as charts do, which replace the entrypoint."""
+    """The test replaces the image's entrypoint with its own script, as Helm charts do."""
     if deployment.variant is BITNAMI:
         script = "export ZOO_ENABLE_AUTH=yes ZOO_SERVER_USERS=ann ZOO_SERVER_PASSWORDS=secret"
         script += "; exec /entrypoint.sh /run.sh"

@@ -77,7 +77,7 @@ def test_paths_in_backticks_exist() -> None:
 
 
 def path_suffixes() -> set[str]:
-    """Return every trailing part of every file and directory path, with and without `.py`."""
+    """Return every suffix of every path in the repository, in whole components, with and without `.py`."""
     ends = set()
     for path in tracked():
         parts = path.relative_to(ROOT).parts

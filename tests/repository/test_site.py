@@ -1,4 +1,4 @@
-"""Checks that the site's build fails on the mistakes that it is meant to catch."""
+"""Tests that the documentation site's build fails on the mistakes that it is meant to catch."""
 
 import runpy
 import shutil

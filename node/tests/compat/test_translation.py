@@ -131,7 +131,7 @@ def probe(peer: Server) -> dict[str, str]:
 
 @pytest.mark.parametrize("case", CASES)
 def test_translation_allows_what_zookeeper_allowed(case: str) -> None:
-    """Both servers return the same results to an anonymous client, the znode's owner, another user and the superuser."""
+    """Both servers give the same results to an anonymous client, the znode owner, another user and the superuser."""
     results = []
     for kind in (ConfiguredZooKeeper, TranslatedRaftKeeper):
         peer = kind()

@@ -80,7 +80,7 @@ def last_block(directory: Path) -> tuple[Path, int]:
 
 
 def clear_durability_mark(directory: Path) -> None:
-    """Clear the stored durable log position, as a power failure can, so that the last block can pass as a torn write."""
+    """Clear the stored durable log position, as a power failure can, so that the last block may count as torn."""
     data = bytearray((directory / "hard_state").read_bytes())
     data[MARK_OFFSET:] = encode_mark(LogMark())
     (directory / "hard_state").write_bytes(data)

@@ -1,8 +1,8 @@
 """Operator entry point.
 
-Every replica starts the health server and then waits for the Lease. The holder runs kopf, and exits
-if it loses the Lease (see app/lease.py). On SIGTERM or SIGINT it finishes in-flight reconciles and
-releases the Lease.
+Every replica starts the health server and then waits for the leader election Lease. The replica
+that holds the Lease runs kopf, and exits if it loses the Lease (see app/lease.py). On SIGTERM or
+SIGINT it finishes in-flight reconciles and releases the Lease.
 """
 
 import asyncio

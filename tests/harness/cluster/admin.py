@@ -12,7 +12,7 @@ from .ports import HOST, free_port
 
 
 class AdminEnsemble(Ensemble[Node]):
-    """An ensemble with open admin ports, and shortcuts for common admin requests."""
+    """An ensemble with the admin API enabled, and shortcuts for common admin requests."""
 
     def __init__(self, directory: Path, **options: Any) -> None:
         super().__init__(directory, admin=True, **options)

@@ -8,7 +8,7 @@ from typing import Self
 
 
 class Lifetime(ABC):
-    """A resource that starts on entry and closes on exit, or when starting fails."""
+    """A resource that is started when its `with` block is entered, and closed on exit or if starting fails."""
 
     @abstractmethod
     def start(self) -> Self:

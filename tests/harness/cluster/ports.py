@@ -26,7 +26,7 @@ _next_ports = _ports()
 
 
 def free_port() -> int:
-    """Return a port that is free and that this process has not handed out recently."""
+    """Return a free port that this function has not returned recently."""
     for port in itertools.islice(_next_ports, LAST - FIRST):
         with socket.socket() as probe:
             try:

@@ -36,7 +36,7 @@ class Process(Lifetime):
     kind: str
     """The name of the program, used in error messages and file names."""
     new_session = True
-    """Whether the process gets its own session, so that it does not receive the terminal's signals."""
+    """Whether the process runs in its own POSIX session, so that it does not receive the terminal's signals."""
     piped = False
     """Whether stdin and stdout are pipes. If so, only stderr goes to the log."""
 
@@ -49,7 +49,7 @@ class Process(Lifetime):
         self.environment: dict[str, str] = {}
         """Additional environment variables."""
         self.command_prefix: list[str] = []
-        """A wrapper that executes the command, for example in a network namespace or a cgroup."""
+        """A prefix for the command line, for example to run the process in a network namespace or a cgroup."""
         self.frozen = False
         self._process: subprocess.Popen[str] | None = None
 
@@ -108,13 +108,13 @@ class Process(Lifetime):
         return self
 
     def check_ready(self) -> bool:
-        """Return `is_ready()`. Raises ProcessError if the process has exited."""
+        """Return whether the process is ready. Raises ProcessError if it has exited."""
         if not self.running:
             raise self.error(f"exited with code {self.process.returncode}")
         return self.is_ready()
 
     def wait_until_ready(self) -> None:
-        """Wait for a launched process. Raises ProcessError if it exits or does not become ready in time."""
+        """Wait until the launched process is ready. Raises ProcessError if it exits or times out."""
         try:
             wait_until(self.check_ready, timeout_s=START_TIMEOUT_S)
         except WaitTimeoutError as error:
@@ -130,7 +130,7 @@ class Process(Lifetime):
             raise self.error(f"did not exit within {timeout_s:.0f} s") from error
 
     def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
-        """Send SIGTERM and return the exit code, as `wait` does."""
+        """Send SIGTERM, wait for the process to exit, and return its exit code."""
         self.process.terminate()
         return self.wait(timeout_s)
 

@@ -142,7 +142,7 @@ def fetch_jars(pom: Path, name: str) -> Path:
 
 
 def _resolve(pom: Path, directory: Path) -> None:
-    """Download into a temporary directory, then rename it atomically."""
+    """Download the dependencies of `pom` into a temporary directory, then rename it to `directory` atomically."""
     maven = shutil.which("mvn")
     if not maven:
         raise ProcessError("mvn not found. Install with: apt-get install maven")

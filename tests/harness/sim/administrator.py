@@ -1,10 +1,8 @@
 """A simulated administrator that adds, promotes, removes and replaces members.
 
-It periodically compares the membership with its target and asks the leader for the next change. A
-machine that lost its
-disk rejoins under a new ID and replaces its old one. The administrator never requests a change that
-would lose data on
-a correct core.
+It periodically compares the membership with the target membership and asks the leader for the next
+change. A machine that lost its disk rejoins under a new member ID, which replaces its old ID. The
+administrator never requests a change that could lose data if the Raft core is correct.
 """
 
 from collections.abc import Iterator
@@ -56,7 +54,7 @@ class Administrator:
         self._world.log("target", f"voters on machines {sorted(self._target)}")
 
     def transfer(self) -> None:
-        """Transfer leadership to a random voter, or to the best one."""
+        """Transfer leadership to a random voter, or let the leader choose the target."""
         leader = self._world.leader()
         if leader is None or leader.node is None or leader.loop is None:
             return
@@ -67,8 +65,8 @@ class Administrator:
     def may_wipe(self, machine: "Machine") -> bool:
         """Return whether this machine's disk can be wiped without losing an acknowledged entry.
 
-        A second disk may be lost only once the first is absent from every member's view of the
-        membership.
+        A second disk may be wiped only after every member knows that the member on the first disk
+        has been removed.
         """
         if machine.member == 0:
             return False
@@ -141,7 +139,7 @@ class Administrator:
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Start each empty machine under the member ID that a committed membership assigns to its disk."""
+        """Start each machine with an empty disk under the member ID that a committed membership assigns to that disk."""
         for machine in self._world.machines:
             if machine.member:
                 continue

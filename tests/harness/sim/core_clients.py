@@ -27,7 +27,7 @@ class CoreClients:
         self._waiting: dict[tuple[int, int], tuple[int, int]] = {}
         """The (term, write number) of each pending proposal, by (machine, index)."""
         self._reads: dict[int, int] = {}
-        """The machine of each pending read, by token."""
+        """The machine on which each pending read was requested, by read token."""
         self._calm_writes = 0
         self._calm_reads = 0
         self._calming = False
@@ -58,7 +58,7 @@ class CoreClients:
             del self._reads[token]
 
     def applied(self, machine: "Machine", entry: Entry) -> None:
-        """Acknowledge a write if this is the entry that the machine proposed for it."""
+        """Acknowledge the write that `machine` proposed at this entry's index, unless another entry replaced it."""
         waiting = self._waiting.pop((machine.number, entry.index), None)
         if waiting is None or waiting[0] != entry.term:
             return

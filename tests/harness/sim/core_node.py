@@ -151,7 +151,7 @@ class CoreNode:
         self.process_ready()
 
     def propose(self, payload: bytes) -> int | None:
-        """Propose a payload and return its index, or None if this node cannot accept it now."""
+        """Propose a payload and return its log index, or None if this node cannot accept proposals now."""
         full = self.writer.full or self.writer.available_bytes < len(payload)
         if full or not self.core.may_propose:
             return None
@@ -362,7 +362,7 @@ class CoreNode:
         self.process_ready()
 
     def verify_snapshot(self) -> None:
-        """Verify the newest snapshot after a peer failed to use it."""
+        """Verify the newest snapshot after a peer failed to install it."""
         if self.machine.node is self:
             self.loop.soon(self._verify_snapshot)
 

@@ -164,8 +164,8 @@ class FullNode:
     def rejects(self, other: "FullNode") -> bool:
         """Return whether this node would reject a connection from `other`.
 
-        It does so while starting, if it knows the ID under another incarnation, or if the releases
-        are incompatible.
+        A node rejects a connection while it is starting, if it knows the peer's member ID under
+        another incarnation, or if their releases are incompatible.
         """
         member = self.links.members.get(other.member)
         is_other_incarnation = (
@@ -203,7 +203,7 @@ class FullNode:
         self._then(self.executor.submit(self.data.snapshots.begin, meta), self._on_begun, meta)
 
     def verify_snapshot(self) -> None:
-        """Verify the newest snapshot and take a new one, after a peer found none that it could use."""
+        """Verify the newest snapshot and take a new one, after a peer could not use any of this node's snapshots."""
         self.data.snapshots.quarantine_corrupt()
         self._snapshot_index = self.data.snapshots.newest_index()
         self.take_snapshot()

@@ -1,10 +1,9 @@
 """Simulated TCP links between full nodes.
 
-Each pair of nodes has one link, which is ordered and reliable while it lasts. It ends when a
-process dies (with a reset
-or silently), after a long partition, or at random. Raft messages may still be dropped, as by a full
-send queue, but
-forwarded batches are not.
+Each pair of nodes has one link, which delivers reliably and in order while it is open. A link
+closes when a process dies (with a reset or silently), after a long partition, or at random. Raft
+messages may still be dropped, as they are when a send queue is full, but forwarded batches are
+never dropped.
 """
 
 from collections.abc import Mapping
@@ -28,7 +27,7 @@ SILENCE_US = 400_000
 FETCH_US = 30_000
 DROP_PER_MILLE = 5
 RESET_PER_MILLE = 1
-"""The chance in a thousand, at each poll, that a link is reset at random."""
+"""The probability, in thousandths, that a link is reset at random in each poll."""
 
 
 @dataclass(slots=True)
@@ -67,7 +66,7 @@ class LinkManager:
         return self._links.get(pair)
 
     def end(self, link: Link, *, reset: bool, notify: "tuple[FullNode, ...] | None" = None) -> None:
-        """Close a link and notify the `notify` nodes, by default both, if they are still running."""
+        """Close a link, and notify the nodes in `notify` (by default both ends) if they are still running."""
         if not link.alive:
             return
         link.alive = False

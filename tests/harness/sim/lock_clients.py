@@ -1,7 +1,8 @@
 """Clients that compete for one ephemeral lock, for the `SessionLease` checker.
 
-A holder only pings, and never times out. A client that also wrote would notice a broken member on
-its own, which would hide a member that keeps serving an expired session.
+The lock holder only sends pings, and never times out. A client that also sent writes would notice a
+broken member and leave it, which would hide the bug of a member that keeps serving an expired
+session.
 """
 
 from collections import deque
@@ -41,7 +42,7 @@ class LockClient:
         self._sent_us: deque[int] = deque()
 
     def start(self) -> None:
-        """Send a request now and after every third of the session timeout, until the faults end."""
+        """Send a request now, and then at intervals of a third of the session timeout until the faults end."""
         if self._world.calming:
             return
         self._world.loop.after(self.timeout_ms * 1000 // 3, self.start)

@@ -43,7 +43,7 @@ class Node(Protocol):
 
 
 class Machine:
-    """A simulated machine. `member` is the ID that its disk is bound to, or 0 if it is unbound."""
+    """A simulated machine. `member` is the member ID stored on its disk, or 0 if the disk has none."""
 
     def __init__(self, world: "World", number: int) -> None:
         self.world = world
@@ -92,7 +92,7 @@ class Machine:
     # Lifecycle and faults
 
     def wipe(self) -> None:
-        """Replace the disk with an empty, unbound one that has a new incarnation."""
+        """Replace the disk with an empty one that has a new incarnation and no member ID."""
         if self.node is not None:
             self._end()
         self.files = FaultyFiles()
@@ -107,7 +107,7 @@ class Machine:
         self.world.by_member[member] = self
 
     def start(self) -> None:
-        """Start a process, unless one is running, or the disk has no member ID or has been found unusable."""
+        """Start a process. Do nothing if one is running, or if the disk has no member ID or was found unusable."""
         if self.node is not None or not self.member or self.is_rejected:
             return
         self.runs += 1
@@ -160,7 +160,7 @@ class Machine:
         self.world.announce_gone(self)
 
     def _guard(self, step: Step, arguments: tuple[Any, ...]) -> None:
-        """Run one step of the process and handle any exception that it raises."""
+        """Run one callback of the process and handle any exception that it raises."""
         loop = self.loop
         try:
             step(*arguments)

@@ -37,7 +37,7 @@ class Network:
         self.cuts: set[tuple[int, int]] = set()
         """The (from, to) pairs that are partitioned."""
         self.size_limits: dict[tuple[int, int], int] = {}
-        """The payload size from which messages are blocked, by (from, to). Connections can still be opened."""
+        """The payload size at or above which messages are blocked, by (from, to). Connections can still be opened."""
         self._loop = loop
         self._rng = rng
         self._trace = trace
@@ -53,7 +53,7 @@ class Network:
         return (machine, to) not in self.cuts
 
     def carries(self, machine: int, to: int, message: Any) -> bool:
-        """Return whether this message can pass now."""
+        """Return whether the network currently lets this message through from `machine` to `to`."""
         limit = self.size_limits.get((machine, to))
         return (machine, to) not in self.cuts and (limit is None or _payload_bytes(message) < limit)
 

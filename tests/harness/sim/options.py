@@ -1,9 +1,8 @@
 """The parameters of one simulation, all derived from its seed.
 
 Each kind of fault is disabled in about half of the seeds, because constant faults hide bugs that
-need a quiet period.
-Stream names and the order of draws determine what each seed does, so changing them invalidates
-pinned seeds.
+need a quiet period. The names of the random streams and the order of draws determine what each seed
+does, so changing them invalidates the seeds that tests have recorded.
 """
 
 from dataclasses import dataclass, fields, replace
@@ -86,9 +85,9 @@ class Options:
     mixed_releases: bool
     """Whether some machines start on an older release and are upgraded. Used only in simulations of full nodes."""
     mark_ticks: int
-    """The interval between syncs of the log mark, in writer ticks. 0 disables them."""
+    """The interval between fsyncs of the `LogMark`, in log writer ticks. 0 disables them."""
     compare_every: int
-    """The number of entries between state comparisons. 0 disables them."""
+    """The number of log entries between comparisons of the members' state digests. 0 disables them."""
     apply_steps_max: int
     """The engine's work limit per loop iteration. A small value splits most entries across iterations."""
 

@@ -1,7 +1,8 @@
 """Rolling upgrades to a simulated next release.
 
-The next release exists only here: it supports one more feature level. An upgrade is a restart with a new
-client address. Once all machines are upgraded, the ensemble must raise its level and record the new addresses.
+The next release exists only in the simulator, and supports one more feature level. An upgrade is a
+restart with a new client address. Once all machines are upgraded, the ensemble must raise its
+feature level and record the new addresses.
 """
 
 from typing import TYPE_CHECKING
@@ -44,7 +45,7 @@ class Releases:
             self._world.loop.after(delay_us, self._update, machine)
 
     def pending(self) -> str:
-        """Describe what the upgrade is waiting for, or return '' once the level and addresses are committed."""
+        """Describe what the upgrade is waiting for, or return '' once the new level and addresses are committed."""
         leader = self._world.leader()
         core = leader.node.core if leader is not None and leader.node is not None else None
         if core is None:

@@ -51,5 +51,5 @@ class RandomStream:
         return self.bits(8 * count).to_bytes(count, "little") if count else b""
 
     def twister(self) -> random.Random:
-        """Return a `random.Random` for `FaultyFiles`, which calls only `random()`, whose output is also stable."""
+        """Return a `random.Random` for `FaultyFiles`. Only its `random()` is used, which is stable across versions."""
         return random.Random(self.bits(62))

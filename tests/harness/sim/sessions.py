@@ -68,7 +68,7 @@ class Session:
         self._poll()
 
     def _poll(self) -> None:
-        """Connect, abandon an unresponsive node, or send requests. Reschedules itself."""
+        """Connect, abandon an unresponsive node, or send requests, as needed. Then schedule the next poll."""
         world = self._world
         world.loop.after(1 + self._rng.below(2 * POLL_US), self._poll)
         now_us = world.loop.now_us

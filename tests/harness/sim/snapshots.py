@@ -6,9 +6,10 @@ from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageError, Storag
 def receive_snapshot(
     store: SnapshotStore, index: int, term: int, data: bytes, *, whole: bool = True
 ) -> SnapshotMeta | None:
-    """Store a received snapshot and return its metadata, or None if it is corrupt or does not fit.
+    """Store a received snapshot and return its metadata, or None if it is corrupt or the disk is too full.
 
-    If not `whole`, store only half of it for the next attempt to resume, and return None.
+    If `whole` is False, simulate an interrupted transfer: store only half of the snapshot, so that
+    the next attempt can resume, and return None.
     """
     try:
         incoming = store.receive(index, term, len(data))

@@ -43,7 +43,7 @@ append.
 """
 CALM_STEP_US = 100_000
 RESET_PER_MILLE = 800
-"""The chance in a thousand that peers see a process exit as a connection reset rather than a timeout."""
+"""The probability, in thousandths, that peers see a process exit as a connection reset rather than a timeout."""
 
 
 class Clients(Protocol):
@@ -151,7 +151,7 @@ class World:
         self.trace.add(self.loop.now_us, "--", what, details)
 
     def announce_gone(self, machine: Machine) -> None:
-        """Send a connection reset for a dead process to the peers that are to notice its exit."""
+        """Send a connection reset to those peers of a dead process that are chosen to notice its exit."""
         if self.level == "node":
             noticed = machine.rng.happens(RESET_PER_MILLE)
             self.links.process_gone(machine, noticed=noticed)

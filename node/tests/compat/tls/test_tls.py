@@ -61,7 +61,7 @@ def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     "ignore:Exception ignored in. <ssl.SSLSocket:pytest.PytestUnraisableExceptionWarning",
 )
 def test_kazoo_does_not_stall_after_watch_event(servers: Servers) -> None:
-    """The watch event and the response arrive together, so one could stay in the TLS buffer, where polling misses it."""
+    """The watch event and the response arrive together, so one of them could stay unread in the TLS buffer."""
     client = KazooClient(
         servers.hosts,
         timeout=SESSION_TIMEOUT_S,

@@ -165,7 +165,7 @@ def test_crash_at_any_step_leaves_old_or_new_data(
 
 @pytest.mark.slow
 def test_stage_left_by_killed_process_is_synced_before_use() -> None:
-    """Without the fsync, a power failure could undo the swap's progress, and the new log would overwrite the old one."""
+    """Without the fsync, a power failure could undo a swap stage, and the new log would overwrite the old one."""
     reference = FaultyFiles()
     populate(reference)
     stages: list[int] = []

@@ -19,7 +19,7 @@ class PreconditionFailed(Exception):
 
 
 class NameConflict(PreconditionFailed):
-    """An object that the cluster needs already exists with a different owner, and must be resolved manually."""
+    """An object that the cluster needs already exists with a different owner. This requires manual intervention."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class Clients:
 
 @dataclass(frozen=True, slots=True)
 class ActionContext:
-    """The observation on which an action was decided, and the clients to execute it with."""
+    """The observation that an action is based on, and the API clients needed to execute the action."""
 
     observation: Observation
     clients: Clients

@@ -38,7 +38,7 @@ RESULT_FIELDS = {
     "sha256": "sha256",
     "location": "location",
 }
-"""Mapping from status fields to the fields of the Job's result."""
+"""For each backup status field, the corresponding field of the backup Job's result."""
 
 
 @dataclass(frozen=True, slots=True)

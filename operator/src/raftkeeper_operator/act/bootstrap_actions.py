@@ -52,9 +52,9 @@ async def close_bootstrap(context: ActionContext, action: CloseBootstrap) -> Non
 
 
 async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
-    """Write the forced recovery order to the bootstrap ConfigMap.
+    """Write the forced recovery request to the bootstrap ConfigMap.
 
-    The order is irreversible, so its preconditions are checked again first.
+    A forced recovery is irreversible, so its preconditions are checked again first.
     """
     await _check_no_new_objects(context, action)
     await _check_majority_is_lost(context)
@@ -66,7 +66,7 @@ async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
 
 
 async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -> None:
-    """Fail if a pod or volume appeared after the observation, since it may hold data presumed lost."""
+    """Fail if a pod or volume appeared after the observation, since it may hold data that was presumed lost."""
     selector = f"{labels.CLUSTER}={context.observation.cluster.name}"
     kube, namespace = context.clients.kube, context.namespace
     pods = await kube.list_objects(PODS, namespace, labels=selector)

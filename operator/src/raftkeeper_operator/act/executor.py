@@ -1,6 +1,7 @@
-"""The executor, which runs one action, checks the test failpoints around it, and classifies the result.
+"""The executor, which runs one action, checks the test failpoints before and after it, and classifies the result.
 
-A stale action is not an error: the next decision is based on a fresh observation.
+An action that is based on stale state is not an error, because the next decision uses a fresh
+observation.
 """
 
 from collections.abc import Awaitable, Callable
@@ -49,7 +50,7 @@ class Result(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The outcome of an action, with an error message."""
+    """The result of executing an action, with a message that explains why it did not succeed."""
 
     result: Result
     message: str = ""
@@ -126,7 +127,7 @@ WAIT_CODES = frozenset(
 
 
 class Executor:
-    """Dispatcher of actions to their handlers."""
+    """Dispatches each action to its handler."""
 
     def __init__(self, clients: Clients, failpoints: Failpoints) -> None:
         self._clients = clients

@@ -1,4 +1,4 @@
-"""Handlers for the actions of an import. A stale one is harmless, because the ensemble fences importers."""
+"""Handlers for import actions. A stale action is harmless, because the ensemble fences off outdated importers."""
 
 from raftkeeper_operator.act.action_context import ActionContext, NameConflict
 from raftkeeper_operator.api import labels
@@ -24,7 +24,7 @@ async def inspect_source(context: ActionContext, action: InspectSource) -> None:
 
 
 async def start_import(context: ActionContext, action: StartImport) -> None:
-    """Create the Job that writes to the cluster."""
+    """Create the Job that imports the source's data into the cluster."""
     observation = context.observation
     job = build_copy_job(
         observation.cluster,
@@ -37,7 +37,7 @@ async def start_import(context: ActionContext, action: StartImport) -> None:
 
 
 async def request_cut_over(context: ActionContext, action: RequestCutOver) -> None:
-    """Annotate the importer's pod, which reads the annotation through a downward API volume."""
+    """Request the cut-over by annotating the importer's pod, which reads the annotation through the downward API."""
     patch = {"metadata": {"uid": action.uid, "annotations": {labels.CUT_OVER: "true"}}}
     await context.clients.kube.patch(PODS, context.namespace, action.pod, patch)
 
@@ -48,7 +48,7 @@ async def delete_import_job(context: ActionContext, action: DeleteImportJob) -> 
 
 
 async def _create(context: ActionContext, job: Object) -> None:
-    """Create a Job. Raise NameConflict if an unrelated one has its name."""
+    """Create a Job. Raise NameConflict if an unrelated Job of the same name exists."""
     kube, name = context.clients.kube, name_of(job)
     try:
         await kube.create(job)

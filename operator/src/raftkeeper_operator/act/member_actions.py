@@ -24,7 +24,7 @@ from raftkeeper_operator.observe.fields import get_field, uid_of
 
 
 async def add_learner(context: ActionContext, action: AddLearner) -> None:
-    """Add a waiting node as a learner, provided that its data directory has not been replaced since."""
+    """Add a waiting node as a learner, unless its data directory has been replaced since the observation."""
     access, leader = _leader(context)
     await context.clients.keeper.add_learner(
         access,
@@ -83,7 +83,7 @@ async def transfer(context: ActionContext, action: TransferLeadership) -> None:
 
 
 async def drain(context: ActionContext, action: DrainMember) -> None:
-    """Drain the pod with the observed UID, never a replacement of the same name."""
+    """Drain the clients of the observed pod. A replacement pod with the same name but another UID is not drained."""
     access, endpoint = _pod(context, action.pod, action.uid)
     await context.clients.keeper.drain(access, endpoint)
 

@@ -32,7 +32,7 @@ async def delete_pod(context: ActionContext, action: DeletePod) -> None:
 
 
 async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
-    """Mark a claim as retired with a label and timestamps."""
+    """Mark a volume claim as retired by setting the retirement label and timestamps."""
     retention = context.observation.cluster.spec.storage.retention
     now_s = context.clients.clock_ms() // 1000
     annotations = {labels.RETIRED_AT: str(now_s)}
@@ -47,7 +47,7 @@ async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
 
 
 async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
-    """Label a claim with this cluster's name and UID, and clear its retirement."""
+    """Label a volume claim with this cluster's name and UID, and unmark it as retired."""
     await _patch(
         context,
         action.volume,
@@ -103,7 +103,7 @@ async def delete_volume(context: ActionContext, action: DeleteVolume) -> None:
 
 
 async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume) -> None:
-    """Confirm that the volume is still empty, then delete exactly the version that was checked."""
+    """Confirm that the volume is still empty, then delete its claim, conditional on the resource version."""
     claim = await _claim(context, action.volume, action.uid)
     if not is_unbound(claim):
         await _check_disk_is_empty(context, action.volume.partition("-")[2])
@@ -117,7 +117,7 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
 
 
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
-    """Fail unless bootstrapping is provisionally disabled and the pod's node is still waiting to be added."""
+    """Fail unless bootstrap is closed, no ensemble exists yet, and the pod's node is still waiting to be added."""
     names = context.observation.cluster.names
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)
@@ -155,10 +155,10 @@ async def _membership(context: ActionContext) -> Ensemble:
 
 
 def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
-    """Fail if the member named in the claim's label is in the membership.
+    """Fail if the member named in the claim's label is still in the membership.
 
-    For an unlabeled claim, fail if its pod has a member, because that member may be starting on the
-    claim.
+    If the claim has no member label, fail if its pod belongs to a member, because that member may
+    be starting up on this volume.
     """
     name = claim["metadata"]["name"]
     member = label(claim, labels.MEMBER)

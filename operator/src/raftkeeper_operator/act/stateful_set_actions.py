@@ -60,7 +60,7 @@ async def create_stateful_set(context: ActionContext, action: CreateStatefulSet)
 
 
 async def update_stateful_set(context: ActionContext, action: UpdateStatefulSet) -> None:
-    """Update everything except the replica count, the claim templates and the pod template's revision."""
+    """Update a StatefulSet to match the spec, keeping its replica count, claim templates and pod template revision."""
     observed = context.observation.state.stateful_set(action.stateful_set)
     if observed is None:
         raise PreconditionFailed(f"StatefulSet {action.stateful_set} does not exist")
@@ -130,8 +130,8 @@ async def orphan_stateful_set(context: ActionContext, action: OrphanStatefulSet)
 async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet) -> None:
     """Delete an empty StatefulSet, provided that it is unchanged since the observation.
 
-    Dependents are orphaned, because with `whenDeleted: Delete` they may include quarantined
-    volumes. This also leaves behind a few small ControllerRevisions.
+    Its dependents are orphaned, because with `whenDeleted: Delete` they may include retired volumes
+    that must be kept. As a side effect, a few small ControllerRevisions are left behind.
     """
     await context.clients.kube.orphan(
         STATEFUL_SETS,
@@ -143,7 +143,7 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
-    """Record the good and the rejected revision, and prune all other templates except the desired one."""
+    """Record the last good and the rejected revision. Prune the stored templates of all others but the desired one."""
     wanted = context.observation.template
     kept = {action.revision, action.rejected, wanted.revision}
 
@@ -186,7 +186,7 @@ async def _change(
 
 
 async def _ensure_template_recorded(context: ActionContext, revision: str) -> Object:
-    """Return a revision's pod template, first recording it in the revisions ConfigMap if it is the desired one."""
+    """Return a revision's pod template. For the desired revision, first store it in the revisions ConfigMap."""
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]

@@ -30,7 +30,7 @@ from raftkeeper_operator.api.status import ClusterStatus
 from raftkeeper_operator.api.storage import StorageSpec
 
 REPLICAS_MAX = 9
-"""Upper limit on voters. Nine tolerate four failures, and every additional voter slows down writes."""
+"""The maximum number of voters. Nine voters tolerate four failures, and every additional voter slows down writes."""
 
 Version = Annotated[str, Field(max_length=32, pattern=r"^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$")]
 

@@ -21,7 +21,7 @@ _FORM = re.compile(r"(before|after):([A-Za-z]+|\*)(?:#([1-9][0-9]{0,8}))?")
 
 
 class Failpoints:
-    """Action counter that exits the process when a failpoint matches."""
+    """Counts the executed actions, and exits the process when one matches a failpoint."""
 
     def __init__(
         self,

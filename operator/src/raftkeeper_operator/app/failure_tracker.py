@@ -1,8 +1,8 @@
 """Tracking of actions that keep failing or keep being reverted.
 
-The first rule with an action wins, so an ineffective action would starve all later rules. After
-several attempts the action is put in backoff (`ObservedState.backed_off`) and skipped until the
-backoff expires.
+The first rule that returns an action wins, so an ineffective action would starve all later rules.
+After several attempts the action is therefore put in backoff (`ObservedState.backed_off`) and
+skipped until the backoff expires.
 
 This state is in memory only. After a restart, every action is tried again.
 """
@@ -30,7 +30,7 @@ REPEAT_MAX_S = 30.0
 ATTEMPTS_MAX = 5
 """Number of failures before an action enters backoff, enough to outlast a conflict or a busy member."""
 REVERTS_MAX = 8
-"""Number of consecutive successes of one action after which something else is assumed to be undoing it."""
+"""If an action succeeds this many times in a row, the operator assumes that another controller is undoing it."""
 BACKOFF_FIRST_S = 30.0
 BACKOFF_MAX_S = 120.0
 """Upper bound of the exponential backoff. Kept short, because the cause may clear without an event."""
@@ -134,7 +134,7 @@ class FailureTracker:
 
 
 def _pause_s(key: Key, plan: Plan, in_a_row: int) -> float:
-    """Return the delay after an action that has been repeated too often, or 0."""
+    """Return how long to pause because an action has been repeated too often. The result is 0 if it has not."""
     excess = in_a_row - FREE_REPEATS
     if excess <= 0:
         return 0.0

@@ -21,7 +21,7 @@ from raftkeeper_operator.clients.resources import BACKUPS, CLUSTERS, SCHEDULES
 DELETION_POLL_S = 2.0
 """Interval at which kopf checks whether a deleted cluster's task has ended."""
 INSTANT_S = 2.0
-"""Time that kopf waits for a task to exit before it falls back to polling."""
+"""Time that kopf waits for a cluster's task to exit before it falls back to polling for the exit."""
 
 
 def build_registry(

@@ -111,7 +111,7 @@ class Lease:
             log.info("lease.release_failed", lease=self._wanted.name, error=str(error))
 
     def _renew(self) -> None:
-        """Run the renewal loop, treating any exit other than `release` as loss of the Lease."""
+        """Renew the Lease in a loop. If the loop ends for any reason but `release`, treat the Lease as lost."""
         try:
             self._renew_until_lost()
         except Exception:

@@ -47,7 +47,7 @@ class Reconcile(Protocol):
 
 
 class ReconcileLoops:
-    """Runner of the per-cluster reconcile tasks."""
+    """Runs the reconcile task of each cluster."""
 
     def __init__(
         self, reconcile: Reconcile, wakeups: Wakeups, progress: Progress, metrics: Metrics

@@ -44,7 +44,7 @@ SHUTDOWN_GRACE_S = 15.0
 
 
 class Supervisor:
-    """Owner of the operator's components while this process holds the Lease."""
+    """Creates and runs the operator's components while this process holds the Lease."""
 
     def __init__(
         self,

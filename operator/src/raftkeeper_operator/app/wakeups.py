@@ -33,7 +33,7 @@ PAUSE_MAX_S = 60.0
 
 
 class Wakeups:
-    """Per-cluster wakeup events. Only `from_thread` is thread-safe."""
+    """The asyncio events that trigger each cluster's next reconcile. Only `from_thread` is thread-safe."""
 
     def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics
@@ -42,11 +42,11 @@ class Wakeups:
         self._versions: dict[Key, object] = {}
 
     def attach(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Set the event loop that owns the events."""
+        """Set the event loop on which the wakeup events are used."""
         self._loop = loop
 
     def event(self, key: Key) -> asyncio.Event:
-        """Return a cluster's event, creating it on first use."""
+        """Return a cluster's wakeup event, creating it on first use."""
         return self._events.setdefault(key, asyncio.Event())
 
     def forget(self, key: Key) -> None:

@@ -181,7 +181,7 @@ class KeeperClient:
     async def shed(
         self, access: KeeperAccess, endpoint: str, count: int, round_number: int, imbalance: int
     ) -> JsonObject:
-        """Make the member disconnect up to `count` clients, if `round_number` is its next round."""
+        """Make the member disconnect up to `count` clients, unless it has already run round `round_number`."""
         body = {"count": count, "round": round_number, "imbalance": imbalance}
         return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
 

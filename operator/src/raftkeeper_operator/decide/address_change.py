@@ -19,7 +19,7 @@ REASON = "AddressChanged"
 def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
     """Return the node statuses by pod name, most recent log first, if every member's address has changed.
 
-    The result is empty unless the ensemble is leaderless.
+    The result is empty if the ensemble has a leader, or if some address is unchanged.
     """
     epoch = facts.order.epoch if facts.order else 0
     nodes = {
@@ -63,7 +63,7 @@ def explain_moved_volumes(facts: Facts) -> Plan | None:
 
 
 def why_not_recoverable(facts: Facts, survivor: str) -> str:
-    """Explain why relocated volumes cannot be recovered yet, or return ''.
+    """Explain why relocated volumes cannot be recovered yet, or return '' if they can.
 
     `survivor` is the requested pod name, or '' to choose one automatically.
     """
@@ -106,7 +106,7 @@ def update_sole_address(facts: Facts) -> Plan | None:
 
 
 def protect_running_members(facts: Facts) -> Plan | None:
-    """Block all changes while members still use their old addresses, which new certificates would not cover."""
+    """Block all changes while the members serve at their old addresses, which new certificates would not cover."""
     ensemble = facts.state.ensemble
     if ensemble is None or len(ensemble.members) == 1:
         return None

@@ -61,7 +61,7 @@ def _state(resource: DriftedObject) -> str:
 
 
 def renew_certificates(facts: Facts) -> Plan | None:
-    """Renew a certificate that is past two thirds of its lifetime or is missing a name.
+    """Renew a certificate that is past two thirds of its lifetime or lacks a required DNS name.
 
     Nodes reload certificates automatically.
     """
@@ -103,9 +103,10 @@ def _min_available(facts: Facts, voters: int) -> int:
 
 
 def raise_budget(facts: Facts, voters: int) -> Plan | None:
-    """Raise minAvailable before a voter is added, since a node drain can start at any time.
+    """Raise the PodDisruptionBudget's minAvailable before a voter is added, since a node drain can start anytime.
 
-    Return None if the budget is already high enough, is disabled, or its update is in backoff.
+    Return None if minAvailable is already high enough, the budget is disabled, or its update is in
+    backoff.
     """
     budget, wanted = facts.state.budget, _min_available(facts, voters)
     if not facts.desired.pod_disruption_budget:

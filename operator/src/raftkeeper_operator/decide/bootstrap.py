@@ -70,9 +70,9 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
 def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
     """Return the ensemble's last forced recovery order, in the form stored in the bootstrap ConfigMap.
 
-    If a previous cluster of this name was deleted, its order is lost but the members still know the
-    epoch. In that case use a placeholder survivor, so that no member runs a recovery but data from
-    earlier epochs is still set aside.
+    If a previous cluster of this name was deleted, its order is lost, but the members still know
+    the recovery epoch. In that case the order names a placeholder survivor, so that no member runs
+    a recovery, but nodes still set aside data from earlier epochs.
     """
     if facts.order is not None:
         return facts.order.text
@@ -167,7 +167,7 @@ def _prerequisites_pending(facts: Facts) -> bool:
 
 
 def _first_revision(facts: Facts) -> str:
-    """Return the revision for a new StatefulSet: that of the existing ones, so that only a rollout changes it."""
+    """Return the revision for a new StatefulSet. It matches the existing StatefulSets, to avoid bypassing a rollout."""
     revisions = {stateful_set.revision for stateful_set in facts.state.stateful_sets}
     return revisions.pop() if len(revisions) == 1 else facts.desired.revision
 

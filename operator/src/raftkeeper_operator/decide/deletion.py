@@ -21,7 +21,7 @@ from raftkeeper_operator.decide.plan import (
 )
 
 RECHECK_MS = 1_000
-"""Time that the StatefulSet controller normally needs to observe a change."""
+"""Time that the StatefulSet controller normally needs to observe a change, and thus the delay before a recheck."""
 
 
 def delete_cluster(facts: Facts) -> Plan | None:
@@ -58,7 +58,7 @@ def delete_cluster(facts: Facts) -> Plan | None:
 
 
 def retain_volumes(facts: Facts) -> Plan | None:
-    """Protect retained volumes even in a paused or hibernated cluster, which can be deleted at any time."""
+    """Protect retained volumes from garbage collection, even while the cluster is paused or hibernated."""
     plan = detach_volumes(facts)
     if plan is None or plan.action is None or facts.backoff(plan) is not None:
         return None

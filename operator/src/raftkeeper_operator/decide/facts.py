@@ -64,7 +64,7 @@ def stateful_set_sizes(name: str, desired: DesiredState) -> dict[str, int]:
 
 
 class Facts:
-    """The observed state, with derived properties."""
+    """The observed state of a cluster, with the derived properties that the rules share."""
 
     def __init__(self, state: ObservedState) -> None:
         self.state = state
@@ -95,12 +95,12 @@ class Facts:
 
     @cached_property
     def observer_slots(self) -> tuple[Slot, ...]:
-        """The desired slots of observers."""
+        """The pod ordinals of the observers that the spec requires."""
         return tuple(Slot(self.observer_set, ordinal) for ordinal in range(self.desired.observers))
 
     @cached_property
     def all_wanted_slots(self) -> tuple[Slot, ...]:
-        """The desired slots of voters and observers."""
+        """The pod ordinals of the voters and observers that the spec requires."""
         return (*self.wanted_slots, *self.observer_slots)
 
     @cached_property
@@ -252,15 +252,16 @@ class Facts:
         return member.address.endswith(self.desired.address_suffix)
 
     def is_observer(self, member: Member) -> bool:
-        """Return whether the member is a learner that must never be promoted.
+        """Return whether the member is an observer, that is, a learner that must never be promoted.
 
-        Raft does not distinguish observers from other learners, so their slot identifies them.
+        Raft does not distinguish observers from other learners, so they are identified by their
+        StatefulSet.
         """
         in_observer_slot = Slot.of(member.pod).stateful_set == self.observer_set
         return in_observer_slot and self.is_ours(member) and not member.votes
 
     def observers(self, ensemble: Ensemble) -> tuple[Member, ...]:
-        """Return the observers, ordered by slot."""
+        """Return the observers, ordered by pod ordinal."""
         found = filter(self.is_observer, ensemble.members)
         return tuple(sorted(found, key=lambda member: Slot.of(member.pod).ordinal))
 
@@ -285,7 +286,10 @@ class Facts:
         return pod
 
     def has_other_disk(self, member: Member) -> bool:
-        """Return whether the member's pod now has a different data directory. False if either ID is unknown."""
+        """Return whether the member's pod now has a different data directory.
+
+        False if either incarnation is unknown.
+        """
         pod = self.state.pod(member.pod)
         node = pod.node if pod is not None else None
         if node is None or node.state == "starting" or node.member_id == member.id:
@@ -312,12 +316,12 @@ class Facts:
         return sum(self.healthy(member) for member in members)
 
     def can_lose(self, ensemble: Ensemble, zone: str) -> bool:
-        """Return whether the healthy voters outside this zone form a majority."""
+        """Return whether the ensemble can lose this zone, that is, whether the other healthy voters form a majority."""
         others = (voter for voter in ensemble.voters if voter.zone != zone)
         return self.count_healthy(others) >= quorum(len(ensemble.voters))
 
     def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
-        """Return whether no member uses this volume, judging by both its member label and its pod ordinal."""
+        """Return whether no member uses this volume, according to both its member label and its pod ordinal."""
         if ensemble.at(Slot(volume.stateful_set, volume.ordinal).pod):
             return False
         foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
@@ -330,9 +334,10 @@ class Facts:
         return is_restricted and volume.zone not in {"", *allowed}
 
     def is_abandoned(self, volume: Volume) -> bool:
-        """Return whether the volume's node has been gone for `replaceAfter`.
+        """Return whether the volume's Kubernetes node has been gone for at least `replaceAfter`.
 
-        False while the whole zone is down, because the volume is expected to return with the zone.
+        The result is False while the whole zone is down, because the volume is expected to return
+        with the zone.
         """
         replace_after_ms = self.desired.replace_after_ms
         stateful_set = self.state.stateful_set(volume.stateful_set)
@@ -378,7 +383,7 @@ class Facts:
 
     @cached_property
     def terminating(self) -> Pod | None:
-        """A terminating pod. Observers are ignored, so that one on a failed node blocks nothing."""
+        """A terminating pod, if there is one. Observers are ignored, so that a stuck observer pod blocks nothing."""
         return next((pod for pod in self.voter_pods if pod.terminating), None)
 
     def obstacle(self, pod: Pod) -> str:
@@ -406,7 +411,7 @@ class Facts:
         return f"unschedulable{since}: {pod.unschedulable}{advice}"
 
     def creation_error(self, slot: Slot) -> str:
-        """Return why Kubernetes refuses to create the pod for this ordinal, or ''."""
+        """Return why Kubernetes refuses to create the pod for this ordinal, or '' if there is no such error."""
         stateful_set = self.state.stateful_set(slot.stateful_set)
         if stateful_set is None or slot.ordinal >= stateful_set.replicas or self.pod_at(slot):
             return ""

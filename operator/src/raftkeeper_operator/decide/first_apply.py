@@ -91,7 +91,7 @@ def _may_be_bootstrapped(facts: Facts) -> bool:
 
 
 def _immutable_difference(facts: Facts) -> str:
-    """Describe a difference from the spec that cannot be updated in place, or return ''."""
+    """Describe a difference from the spec that cannot be updated in place, or return '' if there is none."""
     desired = facts.desired
     claims = (desired.storage_bytes, desired.log_bytes, desired.data_class, desired.log_class)
     # A bound volume may hold data, so keep its pod to report what is on it.

@@ -10,7 +10,7 @@ from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
 
 
 def hibernate(facts: Facts) -> Plan | None:
-    """Scale all StatefulSets to zero. No health check applies, since hibernation gives up quorum anyway."""
+    """Scale all StatefulSets to zero. No health check applies, since hibernation stops the whole ensemble anyway."""
     if not facts.desired.hibernate:
         return None
     plan = facts.first_possible(
@@ -32,7 +32,7 @@ def hibernate(facts: Facts) -> Plan | None:
 
 
 def wake(facts: Facts) -> Plan | None:
-    """Scale each StatefulSet that has fewer pods than members directly to its full size."""
+    """Scale up each StatefulSet that has fewer pods than members, directly to its full size."""
     return facts.first_possible(_missing_pods(facts))
 
 

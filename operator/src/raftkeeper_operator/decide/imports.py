@@ -43,9 +43,9 @@ COMPLETED: Final = "ImportCompleted"
 RETRY_MS: Final = 30_000
 """Time for which a failed Job is kept before it is replaced."""
 AWAITING_RECHECK_MS: Final = 10_000
-"""Reconcile interval while waiting for the cut-over, which may take days."""
+"""Reconcile interval while waiting for the user to request the cut-over, which may take days."""
 GATES: Final = frozenset({"Service", "NetworkPolicy"})
-"""Kinds that keep clients out until the import is complete."""
+"""Kinds of objects that block client access until the import is complete."""
 HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutOver to true"
 
 
@@ -68,7 +68,7 @@ def import_data(facts: Facts) -> Plan | None:
 
 
 def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
-    """Delete Jobs that have failed or whose inputs no longer hold, and report failures until then."""
+    """Delete import Jobs that have failed or are outdated, and report each failure until its Job is deleted."""
     observed = facts.state.imports
     jobs, copy = observed.jobs, observed.job(COPY)
     if not request.cut_over:
@@ -133,7 +133,7 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
 
 
 def _inspect_volumes(facts: Facts, ensemble: Ensemble, request: ImportRequest) -> Plan:
-    """Inspect every source member, then copy the most recent one."""
+    """Run an inspection Job for every source member, then copy from the member with the most recent data."""
     if not request.cut_over:
         return wait(
             AWAITING_CUT_OVER,

@@ -58,7 +58,7 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
 
 
 def finish_learners(facts: Facts) -> Plan | None:
-    """Promote a learner, swap it for a lost voter, or remove it. Wait while it catches up."""
+    """Promote a caught-up learner, swap it for a lost voter, or remove it. Wait while it is catching up."""
     ensemble = facts.state.ensemble
     if ensemble is None:
         return None

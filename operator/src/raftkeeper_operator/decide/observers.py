@@ -26,7 +26,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def remove_observers(facts: Facts) -> Plan | None:
-    """Remove an observer that cannot return with its disk, or else the last surplus one."""
+    """Remove an observer that cannot return with its disk, or else the last observer that exceeds the spec."""
     ensemble = facts.settled
     if ensemble is None:
         return None
@@ -62,7 +62,7 @@ def _why_broken(facts: Facts, observer: Member) -> str:
 
 
 def add_observers(facts: Facts) -> Plan | None:
-    """Fill a missing observer slot. Only one observer catches up at a time, to limit the leader's load."""
+    """Add a missing observer. Only one observer catches up at a time, to limit the load on the leader."""
     ensemble = facts.settled
     if ensemble is None:
         return None
@@ -127,7 +127,7 @@ def restart_observers(facts: Facts) -> Plan | None:
 
 
 def _unsettled(facts: Facts, ensemble: Ensemble, restarting: Pod) -> str:
-    """Return the name of another observer's pod that has not been healthy for `minHealthySeconds`, or ''."""
+    """Return the name of another observer pod that has not been healthy for `minHealthySeconds` ('' if none)."""
     for slot in facts.observer_slots:
         pod = facts.pod_at(slot)
         if pod is restarting:

@@ -46,7 +46,7 @@ class CreateBootstrapConfig:
     members: tuple[tuple[int, str], ...]
     """Initial members as (ID, peer address). If empty, the ConfigMap forbids bootstrapping."""
     recovery: str = ""
-    """The last forced recovery order, if any, which must survive recreation of the ConfigMap."""
+    """The last forced recovery order, which must survive recreation of the ConfigMap. Empty if there was none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +158,7 @@ class RecordGoodRevision:
 
     revision: str
     rejected: str
-    """The rejected revision to keep on record, or ''."""
+    """The rejected revision to keep on record. Empty if there is none."""
     level: int = 0
     """Feature level of the nodes running this revision."""
     resource_version: str = ""
@@ -249,7 +249,7 @@ class ExpandVolume:
 
 @dataclass(frozen=True, slots=True)
 class InspectSource:
-    """Create the Job that reports how recent a source member's volumes are."""
+    """Create the Job that inspects a source member's volumes and reports how recent their data is."""
 
     member: int
 
@@ -259,11 +259,11 @@ class StartImport:
     """Create the Job that copies the source into the cluster. Never overwrites an existing one."""
 
     pods: tuple[str, ...] = field(compare=False)
-    """The members to write to."""
+    """Names of the pods that the importer writes to."""
     member: int = 0
-    """For source volumes, the most recent member."""
+    """When importing from volumes, the index of the source member with the most recent data."""
     position: tuple[int, ...] = ()
-    """The inspected position of `member`. The Job fails if the data has changed since."""
+    """The log position that the inspection found for `member`. The Job fails if the data has changed since then."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -377,9 +377,9 @@ class ShedClients:
     uid: str
     count: int
     round: int
-    """Number of the node's next round. The node ignores any other, so a repeated action has no effect."""
+    """Number of the node's next rebalancing round. The node ignores other numbers, so a retry has no effect."""
     imbalance: int = field(default=0, compare=False)
-    """Connections above the mean, summed over all members. The node reports it back with the round."""
+    """Connections above the mean, summed over all members. The node stores this value in its history of rounds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -439,7 +439,7 @@ class Plan:
     blocked_by: tuple[str, ...] = ()
     """Preconditions that are not yet met. Empty unless the plan is blocked."""
     target: str = ""
-    """The pod, StatefulSet, volume or member concerned."""
+    """Name of the pod, StatefulSet, volume or member that the plan concerns."""
     recheck_ms: int = 0
     """Delay before the next reconcile if no event arrives. 0 selects the default interval."""
 

@@ -40,7 +40,7 @@ def explain_pod_not_running(facts: Facts) -> Plan | None:
 
 
 def rejected_pod(facts: Facts) -> tuple[str, str] | None:
-    """Return the name of a required pod that Kubernetes refuses to create, and the error."""
+    """Return the name of a required pod that Kubernetes refuses to create, together with the error message."""
     for slot in (*facts.occupied_slots, *facts.all_wanted_slots):
         if error := facts.creation_error(slot):
             return slot.pod, error
@@ -57,7 +57,7 @@ def _explain_missing_pod(facts: Facts) -> Plan | None:
 
 
 def retry_unscheduled(facts: Facts) -> Plan | None:
-    """Recreate an unscheduled pod if another pod has been scheduled since it was created."""
+    """Recreate an unscheduled pod, to trigger a scheduling retry, if another pod was scheduled after its creation."""
     latest_ms = max((pod.scheduled_ms for pod in facts.state.pods), default=0)
     return facts.first_possible(
         act(

@@ -146,7 +146,7 @@ def evidence(facts: Facts) -> tuple[str, ...]:
 
 
 def peer_errors(facts: Facts) -> str:
-    """Return each node's first peer connection error, formatted for appending to a message, or ''."""
+    """Return each node's first peer connection error, formatted as a message suffix ('' if there are no errors)."""
     errors = [
         f"; {pod.name} reports: {pod.node.peer_errors[0]}"
         for pod in facts.state.pods

@@ -30,29 +30,29 @@ from raftkeeper_operator.observe.observed_state import Pod
 SETTLE_MS = 15_000
 """Time for which all members must be ready, so that Services route to them and clients have reconnected."""
 WINDOW_MS = 30 * 60_000
-"""Time after the last member became ready at which rebalancing ends."""
+"""Rebalancing ends this long after the last member became ready."""
 INTERVAL_MS = 10_000
-"""Minimum time between rounds, in which the disconnected clients reconnect."""
+"""Minimum time between rebalancing rounds, which lets the disconnected clients reconnect."""
 
 START_SPREAD, START_SPREAD_MIN = 0.4, 10
-"""Difference between the busiest and the idlest member above which rebalancing starts.
+"""Difference in connections between the most and the least loaded member above which rebalancing starts.
 
-It is a fraction of the mean, with a minimum in connections.
+The threshold is given as a fraction of the mean connection count, and as an absolute minimum.
 """
 STOP_SPREAD, STOP_SPREAD_MIN = 0.2, 4
-"""Difference at which rebalancing stops."""
+"""Difference in connections between the most and the least loaded member at which rebalancing stops."""
 
 ROUND_FRACTION, ROUND_CLIENTS_MIN, ROUND_CLIENTS_MAX = 0.1, 5, 500
-"""Limit of one round: a fraction of the member's connections, within these bounds."""
+"""Limit on the clients disconnected per round: a fraction of the member's connections, within these bounds."""
 ROUNDS_WITHOUT_PROGRESS_MAX = 4
-"""Rounds over which a member's progress is measured. Fewer would mistake bad luck for pinned clients."""
+"""Number of rounds over which progress is measured. With fewer, random reconnects could look like pinned clients."""
 PROGRESS_MIN = 0.25
-"""Fraction of the expected progress that these rounds must exceed."""
+"""Fraction of the expected reduction in imbalance that a member's recent rounds must exceed to count as progress."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Load:
-    """A member's connections, and its rounds since the last member became ready."""
+    """A member's connection count, and the rebalancing rounds that it has run since the last member became ready."""
 
     pod: Pod
     clients: int
@@ -104,9 +104,10 @@ def rebalance_clients(facts: Facts) -> Plan | None:
 
 
 def _serving_pods(facts: Facts) -> list[Pod]:
-    """Return the pods of the healthy members, or nothing if a change is about to move the clients again.
+    """Return the pods of the healthy members, or an empty list if a pending change will move the clients again.
 
-    All voters must be healthy. An observer may be down for a long time, and is then left out.
+    All voters must be healthy. Unhealthy observers are omitted, because they may be down for a long
+    time.
     """
     ensemble = facts.settled
     if ensemble is None or len(ensemble.voters) != facts.desired.replicas:
@@ -119,7 +120,7 @@ def _serving_pods(facts: Facts) -> list[Pod]:
 
 
 def _loads(facts: Facts) -> list[_Load]:
-    """Return the load of every serving member, or nothing if this is not the time to rebalance."""
+    """Return the load of every serving member, or an empty list if rebalancing should not run now."""
     pods = _serving_pods(facts)
     ready_ms = facts.state.now_ms - max((pod.ready_since_ms for pod in pods), default=0)
     if not SETTLE_MS <= ready_ms < WINDOW_MS:
@@ -135,10 +136,12 @@ def _loads(facts: Facts) -> list[_Load]:
 
 
 def _pinned_pods(loads: list[_Load], imbalance: int) -> set[str]:
-    """Return the pods whose last rounds have not reduced the cluster's imbalance.
+    """Return the pods whose recent rebalancing rounds have not reduced the cluster's imbalance.
 
-    A member's own count would be misleading, because clients that are pinned to a zone move between
-    its members. Of the clients that choose at random, one in `len(loads)` reaches the idlest member.
+    A member's own connection count would be misleading, because clients that are pinned to a zone
+    just move between the members of that zone. Progress is compared with what random reconnects
+    would achieve: one in `len(loads)` of the disconnected clients would reach the least loaded
+    member.
     """
     history = sorted(
         ((done, load.pod.name) for load in loads for done in load.rounds),

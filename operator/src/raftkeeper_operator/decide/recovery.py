@@ -191,7 +191,7 @@ def _reject(why: str) -> Plan:
 
 
 def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
-    """Restart every pod, the survivor last, so that no old member can vote once it leads."""
+    """Restart every pod, the survivor last, so that no old member can vote once the survivor is the leader."""
     pods = sorted(facts.state.pods, key=lambda pod: (pod.name == order.pod, pod.name))
     for pod in pods:
         if pod.name == order.pod and (leaving := _terminating_old_members(facts, order)):
@@ -270,7 +270,7 @@ def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
 
 
 def _fence_stale_members(facts: Facts) -> Plan | None:
-    """Restart a pod that reappears as a member of the old ensemble, so that it sets its old data aside."""
+    """Restart a pod that reappears as a member of the old ensemble, so that it sets aside its old data."""
     ensemble, order = facts.state.ensemble, facts.order
     if ensemble is None or order is None or ensemble.recovery_epoch < order.epoch:
         return None

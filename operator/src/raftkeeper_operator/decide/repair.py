@@ -19,7 +19,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def repair_lost_volumes(facts: Facts) -> Plan | None:
-    """Replace voters whose pods have a new disk."""
+    """Replace voters whose pods have lost their data and now have a new, empty disk."""
     ensemble = facts.state.ensemble
     if ensemble is None:
         return None
@@ -87,7 +87,7 @@ def remove_members_with_lost_disks(facts: Facts) -> Plan | None:
 
 
 def _volume_mismatch(facts: Facts, slot: Slot, pod: Pod, old: Member) -> str:
-    """Describe the problem if only one of a pod's data and log volumes was replaced, or return ''."""
+    """Describe the problem if only one of a pod's data and log volumes was replaced. Otherwise return ''."""
     volumes = facts.volumes_at(slot)
     if pod.node is None or not pod.node.corruption or len(volumes) < 2:
         return ""

@@ -37,7 +37,7 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
 LEADERLESS_TIMEOUT_MS = 60_000
-"""Time without a leader or a ready pod after which restarts are safe. Far longer than an election or startup."""
+"""Time without a leader or a ready pod after which restarts are safe. It is far longer than an election or startup."""
 
 
 def roll_out(facts: Facts) -> Plan | None:
@@ -145,8 +145,9 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
 def _is_broken(ensemble: Ensemble, pod: Pod) -> bool:
     """Return whether the pod can be deleted without affecting the ensemble.
 
-    A member in contact with the leader is running, whatever its pod's observed state. A removed
-    member is still needed until its removal commits, because that may require its vote.
+    A member that is in contact with the leader counts as running, regardless of its pod's observed
+    state. A removed member is still needed until its removal commits, because the commit may
+    require its vote.
     """
     member = _member_of(ensemble, pod)
     if member is None:
@@ -181,7 +182,7 @@ def _member_of(ensemble: Ensemble, pod: Pod) -> Member | None:
 
 
 def _restart_unhealthy(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) -> Plan:
-    """Restart a running but unhealthy pod. It may still vote, so the other voters must form a majority."""
+    """Restart a running but unhealthy pod. It may still vote, so the other voters must form a majority without it."""
     blockers = list(change_blockers(ensemble))
     others = [voter for voter in ensemble.voters if voter != member]
     if member.votes and facts.count_healthy(others) < quorum(len(ensemble.voters)):

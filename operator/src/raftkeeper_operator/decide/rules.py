@@ -104,7 +104,7 @@ EXCLUSIVE: tuple[Rule, ...] = (
     hibernate,
     protect_running_members,
 )
-"""Rules whose plan, even a waiting one, ends the evaluation."""
+"""The exclusive rules: if one of them returns a plan, even a blocked one, no further rule is evaluated."""
 
 RULES: tuple[Rule, ...] = (
     # These rules come first, because members cannot be observed until their pods exist.
@@ -155,7 +155,7 @@ RULES: tuple[Rule, ...] = (
     # An import can wait for days, and must not hide what other rules are waiting for.
     import_data,
 )
-"""Non-exclusive rules, in priority order. The first action wins, or else the first waiting plan."""
+"""The non-exclusive rules, in priority order. The first action is chosen, or else the first blocked plan."""
 
 
 def decide(state: ObservedState) -> Plan:

@@ -60,9 +60,10 @@ def grow(
     occupied: dict[Slot, tuple[Member, ...]],
     missing: list[Slot],
 ) -> Plan | None:
-    """Add a member at a missing pod ordinal, preferring one that has a pod, then the smallest StatefulSet.
+    """Add a member at a missing pod ordinal.
 
-    An ordinal that is blocked by a retained volume does not block other StatefulSets.
+    Prefer an ordinal that already has a pod, and then the smallest StatefulSet. An ordinal that is
+    blocked by a retained volume does not block other StatefulSets.
     """
     blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
     # A StatefulSet creates pods in order, so ordinals after a blocked one must wait too.

@@ -91,10 +91,10 @@ def stalled_pod(facts: Facts) -> Pod | None:
 def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
     """Return whether the pod is unready for a reason unrelated to its template.
 
-    That is the case for a node waiting to be added, a learner, a draining pod, a removed member or
-    its corrupt disk, and a running pod without a leader (unless it is the only voter). It also
-    holds for a pod that Kubernetes cannot run, unless the new template changed the scheduling
-    requirements.
+    That is the case for a node waiting to be added, a learner, a draining pod, a removed member, a
+    corrupt disk of a removed member, and a running pod without a leader (unless it is the only
+    voter). It also holds for a pod that Kubernetes cannot run, unless the new template changed the
+    scheduling requirements.
     """
     state, ensemble, node = facts.state, facts.state.ensemble, pod.node
     if node is not None and (node.state == "waiting" or node.draining):
@@ -171,7 +171,7 @@ def explain_rollback(facts: Facts) -> Plan | None:
 
 
 def rejection_reason(facts: Facts) -> str:
-    """Return the recorded reason for the rollback in parentheses, or ''."""
+    """Return the recorded reason for the rollback in parentheses, or '' if no reason was recorded."""
     why = facts.state.revisions.why_rejected
     return f" ({why})" if why else ""
 

@@ -14,7 +14,7 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.observe.desired_state import Strategy
 
 RECHECK_MS = 10_000
-"""Reconcile interval of a waiting cluster, which gets no event when another cluster finishes."""
+"""Reconcile interval of a queued cluster. It must poll, because it gets no event when another cluster finishes."""
 
 
 def wait_in_upgrade_queue(facts: Facts, target: str) -> Plan | None:

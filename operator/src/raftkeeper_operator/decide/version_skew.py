@@ -19,10 +19,10 @@ VERSION: Final = re.compile(r"^v?(\d+)\.(\d+)\.\d+")
 
 
 def level_in_use(facts: Facts, excluding: str = "") -> int:
-    """Return the highest feature level that may have been written, or 0 if it is unknown.
+    """Return the highest feature level that may have been written to disk, or 0 if it is unknown.
 
-    Each node, except the pod `excluding`, reports the level in its log. The status retains the
-    level for when no node responds.
+    This considers the level that each node reports for its log, ignoring the pod `excluding`. It
+    also considers the level in the cluster's status, which is available even when no node responds.
     """
     state = facts.state
     nodes = {pod.name: pod.node for pod in state.pods if pod.node is not None}
@@ -33,8 +33,9 @@ def level_in_use(facts: Facts, excluding: str = "") -> int:
 def why_incompatible(facts: Facts, pod: Pod) -> str:
     """Explain why the pod's release is incompatible, or return '' if it is compatible or its level is unknown.
 
-    The reference is the leader, which a majority can talk to. Without a leader it is the active
-    level, because a difference between two pods would not show which one is wrong.
+    The pod is compared with the leader, because the leader is compatible with a majority. Without a
+    leader it is compared with the active feature level, because a difference between two pods would
+    not show which of them is wrong.
     """
     level = pod.node.feature_level if pod.node is not None else 0
     if not level:

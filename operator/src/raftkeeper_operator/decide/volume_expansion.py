@@ -60,8 +60,9 @@ def _grow(volume: Volume, size: int) -> Plan:
 def _recreate_stateful_sets(facts: Facts) -> Plan | None:
     """Orphan-delete a StatefulSet whose claim templates are outdated, so that it is recreated.
 
-    A lost pod is not replaced while the StatefulSet is absent, so all its pods must be ready first,
-    except those that cannot run: their claim is from the old template and unbound, or is lost.
+    A lost pod is not replaced while the StatefulSet is absent, so all its pods must be ready first.
+    The exception is a pod that cannot run because its claim is lost, or is unbound and from the old
+    template.
     """
     blocked = None
     for stateful_set in facts.state.stateful_sets:

@@ -19,11 +19,11 @@ from raftkeeper_operator.manifests.node_config import PEER_TLS_DIR, TOKEN_DIR, T
 BACKUP_COMPONENT: Final = "backup"
 CONTAINER: Final = "backup"
 RETRIES_MAX: Final = 2
-"""Number of Job retries, enough to ride out a member restart."""
+"""Number of Job retries, enough to outlast a member restart."""
 JOB_TTL_S: Final = 86_400
 """Time for which a finished Job is kept. The operator must read the result within this time."""
 REMOVAL_JOB_TTL_S: Final = 3_600
-"""Time for which a finished removal Job is kept. A failed removal is retried once it is gone."""
+"""Time for which a finished removal Job is kept. A failed removal is retried after its Job has been deleted."""
 REMOVAL_TIMEOUT_S: Final = 600
 NAME_CHARACTERS_MAX: Final = 52
 """Maximum Job name length, which must fit in a label value and leave space for the pod suffix."""
@@ -60,8 +60,8 @@ def build_backup_job(
 ) -> Object:
     """Build the Job that creates a backup.
 
-    The image is taken from `template`, which should be known to work. `pods` are the members to
-    back up from; the command prefers a follower.
+    The image is taken from `template`, which should be a pod template that is known to work. `pods`
+    are the members to back up from. The backup command prefers a follower.
     """
     storage = backup_storage_of(spec.destination)
     return _job(

@@ -96,7 +96,7 @@ def _url(bucket: str, prefix: str) -> str:
 
 
 def _from_secret(secret: str | None, *names: str, optional: bool = False) -> list[Object]:
-    """Return environment variables that read the Secret keys of the same names, or none without a Secret."""
+    """Return environment variables that read the Secret keys of the same names. The list is empty without a Secret."""
     more = {"optional": True} if optional else {}
     return [
         {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": name, **more}}}

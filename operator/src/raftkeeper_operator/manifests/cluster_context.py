@@ -49,7 +49,7 @@ class OperatorContext:
 
     @property
     def revision(self) -> str:
-        """A hash of the settings that can change the pod template of every cluster."""
+        """A hash of the operator settings that can change the pod template of every cluster."""
         settings = f"{self.repository}:{self.version} {self.user_ids}"
         return hashlib.sha256(settings.encode()).hexdigest()[:10]
 
@@ -68,7 +68,7 @@ class ClusterContext:
     restore: BackupSource | None = None
     """The backup to restore, or None after bootstrap."""
     importing: bool = False
-    """Whether an import is incomplete, so that clients must be kept out."""
+    """Whether an import is incomplete, so that client access must be blocked."""
     served: frozenset[int] = frozenset()
     """Client ports of the existing pods and the target template. If empty, the spec is used."""
     existing_pods: frozenset[str] = frozenset()
@@ -122,7 +122,7 @@ class ClusterContext:
 
     @property
     def published_port(self) -> int:
-        """The port that clients are told to use: the plaintext one, unless the spec is phasing it out."""
+        """The port that is published to clients: the plaintext port, unless the spec is phasing it out."""
         return self.client_ports[0 if self.serves_plain else -1]
 
     @cached_property

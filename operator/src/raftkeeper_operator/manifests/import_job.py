@@ -36,7 +36,7 @@ CUT_OVER_FILE: Final = "cut-over"
 
 @dataclass(slots=True)
 class _Command:
-    """The arguments of a container, and the variables and volumes that they refer to."""
+    """The arguments of a container, and the environment variables and volumes that they refer to."""
 
     arguments: list[str]
     environment: list[Object] = field(default_factory=list)
@@ -48,7 +48,7 @@ class _Command:
         self.mounts.append({"name": name, "mountPath": path, "readOnly": True})
 
     def mount_tls(self, secret: str, path: str, prefix: str, *, certificate: bool) -> None:
-        """Mount a CA and optionally a client certificate, and pass them as the flags with this prefix."""
+        """Mount a CA and optionally a client certificate, and pass their paths in flags that start with `prefix`."""
         files = {"ca": "ca.crt"}
         if certificate:
             files |= {"certificate": "tls.crt", "key": "tls.key"}
@@ -69,7 +69,7 @@ def source_claims(member: SourceMember) -> list[str]:
 
 
 def import_digest(cluster: ClusterContext, template: Object) -> str:
-    """Return a digest that changes with every input of the Jobs, except the cut-over request and the members."""
+    """Return a digest of all inputs of the import Jobs, except the cut-over request and the target members."""
     command = _Command([])
     _add_target(command, cluster, ())
     source = _spec(cluster).model_dump(mode="json", exclude={"cut_over"})
@@ -92,7 +92,11 @@ def build_copy_job(
     member: int,
     position: tuple[int, ...],
 ) -> Object:
-    """Build the Job that writes to the members in `pods`. `member` and `position` select among source volumes."""
+    """Build the Job that copies the source to the members in `pods`.
+
+    When importing from volumes, `member` is the source member to read, and `position` is its
+    inspected log position.
+    """
     spec = _spec(cluster)
     if spec.volumes is not None:
         command = _read_files("directory", spec.volumes, member)
@@ -147,7 +151,7 @@ def _read_ensemble(source: SourceEnsemble) -> _Command:
 
 
 def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...]) -> None:
-    """Address the members directly, because the client Service has no endpoints yet."""
+    """Add the target members' own addresses to the command, because the client Service has no endpoints yet."""
     port = CLIENT_PORT if cluster.serves_plain else CLIENT_TLS_PORT
     command.arguments += [
         f"--into={','.join(f'{cluster.names.pod_host(pod)}:{port}' for pod in pods)}",

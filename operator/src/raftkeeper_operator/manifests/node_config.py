@@ -27,7 +27,7 @@ CONFIG_FILE: Final = "raftkeeper.toml"
 TOKEN_DIR: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a path, not a password
 TOKEN_FILE: Final = "token"  # noqa: S105
 MEMBERS_SECRET_FILE: Final = "members-secret"  # noqa: S105
-"""Name of the Secret key that holds the peer secret, which is needed because a CA may be shared."""
+"""The Secret key that holds the peer secret. TLS alone cannot identify members, because a CA may be shared."""
 PEER_TLS_DIR: Final = "/etc/raftkeeper/peer-tls"
 CLIENT_TLS_DIR: Final = "/etc/raftkeeper/client-tls"
 
@@ -71,7 +71,7 @@ def overridden_settings(cluster: ClusterContext) -> tuple[str, ...]:
 
 
 def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
-    """Return the settings derived from the spec's own fields."""
+    """Return the node settings derived from the spec's dedicated fields, without `keeper.extra`."""
     spec = cluster.spec
     keeper, raft = spec.keeper, spec.raft
     settings: dict[str, Section] = {

@@ -57,7 +57,7 @@ CLIENT_PORT_NAMES: Final = {CLIENT_PORT: "client", CLIENT_TLS_PORT: "client-tls"
 """Container port names that the client Service targets. It sends no traffic to a pod that lacks the port."""
 
 STARTUP_SECONDS_MAX: Final = 600
-"""Time allowed by the startup probe. Only slow volumes need it, since the health port opens before log replay."""
+"""Time allowed by the startup probe. The health port opens before log replay, so only slow volumes need this long."""
 
 
 @dataclass(frozen=True, slots=True)

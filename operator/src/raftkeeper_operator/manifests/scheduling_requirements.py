@@ -32,7 +32,7 @@ POD_FIELDS: Final = (
 )
 """Pod spec fields that affect scheduling, admission or sandbox setup."""
 CONFIG_VOLUME: Final = "config"
-"""The volume excluded from the digest. Its ConfigMap name changes often, but never affects scheduling."""
+"""Name of the volume that is excluded from the digest. Its ConfigMap changes often, but never affects scheduling."""
 
 
 def requirements_of(template: Object) -> str:

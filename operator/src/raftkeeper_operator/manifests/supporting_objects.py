@@ -109,8 +109,8 @@ def build_client_service(cluster: ClusterContext) -> Object:
 def build_pod_services(cluster: ClusterContext) -> tuple[Object, ...]:
     """Build a Service for each member, if the spec asks for them.
 
-    They follow the spec as well as the pods, so that a restart or hibernation does not release a
-    load balancer's address.
+    There is a Service for every pod that exists or that the spec requires, so that a restart or
+    hibernation does not release a load balancer's address.
     """
     service = cluster.spec.services.members
     if service is None:

@@ -15,7 +15,7 @@ STARTING = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
 def pod_error(pod: Mapping[str, Any]) -> str:
-    """Describe the first failing container, checking init containers first, or return ''."""
+    """Describe the first failing container, checking init containers first. Return '' if none is failing."""
     failed = get_field(pod, "status", "phase") == "Failed"
     why = get_field(pod, "status", "message") or get_field(pod, "status", "reason")
     if failed and why:
@@ -28,7 +28,7 @@ def pod_error(pod: Mapping[str, Any]) -> str:
 
 
 def container_status(pod: Mapping[str, Any], name: str) -> Mapping[str, Any]:
-    """Return the status of a pod's container, or an empty mapping."""
+    """Return the status of a pod's container, or an empty mapping if it has no status yet."""
     statuses = get_field(pod, "status", "containerStatuses") or []
     return next((status for status in statuses if status.get("name") == name), {})
 

@@ -20,7 +20,7 @@ from raftkeeper_operator.observe.fields import get_field, uid_of
 
 KEYTAB_MAGIC: Final = (b"\x05\x01", b"\x05\x02")
 SUPER_DIGEST: Final = re.compile(rb"[^:]+:[A-Za-z0-9+/]{27,}={0,2}")
-"""A user name and a Base64 hash of at least the length of SHA-1."""
+"""Matches a superuser digest: a user name and a Base64-encoded hash that is at least as long as SHA-1."""
 SUPER_DIGEST_FIELD: Final = "spec.auth.superDigest"
 
 
@@ -34,7 +34,7 @@ class Credentials:
 
 
 async def read_credentials(kube: Kube, cluster: ClusterContext) -> Credentials:
-    """Check each Secret in spec.auth, with one request each."""
+    """Validate each Secret in spec.auth, using one API request per Secret."""
     problems, fingerprint = [], ""
     for field, reference, check in _references(cluster.spec.auth):
         secret = await kube.get(SECRETS, cluster.namespace, reference.name)

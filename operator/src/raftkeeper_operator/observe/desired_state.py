@@ -13,7 +13,7 @@ class WhenScaled(StrEnum):
     """Keep the volume until it is deleted manually."""
     DELETE = "Delete"
     QUARANTINE = "Quarantine"
-    """Keep the volume for `quarantine_ttl_ms`, or until a new member needs its name."""
+    """Keep the volume for `quarantine_ttl_ms`, or until a new member needs the same claim name."""
 
 
 class Strategy(StrEnum):

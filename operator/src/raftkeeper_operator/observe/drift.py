@@ -55,8 +55,9 @@ DIGEST_CHARACTERS = 16
 class Applied:
     """In-memory cache of each object's resource version after the operator's last apply.
 
-    The API server may normalize values. An object that differs from the desired state but still has
-    this version has therefore not drifted. After a restart such objects are applied once more.
+    The API server may normalize values, so an applied object can differ from the desired one. If it
+    still has the cached resource version, it has not drifted. After an operator restart, such
+    objects are applied once more.
     """
 
     def __init__(self) -> None:

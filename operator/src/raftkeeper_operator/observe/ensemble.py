@@ -60,7 +60,7 @@ class Ensemble:
     recovery_epoch: int = 0
     """Epoch of the last forced recovery applied to this ensemble."""
     import_record: ImportRecord | None = None
-    """The import into this ensemble as the leader has applied it, or None if none has started."""
+    """The state of the import, as applied by the leader. None if no import has started."""
 
     @property
     def settled(self) -> bool:
@@ -86,13 +86,13 @@ class Ensemble:
 
 @dataclass(frozen=True, slots=True)
 class ShedRound:
-    """A past request to a node to disconnect some of its clients."""
+    """A past rebalancing round, in which the operator asked a node to disconnect some of its clients."""
 
     number: int
     age_ms: int
     shed: int
     imbalance: int
-    """The cluster's imbalance before the round, as the operator sent it."""
+    """The imbalance of client connections before the round, as computed by the operator."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +119,9 @@ class NodeStatus:
     config_index: int = 0
     draining: bool = False
     corruption: str = ""
-    """Description of on-disk corruption that prevents the node from serving, or ''."""
+    """Description of on-disk corruption that prevents the node from serving. Empty if there is none."""
     writes_rejected: str = ""
-    """Why the node is rejecting writes, such as a full disk, or ''."""
+    """Why the node is rejecting writes, such as a full disk. Empty if it accepts writes."""
     diverged: str = ""
     memory_level: str = ""
     """The ensemble's memory state as applied by this member: ok, warning or alarm."""
@@ -132,7 +132,7 @@ class NodeStatus:
     """Free space in the log directory, or -1 if unknown."""
     clients: int = 0
     shed_rounds: tuple[ShedRound, ...] | None = None
-    """The most recent rounds, oldest first, or None if the node's release cannot shed connections."""
+    """The most recent rebalancing rounds, oldest first. None if the node's release cannot shed connections."""
     snapshot_running: bool = False
     reason: str = ""
     """Why the node is not serving, or '' if it is."""

@@ -68,7 +68,7 @@ def class_of(claim: Mapping[str, Any] | None) -> str:
 
 
 def condition(body: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    """Return the status condition of the given type, or an empty mapping."""
+    """Return the status condition of the given type, or an empty mapping if there is none."""
     found = get_field(body, "status", "conditions") or []
     return next((item for item in found if item.get("type") == kind), {})
 

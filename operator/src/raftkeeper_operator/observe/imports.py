@@ -83,7 +83,7 @@ def _parse_result(message: str) -> Mapping[str, Any]:
 
 
 def _finished_ms(job: Object, pod: Object) -> int:
-    """Return when the container ended, or else when the Job failed or was created."""
+    """Return the time at which the Job's container ended, falling back to the Job's failure or creation time."""
     statuses = get_field(pod, "status", "containerStatuses") or []
     main = next((item for item in statuses if item.get("name") == CONTAINER), {})
     return (

@@ -1,4 +1,4 @@
-"""Observation of a Job's outcome, and of the reason why it has none yet.
+"""Observation of a Job's outcome or, while it is unfinished, of what is delaying it.
 
 The outcome is that of the main container. An injected sidecar may never exit, in which case the Job
 itself never completes.
@@ -44,7 +44,7 @@ async def read_job(kube: Kube, job: Object, container: str) -> ObservedJob:
 
 
 def terminal_condition(job: Object) -> Mapping[str, Any]:
-    """Return the condition that makes a Job's outcome final, or an empty mapping."""
+    """Return the condition that marks a Job as finished, or an empty mapping if it is still running."""
     # Kubernetes sets FailureTarget while it is still deleting the pods, and Failed only afterwards.
     conditions = (condition(job, kind) for kind in ("Complete", "Failed", "FailureTarget"))
     return next((item for item in conditions if item.get("status") == "True"), {})

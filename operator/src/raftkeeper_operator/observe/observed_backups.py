@@ -17,11 +17,11 @@ class ObservedJob:
     termination_message: str = ""
     """The termination message of the main container."""
     problem: str = ""
-    """Why the latest pod was rejected, cannot start or has failed, or ''."""
+    """Why the Job's latest pod was rejected, cannot start or has failed. Empty if there is no problem."""
     held_by_sidecar: bool = False
     """Whether the main container has exited while another container keeps the pod running."""
     failure: str = ""
-    """Why Kubernetes marked the Job as failed, such as an exceeded deadline, or ''."""
+    """Why Kubernetes marked the Job as failed, such as an exceeded deadline. Empty if it has not failed."""
 
 
 @dataclass(frozen=True, slots=True)

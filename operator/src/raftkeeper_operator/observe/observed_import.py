@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 COPY: Final = -1
-"""The `member` of the Job that writes to the cluster. The other Jobs each inspect one source member's volumes."""
+"""The value of `member` that identifies the copy Job. For an inspection Job, `member` is a source member's index."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +21,7 @@ class ImportRecord:
     """The progress that the importer has recorded in the ensemble's replicated state."""
 
     pod: str
-    """Name of the only pod that may write."""
+    """Name of the only importer pod that may write to the ensemble."""
     phase: str
     """`copying`, `following`, `cutting over` or `complete`."""
     znodes: int = 0
@@ -34,7 +34,7 @@ class ImportRecord:
 
 @dataclass(frozen=True, slots=True)
 class ImportJob:
-    """A Job of the import. It runs one pod, once."""
+    """A Job of the import. It runs a single pod and does not retry."""
 
     name: str
     uid: str
@@ -47,15 +47,15 @@ class ImportJob:
     cut_over: bool = False
     """Whether the pod has been told to cut over."""
     problem: str = ""
-    """Why the Job failed or is not running, or ''."""
+    """Why the Job failed or is not running. Empty if there is no problem."""
     finished_ms: int = 0
     """Time at which the Job ended, or 0 if it has not."""
     succeeded: bool = False
     cut_over_failed: bool = False
     position: tuple[int, ...] = ()
-    """How recent the inspected member's data is. Greater is more recent."""
+    """The log position of the inspected source member. A greater value means more recent data."""
     server: str = ""
-    """The product that wrote the inspected data."""
+    """The kind of server that wrote the inspected data, such as ZooKeeper."""
 
 
 @dataclass(frozen=True, slots=True)

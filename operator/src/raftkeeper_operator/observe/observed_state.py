@@ -46,11 +46,11 @@ class StatefulSet:
     observed: bool = True
     """Whether the StatefulSet controller has observed the latest generation."""
     restarted_at: str = ""
-    """The template annotation set by `kubectl rollout restart`, or ''."""
+    """The template annotation set by `kubectl rollout restart`. Empty if it is not set."""
     placement: str = ""
     """Digest of the observers' placement in the pod template, or '' for voters."""
     creation_error: str = ""
-    """Why the controller cannot create a missing pod or claim, such as an admission error, or ''."""
+    """Why the controller cannot create a missing pod or claim, such as an admission error. Empty if it can."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +90,7 @@ class Pod:
     start_blocker: str = ""
     """Why Kubernetes is not starting the containers: no node, a failed node or unmounted volumes."""
     runnable_since_ms: int = 0
-    """Time since which the pod has had a ready node, volumes and network, or 0 if unknown."""
+    """Time since which the pod's Kubernetes node, volumes and network have been ready, or 0 if unknown."""
     problem: str = ""
     """The kubelet's reason why a container is not running, such as ImagePullBackOff or CrashLoopBackOff."""
     node_name: str = ""
@@ -127,20 +127,20 @@ class Volume:
     """Time at which the volume was retired, or 0 if it is in use."""
     terminating: bool = False
     zone: str = ""
-    """The zone that the volume is restricted to, or ''."""
+    """The zone that the volume is restricted to. Empty if it is not restricted to one zone."""
     lost: bool = False
     """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
-    """Time at which this process first saw the loss. An operator restart resets it, which only delays replacement."""
+    """Time at which the operator first saw the loss. An operator restart resets it, which only delays replacement."""
     expandable: bool = False
     """Whether the storage class allows expansion."""
     resize_error: str = ""
-    """Error from the last failed expansion, or ''."""
+    """The error from the last failed expansion. Empty if there is none."""
     storage_class: str = ""
     unbound: bool = False
     """Whether the claim has never been bound, and therefore holds no data."""
     class_error: str = ""
-    """Why an unbound claim cannot be provisioned from its storage class, or ''."""
+    """Why an unbound claim cannot be provisioned from its storage class. Empty if there is no such problem."""
     is_log: bool = False
     owned: bool = True
     """Whether the claim has this cluster's UID label. False if it was left by a previous cluster."""
@@ -181,7 +181,7 @@ class BootstrapConfig:
     members: str = ""
     """The initial members as `1=<address>,2=<address>,…`, set while bootstrapping is allowed."""
     opened_ms: int = 0
-    """Time at which bootstrapping was allowed. Containers that started earlier have not seen the permission."""
+    """Time at which bootstrapping was allowed. Containers that started earlier read the ConfigMap before that."""
     cluster_id: str = ""
     """The ensemble's ID, written once the ensemble has elected a leader."""
     order: RecoveryOrder | None = None
@@ -199,7 +199,7 @@ class Revisions:
     rejected: str = ""
     """A revision that was rolled back. It is not retried until the spec changes."""
     known: tuple[str, ...] = ()
-    """Revisions whose template and configuration are recorded."""
+    """The revisions whose pod template and node configuration are recorded."""
     other_requirements: frozenset[str] = frozenset()
     """Revisions whose scheduling requirements (resources, affinity, volumes) differ from the good revision's."""
     good_level: int = 0
@@ -288,7 +288,7 @@ class PreviousStatus:
     feature_level: int = 0
     """The highest feature level that has been active."""
     completed_import: ImportRecord | None = None
-    """The import, once it has completed. It keeps the Services open while no leader can confirm that."""
+    """The record of a completed import. It keeps clients admitted while there is no leader to confirm completion."""
 
 
 def is_import_complete(ensemble: Ensemble | None, previous: PreviousStatus) -> bool:
@@ -311,7 +311,7 @@ class Backoff:
 
 @dataclass(frozen=True, slots=True)
 class PendingUpgrade:
-    """A cluster that has not rolled out the changes of the current operator yet."""
+    """A cluster that has not yet rolled out the changes of an operator upgrade."""
 
     name: str
     """The cluster, as `<namespace>/<name>`."""
@@ -354,7 +354,7 @@ class ObservedState:
     """Zones that have at least one ready, schedulable node."""
     transfer_request: TransferRequest | None = None
     upgrade_queue: UpgradeQueue | None = None
-    """Set if the operator has changed since this cluster's last rollout, and no user has changed the cluster."""
+    """The upgrade queue, if an operator upgrade is the only change since this cluster's last rollout."""
     previous: PreviousStatus = field(default_factory=PreviousStatus)
     imports: ObservedImport = field(default_factory=ObservedImport)
     backed_off: tuple[Backoff, ...] = ()

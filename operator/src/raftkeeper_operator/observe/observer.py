@@ -105,7 +105,7 @@ class Observation:
     referenced_secrets: ReferencedSecrets = field(default_factory=ReferencedSecrets)
     """Problems with Secrets that the spec references."""
     last_good: Object | None = None
-    """The last template on which all pods were healthy, or None."""
+    """The last pod template on which all pods were healthy. None if there has been none."""
 
     without_zones: bool = False
     """Whether no Kubernetes node has the topology label."""
@@ -117,7 +117,7 @@ class Observation:
 
 
 class Observer:
-    """Reader of cluster state. Remembers only when each leader was elected and when volumes were lost."""
+    """Reads the state of clusters. It remembers only when each leader was elected and when volumes were lost."""
 
     def __init__(
         self,

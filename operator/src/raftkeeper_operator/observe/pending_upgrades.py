@@ -24,12 +24,12 @@ from raftkeeper_operator.observe.fields import (
 from raftkeeper_operator.observe.observed_state import PendingUpgrade, UpgradeQueue
 
 CACHE_TTL_MS = 5_000
-"""Time for which all waiting clusters share one list. A stale list has more pending clusters, which only delays."""
+"""Time for which the list of clusters is cached. A stale list has extra pending clusters, so it only causes delay."""
 
 STARTED = frozenset({Reason.ROLLING_OUT, Reason.POD_NOT_RUNNING, Reason.UPGRADE_STALLED})
-"""Reasons of the Upgraded condition during a rollout."""
+"""Reasons of the Upgraded condition that show that a rollout has started."""
 REJECTED = frozenset({Reason.VERSION_SKEW, Reason.SPEC_INVALID})
-"""Reasons of the Upgraded condition with which no rollout will start."""
+"""Reasons of the Upgraded condition that show that no rollout will start."""
 
 
 class PendingUpgrades:
@@ -88,7 +88,7 @@ def can_roll_out(body: Object) -> bool:
 
 
 def read_pending(body: Object) -> PendingUpgrade:
-    """Parse a pending cluster's place in the queue from its status."""
+    """Parse a pending cluster's status into its entry in the upgrade queue."""
     return PendingUpgrade(
         f"{get_field(body, 'metadata', 'namespace')}/{name_of(body)}",
         started=condition(body, "Upgraded").get("reason") in STARTED,

@@ -50,7 +50,7 @@ def last_scheduling_attempt_ms(body: Mapping[str, Any]) -> int:
 
 
 def scheduled_ms(body: Mapping[str, Any]) -> int:
-    """Return the time at which the pod was scheduled, or 0."""
+    """Return the time at which the pod was scheduled, or 0 if it has not been scheduled."""
     found = condition(body, "PodScheduled")
     return milliseconds(found.get("lastTransitionTime")) if found.get("status") == "True" else 0
 

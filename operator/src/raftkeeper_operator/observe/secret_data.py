@@ -36,7 +36,7 @@ def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
 
 
 def token_of(secret: Mapping[str, Any] | None) -> str:
-    """Return the first admin token in the Secret, or ''."""
+    """Return the first admin token in the Secret, or '' if it has none."""
     lines = decode(secret).get(TOKEN_FILE, "").splitlines()
     return next((line.strip() for line in lines if line.strip()), "")
 

@@ -98,7 +98,7 @@ def target_template(wanted: PodTemplate, revisions: Revisions, recorded: Object 
 
 
 def last_good_template(revisions: Revisions, recorded: Object | None) -> Object | None:
-    """Return the last template on which all pods were healthy, or None."""
+    """Return the last pod template on which all pods were healthy, or None if none is recorded."""
     return templates_of(recorded).get(revisions.good)
 
 

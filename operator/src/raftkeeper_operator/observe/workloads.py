@@ -81,7 +81,7 @@ def read_pod(
     node: NodeStatus | None,
     hosts: Mapping[str, NodeReadiness] | None = None,
 ) -> Pod:
-    """Parse a pod, given its node status and the zone and readiness of each Kubernetes node."""
+    """Parse a pod, given its RaftKeeper node's status and the zone and readiness of each Kubernetes node."""
     name, created_ms = name_of(body), milliseconds(get_field(body, "metadata", "creationTimestamp"))
     ready = condition(body, "Ready")
     is_ready = ready.get("status") == "True"

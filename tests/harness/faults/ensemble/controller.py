@@ -71,7 +71,7 @@ class Ensemble:
         return await self.nodes[slot].admin_get(self._http, "/v1/status")
 
     async def leader(self) -> int:
-        """Wait for a leader in the latest term, and return its slot."""
+        """Wait until a leader is elected in the latest term, and return its testbed slot."""
         found: list[int] = []
 
         async def one_leads() -> bool:
@@ -95,7 +95,7 @@ class Ensemble:
         return int(status["identity"]["member_id"])
 
     async def wait_healthy(self, *, progress: bool = True) -> None:
-        """Wait until all members are ready, caught up and follow one leader, and optionally until writes succeed."""
+        """Wait until all members are ready and caught up with one leader. With `progress`, also wait for writes."""
         why = ["no status received"]
 
         async def is_healthy() -> bool:

@@ -21,13 +21,13 @@ FULL_DEADLINE_S = 90.0
 """The time allowed for a node with a full disk to use up its preallocated log segments."""
 TRANSFERS = 5
 GRAY_HOLD_S = (6.0, 12.0)
-"""The range of durations for a gray failure. It outlasts the shortest session, since detection relies on timeouts."""
+"""The range of gray failure durations. They exceed the shortest session timeout, as detection relies on timeouts."""
 HUNG_MS = 3_600_000
 
 
 @dataclass(slots=True)
 class FaultContext:
-    """The context in which a fault runs."""
+    """The ensemble, random generator and callbacks that are available to a fault."""
 
     ensemble: Ensemble
     rng: random.Random
@@ -148,7 +148,7 @@ async def slow_links(context: FaultContext) -> None:
 
 
 async def limit_bandwidth(context: FaultContext) -> None:
-    """Give the leader's links less bandwidth than the workload needs, behind a queue that holds several seconds."""
+    """Limit the leader's links to less bandwidth than the workload needs, with a queue several seconds long."""
     impairment = Impairment(0.015, bytes_per_s=context.rng.choice((40_000, 80_000)))
     await _degrade_links(
         context, await context.pick_leader(), impairment, context.hold_with_progress
@@ -176,7 +176,7 @@ async def stall_one_way(context: FaultContext) -> None:
 
 
 async def drop_large_packets(context: FaultContext) -> None:
-    """Simulate an MTU black hole. The size limit is low because the workload's writes are small."""
+    """Simulate an MTU black hole. The packet size limit is low because the workload's writes are small."""
     await _drop_one_way(context, "-m", "length", "--length", "400:65535")
 
 
@@ -212,7 +212,7 @@ async def _delay_disk(context: FaultContext, slot: int, delay_ms: int) -> None:
 
 
 async def slow_election(context: FaultContext) -> None:
-    """Kill the leader while persisting a vote takes longer than the election timeout."""
+    """Kill the leader while the disks are so slow that persisting a vote takes longer than the election timeout."""
     ensemble = context.ensemble
     leader = ensemble.nodes[await context.pick_leader()]
     ensemble.testbed.delay_syncs(ensemble.members, 300)

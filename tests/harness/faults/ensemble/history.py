@@ -1,6 +1,7 @@
 """The history of a run: one record per client operation, stored as a flat array of integers.
 
-This representation keeps millions of records in memory, and can be saved and checked again later.
+This representation is compact enough to hold millions of records in memory, and can be saved and
+checked again later.
 """
 
 from __future__ import annotations
@@ -12,13 +13,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 FOREVER_US = (1 << 62) - 1
-"""The return time of an operation without a response, which may take effect at any later time."""
+"""The completion time recorded for an operation without a response, which may take effect at any later time."""
 NO_RESPONSE = 1
 """The error code of an operation without a response. Real error codes are negative."""
 NONE = -1
 OK, NO_NODE, BAD_VERSION, NODE_EXISTS = 0, -101, -103, -110
 SYSTEM_ERROR = -1
-"""The error code of a node that rejects writes. The write was not applied, and the zxid is the node's latest."""
+"""The error code returned by a node that is rejecting writes. The response has the node's latest zxid."""
 
 
 class Kind(IntEnum):
@@ -39,7 +40,7 @@ class Kind(IntEnum):
 
 
 class Space(IntEnum):
-    """A family of znodes with its own checker."""
+    """A group of znodes that are used in the same way and verified by the same checker."""
 
     REGISTER = 0
     LATCH = 1
@@ -58,13 +59,13 @@ class Record(NamedTuple):
     """The session's sequence number within the run."""
     node: int
     number: int
-    """The znode's number within its family (see `Space`)."""
+    """The znode's number within its group (see `Space`)."""
     value: int
-    """For a write, its unique value. For a read, the value returned, or NONE."""
+    """For a write, the unique value written. For a read, the value returned. NONE if there is no value."""
     partner: int
-    """The value of the other write in the same multi, or NONE."""
+    """The value of the other write in the same multi. NONE if the operation is not part of a multi."""
     expected: int
-    """The expected version of a conditional write, or NONE."""
+    """The expected version of a conditional write. NONE if the operation is unconditional."""
     invoked_us: int
     returned_us: int
     error: int
@@ -74,7 +75,7 @@ class Record(NamedTuple):
     mzxid: int
     version: int
     synced_us: int
-    """The time at which the preceding sync was sent, or NONE."""
+    """The time at which the sync before this read was sent. NONE if there was no successful sync."""
 
     @property
     def has_response(self) -> bool:

@@ -21,7 +21,7 @@ TIMEOUT_MS = 4_000
 """The default minimum session timeout, so that sessions expire during the longer faults."""
 PAUSE_S = 0.1
 RESPONSE_DEADLINE_S = 15.0
-"""A timeout longer than any freeze, so that a member's first responses after thawing are checked."""
+"""The response timeout. It outlasts any process freeze, so that the first responses after a freeze are checked."""
 
 
 class LeaseChecker:
@@ -30,7 +30,7 @@ class LeaseChecker:
     def __init__(self) -> None:
         self.violations: dict[str, str] = {}
         self.fault_us: dict[str, int] = {}
-        """When each znode was first seen to be gone."""
+        """The time at which each znode was first observed to be deleted."""
         self._created_zxid: dict[str, int] = {}
 
     def created(self, name: str, zxid: int) -> None:
@@ -39,7 +39,7 @@ class LeaseChecker:
     def listed(
         self, owner: str, names: Collection[str], *, zxid: int, sent_us: int, received_us: int
     ) -> None:
-        """Record a listing of the probes' znodes. `owner` is the znode of the session that received it."""
+        """Record the result of listing the probes' znodes. `owner` is the znode of the session that listed them."""
         for name, created_zxid in tuple(self._created_zxid.items()):
             if created_zxid <= zxid and name not in names:
                 self.fault_us[name] = received_us
@@ -52,7 +52,7 @@ class LeaseChecker:
 
 
 async def probe(checker: LeaseChecker, slot: int, nodes: Nodes) -> None:
-    """Keep a session open on the member in testbed `slot`, replacing it whenever it ends, until canceled."""
+    """Keep a session open on the member in testbed `slot` until canceled, opening a new one whenever it ends."""
     while True:
         await asyncio.sleep(PAUSE_S)
         if host := dict(nodes()).get(slot):

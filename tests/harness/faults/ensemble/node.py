@@ -27,7 +27,7 @@ BATCH_BYTES_MAX = 128 << 10
 
 
 class SlotNode(Node):
-    """The node in one testbed slot. It becomes a different member when its disk is wiped."""
+    """The node in one testbed slot. After its disk is wiped, it rejoins under a new member ID."""
 
     def __init__(self, testbed: Testbed, slot: int, token_file: Path, secret_file: Path) -> None:
         super().__init__(testbed.directory / f"node{slot}", port=CLIENT_PORT)
@@ -59,7 +59,7 @@ class SlotNode(Node):
         }
 
     def boot(self, *, founders: tuple[int, ...] = ()) -> None:
-        """Launch the node. With an empty disk, it bootstraps with `founders` or waits to be added."""
+        """Launch the node. If its disk is empty, it bootstraps an ensemble with `founders`, or waits to be added."""
         self.settings = dict(self._common_settings)
         if founders:
             members = ",".join(f"{slot}={address_of(slot)}:{PEER_PORT}" for slot in founders)

@@ -13,7 +13,7 @@ from .history import History, Record
 
 ROOT = "/faults"
 REGISTERS = 24
-"""The number of register znodes: few enough to cause contention, but enough for a batch to touch several."""
+"""The number of register znodes: few enough to cause contention, but enough for a batch to write several."""
 LATCHES = 12
 PARENT = f"{ROOT}/latches"
 QUEUE = f"{ROOT}/queue"
@@ -52,7 +52,7 @@ class LostSession:
     silence_s: float
     """The time since the session's last response."""
     closing: bool
-    """Whether a close request was in flight, which would explain the loss."""
+    """Whether a closeSession request was in flight, which would explain why the session ended."""
 
 
 @dataclass(slots=True)

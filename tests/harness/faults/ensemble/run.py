@@ -163,9 +163,10 @@ class Run:
             return [], ""
 
     def _check_lost_sessions(self) -> None:
-        """Report sessions that expired less than half a timeout after their last response.
+        """Report sessions that expired less than half a session timeout after their last response.
 
-        The margin allows for the delay with which a member reports session activity to the leader.
+        The other half is a margin for the delay with which a member reports session activity to the
+        leader.
         """
         for lost in self.recorder.lost_sessions:
             if not lost.closing and lost.silence_s < TIMEOUT_MS / 2000:

@@ -93,7 +93,7 @@ def namespace_of(slot: int) -> str:
 
 
 class Testbed:
-    """A set of slots, each with a network namespace, an address and a disk for one node."""
+    """A set of numbered slots, each of which provides a network namespace, an address and a disk for one node."""
 
     def __init__(self, directory: Path, slots: Sequence[int]) -> None:
         self.directory = directory
@@ -128,7 +128,7 @@ class Testbed:
         return ["nsenter", f"--net=/run/netns/{namespace_of(slot)}", "--"]
 
     def environment(self, slot: int) -> dict[str, str]:
-        """Return the environment variables that make a process subject to `delay_syncs`."""
+        """Return the environment variables that let `delay_syncs` delay the fsyncs of the node in `slot`."""
         return {
             "LD_PRELOAD": str(self.directory / "sync_delay.so"),
             "FAULTS_SYNC_DELAY_FILE": str(self.directory / f"sync_delay{slot}"),

@@ -38,7 +38,7 @@ STALL_S = 3.0
 RETRY_S = (0.02, 0.2)
 DEPTHS = (1, 1, 4, 16, 40)
 CLOSE_SHARE = 0.002
-"""The probability that the session is closed and replaced after a batch."""
+"""The probability that a client closes its session and opens a new one after a batch of requests."""
 ABANDON_SHARE = 0.001
 EPHEMERALS_MAX = 4
 """The maximum number of ephemeral znodes per session."""
@@ -91,7 +91,7 @@ class Client:
         self._stopping = True
 
     async def connect_somewhere(self) -> bool:
-        """Try to connect if disconnected, and return whether the client is connected."""
+        """Connect to some node if the client is disconnected, and return whether it is now connected."""
         return self.session.connected or await self._connect()
 
     async def _connect(self) -> bool:

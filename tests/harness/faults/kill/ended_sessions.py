@@ -24,7 +24,7 @@ class EndedSession:
     directory: str
     paths: frozenset[str]
     earliest_s: float
-    """The monotonic time until which the session's ephemeral znodes must exist."""
+    """The monotonic time before which the session cannot expire, so its ephemeral znodes must still exist."""
     gone: bool = False
 
 
@@ -45,7 +45,7 @@ class EndedSessions:
 
     @property
     def waiting(self) -> int:
-        """The number of sessions that have not expired yet."""
+        """The number of abandoned sessions that have not expired yet."""
         return sum(not ended.gone for ended in self.all)
 
     async def check(self, auditor: ResumableSession, now_s: float) -> None:

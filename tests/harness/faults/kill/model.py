@@ -80,7 +80,7 @@ class Observed:
 
 @dataclass(slots=True)
 class Znodes:
-    """A writer's znodes after some of its requests."""
+    """The expected state of a writer's znodes after a sequence of requests."""
 
     session: int
     by_path: dict[str, Znode] = field(default_factory=dict)
@@ -90,7 +90,7 @@ class Znodes:
         return Znodes(self.session, dict(self.by_path), self.sequential_created)
 
     def apply(self, op: Op, made: Iterable[WriteResult] = ()) -> None:
-        """Apply a request. `made` holds the results from its response, if there was one."""
+        """Apply a request to the model. `made` holds the results from the response, and is empty without a response."""
         stats = {one.path: one.stat for one in made}
         for part in op.parts if isinstance(op, Multi) else (op,):
             self._apply_one(part, stats.get(part.path))

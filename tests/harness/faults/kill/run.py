@@ -1,8 +1,7 @@
-"""The rounds of the kill schedule.
+"""The main loop of the kill schedule. Each round writes to the server, kills it and restarts it.
 
-After each restart, every acknowledged write must be present, no other write may appear except those
-in flight, and
-ephemeral znodes must live exactly as long as their sessions.
+After each restart, every acknowledged write must be present, and the only other writes present must
+be those that were in flight. Ephemeral znodes must live exactly as long as their sessions.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ PROFILE = ServerProfile(
         "RAFTKEEPER__STORAGE__SEGMENT_BYTES": str(9 << 20),
     },
 )
-"""Server settings with frequent snapshots and small segments, so that kills also interrupt those operations."""
+"""Server settings with frequent snapshots and small log segments, so that kills interrupt snapshots and rollovers."""
 
 WRITERS = 6
 SESSION_TIMEOUT_MS = 12_000
@@ -40,7 +39,7 @@ SHORT_TIMEOUT_MS = 6_000
 LOAD_S = (0.05, 1.0)
 LONG_LOAD_S = (1.0, 3.0)
 LONG_LOAD_SHARE = 0.2
-"""The fraction of rounds that last long enough for a snapshot. The node checks for one every second."""
+"""The fraction of rounds that last long enough for a snapshot. The node checks every second whether one is due."""
 START_KILL_SHARE = 0.1
 """The fraction of rounds in which the server is killed again during startup."""
 START_KILL_S = (0.05, 1.5)
@@ -51,7 +50,7 @@ CLOSE_UNDER_LOAD_SHARE = 0.15
 TORN_SHARE = 0.3
 """The fraction of restarts that find a torn write at the end of the log, as after a power failure."""
 EXPIRY_CHECK_EVERY = 20
-"""The number of rounds after which the run waits for all abandoned sessions to expire."""
+"""The interval, in rounds, at which the test waits for all abandoned sessions to expire."""
 EXPIRY_DEADLINE_S = 30.0
 EXPIRY_POLL_S = 0.2
 

@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
-    """Run all rounds, and return the first failure, if any."""
+    """Run all rounds, and return a list that holds the first failure or is empty."""
     server = SERVERS[arguments.server](PROFILE, directory=directory)
     try:
         asyncio.run(check(server, arguments.rounds, seed))

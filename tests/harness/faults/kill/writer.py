@@ -1,8 +1,8 @@
 """A client that pipelines writes and tracks which were acknowledged.
 
-Each request must succeed if all earlier ones were applied, so any error response is a server bug.
-The writer keeps two
-models: `acknowledged`, and `_expected`, which also includes the requests in flight.
+Each request is chosen to succeed if all earlier ones were applied, so any error response is a
+server bug. The writer keeps two models of its znodes: `acknowledged` reflects the acknowledged
+requests, and `_expected` also includes the requests in flight.
 """
 
 from __future__ import annotations

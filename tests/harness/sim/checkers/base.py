@@ -24,16 +24,16 @@ class Checker:
     world: "World"
 
     def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
-        """Handle a process having recovered from its disk."""
+        """Handle the start of a process, after it has recovered its state from disk."""
 
     def stopped(self, machine: "Machine") -> None:
         """Handle a process exit."""
 
     def rollback(self, machine: "Machine") -> None:
-        """Handle a data directory being rolled back to an older copy."""
+        """Handle the rollback of a data directory to an older copy."""
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        """Handle a Ready before the driver processes it."""
+        """Inspect a `Ready` from the Raft core before the driver processes it."""
 
     def sent(self, machine: "Machine", message: Any) -> None:
         """Handle an outgoing Raft message."""
@@ -54,7 +54,7 @@ class Checker:
         """Handle a state machine being loaded from a snapshot."""
 
     def replaced(self, machine: "Machine") -> None:
-        """Handle a member's state being replaced by another member's."""
+        """Handle the replacement of a member's state with another member's state."""
 
     def diverged(self, machine: "Machine") -> None:
         """Handle a member learning that its state has diverged."""
@@ -66,7 +66,7 @@ class Checker:
         """Handle a request for a linearizable read."""
 
     def granted(self, machine: "Machine", token: int, index: int) -> None:
-        """Handle a read being granted at `index`."""
+        """Handle the Raft core's confirmation that a linearizable read may be served at `index`."""
 
     def read_served(self, token: int, index: int) -> None:
         """Handle a read being served from the state at `index`."""

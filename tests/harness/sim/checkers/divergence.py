@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class DivergedMemberFencing(Checker):
-    """Tracks the members that were notified of their divergence, across restarts."""
+    """Checks that diverged members serve no clients. It remembers across restarts which members have diverged."""
 
     def __init__(self) -> None:
         self._diverged: set[int] = set()

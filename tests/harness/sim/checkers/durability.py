@@ -38,11 +38,11 @@ class DiskState:
     ever: int = 0
     """The highest index that was ever durable."""
     lost: dict[int, int] = field(default_factory=dict)
-    """Entries that the member reported as lost. They still count as held, because it votes as if it had them."""
+    """Entries that the member reported as lost. They still count toward quorums, as it votes as if it had them."""
     waiting: deque[tuple[int, int]] = field(default_factory=deque)
-    """The (index, term) of entries and log restarts that are not yet known to be durable.
+    """The (index, term) of entries, and of log resets after a snapshot, that are not yet known to be durable.
 
-    Any prefix may survive a crash.
+    Any prefix of these pending writes may survive a crash.
     """
 
     def append(self, positions: list[tuple[int, int]]) -> None:
@@ -72,14 +72,14 @@ class DiskState:
 
 
 class Durability(Checker):
-    """Checks votes, vote requests, acknowledgements and commits against the disks."""
+    """Checks that votes, vote requests, acknowledgements and commits are backed by durable state on disk."""
 
     def __init__(self) -> None:
         self._disks: dict[int, DiskState] = {}
         self._configs: dict[int, list[tuple[int, Membership]]] = {}
         """The memberships in each machine's log."""
         self._before: dict[int, Membership] = {}
-        """Each machine's membership at its previous commit."""
+        """The membership that each machine had when its commit index last advanced."""
         self._heartbeats: dict[int, tuple[int, int, int]] = {}
         """The (term, sequence, commit) of the first heartbeat in the latest round sent to each member."""
 
@@ -175,7 +175,7 @@ class Durability(Checker):
             )
 
     def _check_claim(self, machine: "Machine", request: VoteRequest) -> None:
-        """Check that a candidate's last entry is durable, since the votes that it wins outlive a crash."""
+        """Check that a candidate's last log entry is durable, because the votes that it wins survive a crash."""
         disk = self._disks[machine.member]
         if not disk.holds(request.last_index, request.last_term):
             self.fail(

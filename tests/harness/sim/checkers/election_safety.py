@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class ElectionSafety(Checker):
-    """Checks that each term has one leader, counting a restarted member as a different one.
+    """Checks that each term has at most one leader. A restarted member counts as a different leader.
 
     A restarted member may have lost part of its log, so it must not lead the same term again.
     """

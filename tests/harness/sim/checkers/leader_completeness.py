@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class LeaderCompleteness(Checker):
-    """Checks only the last entry that each leader committed, since log matching covers the earlier ones."""
+    """Checks that a new leader has the last entry committed in each earlier term. Log matching covers the rest."""
 
     def __init__(self) -> None:
         self._marks: dict[int, tuple[int, int]] = {}

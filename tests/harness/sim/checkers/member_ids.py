@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class MemberIds(Checker):
-    """Requires one incarnation per ID, both in the log and among running members."""
+    """Checks that each member ID belongs to only one disk incarnation, both in the log and among running members."""
 
     def __init__(self) -> None:
         self._incarnations: dict[int, bytes] = {}

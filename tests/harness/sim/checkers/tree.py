@@ -104,7 +104,7 @@ class StateAsOf(Checker):
 
     @staticmethod
     def expiring(path: str) -> frozenset[str]:
-        """Return the path in a set if it is ephemeral, and may therefore disappear at any time."""
+        """Return `{path}` if the znode is ephemeral and may therefore disappear at any time, or else an empty set."""
         return frozenset({path}) if path.startswith("/e") else frozenset()
 
     def _check_versions(self, path: str, writes: list[Operation]) -> None:
@@ -124,14 +124,14 @@ class StateAsOf(Checker):
 
 
 class Ephemerals(Checker):
-    """Checks that an ephemeral znode exists exactly as long as its session."""
+    """Checks that an ephemeral znode exists for exactly as long as its session does."""
 
     def __init__(self) -> None:
         self._created: dict[str, tuple[int, Operation]] = {}
         """The session and operation that last created each path."""
         self._expired: set[int] = set()
         self._seen: dict[str, tuple[Operation, bool]] = {}
-        """The last read of each path, and whether its owner had expired by then. An idle session may expire later."""
+        """The last read of each path, and whether the znode's session had already expired at the time of that read."""
 
     def client(self, event: ClientEvent) -> None:
         operation = event.operation

@@ -1,8 +1,8 @@
 """Full-disk and bit rot faults.
 
-A corrupt disk counts as lost, because it is discarded once the corruption is detected. So only one
-disk per ensemble is
-corrupted at a time. The last log block is left to `log_truncation`.
+A corrupt disk counts as lost, because it is discarded once the corruption is detected. Therefore
+only one disk per ensemble is corrupted at a time. Corruption of the last log block is injected by
+`log_truncation` instead.
 """
 
 from pathlib import Path
@@ -25,7 +25,7 @@ _SALT = slice(16, 24)
 
 
 class DiskFaults:
-    """Injects full disks and bit rot. It has its own random stream, so seeds without these faults are unaffected."""
+    """Injects full disks and bit rot, using its own random generator so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

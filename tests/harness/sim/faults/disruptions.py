@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class Disruptions:
-    """Injects the disruptions. It has its own random stream, so seeds without them are unaffected."""
+    """Injects these events, using its own random generator so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

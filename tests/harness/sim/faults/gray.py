@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 DURATION_MAX_US = 2_000_000
 """The longest gray failure. It exceeds both a lock holder's session timeout and the log stall threshold."""
 SIZE_LIMITS = (20, 100, 300)
-"""Payload sizes from which messages are blocked. A heartbeat has no payload, and a session report 24 bytes or more."""
+"""Payload sizes at which messages are blocked. A heartbeat has no payload; a session report has at least 24 bytes."""
 
 
 class GrayFaults:
-    """Injects gray failures, either at random or as a test directs."""
+    """Injects gray failures, either at random or on request from a test."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

@@ -1,10 +1,8 @@
 """Log truncation faults: on restart, the last block is corrupt, blocks are zeroed, or segments are missing.
 
-Only data that the log mark records as durable is removed, because a node cannot detect any other
-loss. A member of an
-ensemble continues and fetches the lost entries from its peers. A sole voter fails to start, and its
-files are then
-restored, as its error message advises.
+Only data that the `LogMark` records as durable is removed, because a node cannot detect any other
+loss. A member of a larger ensemble keeps running and fetches the lost entries from its peers. A
+sole voter fails to start, and the simulator then restores its files, as the error message advises.
 """
 
 from pathlib import Path
@@ -25,7 +23,7 @@ Block = tuple[Path, int, int]
 
 
 class TruncationFaults:
-    """Injects log truncations. It has its own random stream, so seeds without them are unaffected."""
+    """Injects log truncations, using its own random generator so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -83,7 +81,7 @@ class TruncationFaults:
 
 
 def find_durable_end(files: FaultyFiles) -> LogEnd:
-    """Return the durable end of the log according to the current mark."""
+    """Return the end of the durable log, as recorded in the current `LogMark`."""
     for path in files.paths():
         if path.name == HARD_STATE:
             mark = decode_mark(bytes(files.content(path)[MARK_OFFSET : MARK_OFFSET + SECTOR_BYTES]))

@@ -1,7 +1,8 @@
 """Faults in which disks, links and CPUs keep working, but slowly.
 
-Ending every fault before checking for progress would hide a livelock. So these faults outlast all
-other kinds, and are lifted only after the ensemble has committed a new entry despite them.
+Ending every fault before checking for progress would hide a livelock caused by slowness. These
+faults therefore outlast all other kinds, and end only after the ensemble has committed a new entry
+despite them.
 """
 
 from typing import TYPE_CHECKING
@@ -12,14 +13,14 @@ if TYPE_CHECKING:
 
 SYNC_DELAYS_US = (30_000, 150_000, 400_000)
 BYTES_PER_S = (4_000, 20_000)
-"""The bandwidth limits of slow links. At the lower one, sending a full batch takes two election timeouts."""
+"""The bandwidth limits of slow links. At the lower limit, sending a full batch takes two election timeouts."""
 CPU_PERIODS_US = (100_000, 400_000)
-"""CPU throttling periods: the kernel's cgroup default, and one whose pauses exceed the election timeout."""
+"""CPU throttling periods: the kernel's cgroup default, and a longer period whose pauses exceed the election timeout."""
 CPU_QUOTA_PERCENT = 25
 
 
 class SlowFaults:
-    """Slows down one machine, or all of them. Each fault replaces the previous one."""
+    """Slows down one machine or all machines. Each new slowdown replaces the previous one."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -56,7 +57,7 @@ class SlowFaults:
             machine.link_bytes_per_s = bytes_per_s
 
     def throttle(self, machines: list["Machine"], period_us: int) -> None:
-        """Run these machines like busy processes under a cgroup quota: only for a part of each period."""
+        """Throttle these machines as a cgroup CPU quota does, so that they run for only a part of each period."""
         self._begin("CPU throttling", machines, f"a period of {period_us} us")
         for machine in machines:
             phase_us = self.rng.below(period_us)

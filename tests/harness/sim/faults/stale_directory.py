@@ -1,11 +1,10 @@
 """Rollback of a member's data directory to an older copy, as when a volume snapshot is restored.
 
-The member silently forgets votes and acknowledged entries. Only the leader that counted them can
-detect this: its
-heartbeats reveal the gap, and the member then discards its disk. The fault is therefore injected
-only when all members
-follow one leader and hold the forgotten entries. Otherwise it would amount to a loss that no
-ensemble survives.
+The member silently forgets votes and acknowledged entries. Only the leader that received those
+acknowledgements can detect this: its heartbeats reveal the missing entries, and the member then
+discards its disk. The fault is therefore injected only when all members follow one leader and the
+other members still hold the forgotten entries. Otherwise it would be a data loss that no ensemble
+can survive.
 """
 
 from typing import TYPE_CHECKING, NamedTuple
@@ -26,7 +25,7 @@ class Copy(NamedTuple):
 
 
 class RollbackFaults:
-    """Injects directory rollbacks. It has its own random stream, so seeds without them are unaffected."""
+    """Injects directory rollbacks, using its own random generator so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -35,7 +34,7 @@ class RollbackFaults:
         """The latest copy of each disk, by incarnation."""
 
     def rollback(self) -> None:
-        """Possibly roll back a directory, then refresh the copies.
+        """Possibly roll a data directory back to its saved copy, then take new copies.
 
         A copy that ends in uncommitted entries is the hardest case to detect, so it is kept and
         restored as soon as possible. Other copies are restored only occasionally.

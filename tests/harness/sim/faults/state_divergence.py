@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class DivergenceFaults:
-    """Injects state divergence. It has its own random stream, so seeds without it are unaffected."""
+    """Injects state divergence, using its own random generator so that seeds without it are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

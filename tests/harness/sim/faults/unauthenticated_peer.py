@@ -1,10 +1,9 @@
 """An attacker that can connect to every peer port but does not know the ensemble's secret.
 
-It knows the IDs, terms and protocol, and has recorded a handshake. It both dials members and
-impersonates the peers that
-they dial, against the real handshake code in `server.peers.authentication`. If a member accepts it,
-it sends a forged
-leader message, which the checkers detect.
+The attacker knows the IDs, terms and protocol, and has recorded a handshake. It connects to
+members, and also impersonates the peers that members connect to. Both attacks run against the real
+handshake code in `server.peers.authentication`. If a member accepts the attacker, the attacker
+sends a forged leader message, which the checkers detect.
 """
 
 from collections import deque
@@ -68,7 +67,7 @@ class ScriptedConnection:
 
 
 class Attacker:
-    """Attacks the peer ports repeatedly. It has its own random stream, so the rest of the simulation is unaffected."""
+    """Attacks the peer ports repeatedly, using its own random generator so that the simulation is unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -93,7 +92,7 @@ class Attacker:
             self._forge_message(cast("FullNode", machine.node), name)
 
     def _dial(self, machine: "Machine", name: int) -> bool:
-        """Dial a member with a missing, random or replayed proof, and return whether the member accepts it."""
+        """Connect to a member with a missing, random or replayed proof of the secret. Return whether it is accepted."""
         hello = encode_hello(self._introduce(name, machine))
         recorded = Transcript(SECRETS)
         recorded.add(hello)
@@ -110,7 +109,7 @@ class Attacker:
         return peer is not None and peer.rejection is None
 
     def _impersonate(self, machine: "Machine", name: int) -> bool:
-        """Impersonate a dialed peer, with no proof or a reflected one, and return whether the member accepts it."""
+        """Pose as a peer that a member dials, sending no proof or the member's own. Return whether it is accepted."""
         welcome = encode_hello(self._introduce(name, machine))
         connection = ScriptedConnection(lambda: welcome)
         if self._rng.happens(500):

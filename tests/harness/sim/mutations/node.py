@@ -19,7 +19,7 @@ from raftkeeper.storage import DataDirectory
 
 _ENTRY_HEADER_BYTES = 9
 _GROUP = struct.Struct(">IIQQ")
-"""The header of a batch: member, run, origin and sequence. A length follows."""
+"""The header of a batch in a log entry, without the length that follows it. See `crates/engine/src/entry.rs`."""
 _GROUP_LENGTH = struct.Struct(">I")
 _FRAME = struct.Struct(">ii")
 """The start of a response frame: length and xid."""
@@ -29,7 +29,7 @@ _XID_EVENT = -1
 @mutation("a leader treats a retransmitted batch as a new one", level="node")
 def dedupe_table_dropped(replace: Replace) -> None:
     proposed: dict[tuple[int, int, int], int] = {}
-    """The last sequence that any leader has proposed, by (member, run, origin)."""
+    """The sequence number of the last batch that any leader has proposed, by the batch's sender."""
 
     def renumber(batch: bytes) -> bytes:
         member, run, origin, sequence = _GROUP.unpack_from(batch)
@@ -91,7 +91,7 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
         self.__dict__["_runs"] = set()
 
     def take(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
-        """Skip batches from senders that the restored engine has forgotten, as if they followed a gap."""
+        """Apply an entry, but skip batches from senders that the restored engine has forgotten, as if out of order."""
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
         if runs is not None and payload:

@@ -1,4 +1,4 @@
-"""Injected bugs in client responses: premature, with the wrong zxid, or from stale state.
+"""Injected bugs in client responses: sent too early, with the wrong zxid, or from stale state.
 
 The replicated state stays correct, so only the checkers that observe clients can catch these bugs.
 """

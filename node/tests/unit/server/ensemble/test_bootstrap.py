@@ -159,7 +159,7 @@ def test_mismatch_between_config_and_membership_is_logged(
 
 
 def test_default_zone_and_priority_are_not_a_mismatch() -> None:
-    """The Kubernetes operator sets zone and priority only in the membership, and leaves the settings at their defaults."""
+    """The Kubernetes operator sets zone and priority only in the membership, so the settings keep their defaults."""
     with capture_logs() as lines:
         warn_on_member_config_mismatch(
             config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9)

@@ -409,7 +409,7 @@ def test_member_whose_addition_is_truncated_is_never_dialed(fixture: Fixture) ->
 
 
 def test_bootstrap_member_dials_only_after_first_entry_is_durable() -> None:
-    """If the member dialed its peers first and then crashed, it would bootstrap again and orphan those that had joined."""
+    """If the member dialed first and then crashed, it would bootstrap again and orphan the peers that had joined."""
     core = FakeCore()
     core.before = Membership.of(())
     core.config_index, core.persisted_index, core.commit_index = 1, 0, 0

@@ -1,10 +1,9 @@
 """Check that a history is consistent with linearizable writes and FIFO sessions.
 
-The zxid in each response gives the operation's position among all writes, so no search is needed. A
-write without a
-response is indeterminate. It counts as applied if a read observed it. Otherwise it is "hidden", and
-may explain one
-change that no other write explains.
+The zxid in each response gives the operation's position among all writes, so there is no need to
+search for a linearization. A write without a response is indeterminate, and counts as applied if a
+read observed it. An indeterminate write that no read observed is called "hidden". Each hidden write
+may account for one state change that no other write explains.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """The checker for latches: znodes that are repeatedly created and deleted.
 
-A latch exists if its last change was a create. The parent counts changes in its cversion and
-records the last one in
-its pzxid.
+A latch must exist exactly when its last change was a create. The parent's cversion must count these
+changes, and its pzxid must be the zxid of the last one.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from .observations import Observations
 
 
 class _Step(NamedTuple):
-    """A change or an observation of a latch at a zxid. Changes sort before observations."""
+    """A change to a latch, or a read of it, at a given zxid. At the same zxid, changes sort before reads."""
 
     zxid: int
     observed: bool

@@ -1,4 +1,4 @@
-"""Match reads to writes, to find which indeterminate writes were applied and which values have no valid write.
+"""Match reads to writes, to find the indeterminate writes that were applied and the values that no write explains.
 
 Every write has a unique value, so each read identifies the write that it observed.
 """
@@ -28,7 +28,7 @@ class ObservedWrite(NamedTuple):
     version: int
     """The znode's resulting version, or NONE if only the other write of the same multi was observed."""
     seen_us: int
-    """A time by which the write had been applied."""
+    """The latest possible time at which the write was applied."""
 
 
 @dataclass(slots=True)

@@ -58,7 +58,7 @@ class _SessionLifetimes:
 
 
 def check_ephemerals(seen: Observations, finals: Sequence[FinalState]) -> Iterator[str]:
-    """Check that each ephemeral znode exists exactly from its creation until its session ends."""
+    """Check that each ephemeral znode exists from its creation until its session ends, and at no other time."""
     lifetimes = _SessionLifetimes(seen)
     created: dict[int, Record] = {}
     indeterminate: set[int] = set()
