@@ -52,7 +52,7 @@ pub const FIRST_BYTES_US_MAX: i64 = 10_000_000;
 pub const COMMAND_STALL_US_MAX: i64 = 10_000_000;
 /// Maximum number of concurrent TLS handshakes across all threads. Each takes up to a millisecond of CPU time.
 pub const HANDSHAKES_MAX: usize = 256;
-/// One TLS handshake slot is allowed for each this many bytes of `client.memory_bytes_max`. A handshake can buffer 64
+/// `client.memory_bytes_max` divided by this value limits the concurrent TLS handshakes. A handshake can buffer 64
 /// KiB, so handshakes add at most 25% to the memory budget.
 pub const BUDGET_BYTES_PER_HANDSHAKE: usize = 256 * 1024;
 /// Grace period before a stalled handshake or a connection without a session can be evicted.

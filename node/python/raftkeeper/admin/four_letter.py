@@ -47,7 +47,7 @@ EVENTS = {
 """Supported ClickHouse Keeper profile events, each with its `mntr` metric and description."""
 
 COMMAND_CONNECTIONS = 1
-"""The offset added to connection counts, because ZooKeeper counts the connection that sent the command and the engine does not.
+"""Added to connection counts, because ZooKeeper counts the command's own connection and the engine does not.
 """
 
 Report = Callable[[NodeView, NodeParts], str | Iterator[str]]

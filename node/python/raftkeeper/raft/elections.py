@@ -114,7 +114,7 @@ class Elections(RaftState):
         """This member's undecided election in the current term. It stays open during the next pre-vote."""
         self._yields = 0
         self._blocks_election = False
-        """Whether, since it last had a leader, this member has rejected a pre-vote from a member that considers it a voter.
+        """Whether this member has rejected a pre-candidate that considers it a voter. Reset once it has a leader.
         """
         self.leader: Leader | None = None
         self.reset_election_timeout = False

@@ -42,7 +42,7 @@ class RaftConfig:
     level_max: int = BASE_LEVEL
     """The highest feature level that this member supports. A higher one raises MembershipTooNew."""
     nonce: int = field(kw_only=True)
-    """A random number below 2**62 that must differ for each start, so that replies to reads from before a restart are ignored.
+    """A random number below 2**62, new for each start, so that read replies meant for an earlier run are ignored.
     """
 
 

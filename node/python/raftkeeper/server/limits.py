@@ -84,11 +84,10 @@ LOG_FIELD_MAX: Final = 1500
 """Maximum characters logged for one field. The longest error messages fit, including their paths."""
 
 LOG_TRACEBACK_LINE_MAX: Final = 300
-LOG_TRACEBACK_MAX: Final = 6000
-"""Maximum characters logged for a traceback: about 30 frames.
+"""Maximum characters logged for one line of a traceback, which may quote remote input."""
 
-The limit also applies to each line separately, because a line may quote remote input.
-"""
+LOG_TRACEBACK_MAX: Final = 6000
+"""Maximum characters logged for a whole traceback: about 30 frames."""
 
 # ---- the loop ---------------------------------------------------------------------------------
 
@@ -267,7 +266,7 @@ SHED_CONNECTIONS_MAX: Final = 500
 """Connections that one request may shed. Their clients all reconnect at the same time."""
 
 SHED_ROUNDS_KEPT: Final = 32
-"""Number of recent requests to shed connections that the status reports, so that a caller can tell whether they had an effect.
+"""Number of recent requests to shed connections that the status reports, so that callers can check their effect.
 """
 
 FOLLOWER_LOG_FACTOR: Final = 8

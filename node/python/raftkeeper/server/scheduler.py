@@ -99,7 +99,7 @@ class Scheduler:
         return await self._drive(lane, address, work().__await__())
 
     def pause(self, lane: Lane) -> None:
-        """Hold back the queued work of one kind until `resume` is called, for example while its worker thread is busy."""
+        """Hold back the work queued in `lane` until `resume`, for example while its worker thread is busy."""
         self._queues[lane].is_paused = True
 
     def resume(self, lane: Lane) -> None:

@@ -1,10 +1,8 @@
 """Durable storage for one member: identity, term and vote, the log, and snapshots. Independent of the Raft core.
 
-A node calls `DataDirectory.open`, `create` (first start only), `recover` and `start_writer`, in
-that order. It then
-appends with `Writer.write` and `Writer.poll`, and periodically calls `SnapshotStore.begin` and
-`Writer.purge`.
-`layout` lists the files. A failed write or fsync is fatal; a full disk is recoverable.
+A node calls `DataDirectory.open`, `create` (first start only), `recover` and `start_writer`, in that order. It then
+appends with `Writer.write` and `Writer.poll`, and periodically calls `SnapshotStore.begin` and `Writer.purge`. `layout`
+lists the files. A failed write or fsync is fatal; a full disk is recoverable.
 """
 
 from raftkeeper.storage.data_directory import DataDirectory

@@ -1,7 +1,6 @@
 """Recovery from corruption in a part of the log that a snapshot already covers.
 
-The scan resumes after the corruption, as if the earlier log had been purged. If the remaining log
-does not reach back
+The scan resumes after the corruption, as if the earlier log had been purged. If the remaining log does not reach back
 to the snapshot, the original error is raised. Corrupt segments are renamed, never deleted.
 """
 

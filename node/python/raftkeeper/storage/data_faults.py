@@ -2,10 +2,8 @@
 
     file = JSON {version, incarnation, reason, members}, newline, "crc32c xxxxxxxx", newline
 
-- `corrupt`: the disk lost entries that the member had acknowledged. The node does not start on this
-  data.
-- `diverged`: the state differs from that of the other members. The node starts, serves no clients,
-  and fetches a
+- `corrupt`: the disk lost entries that the member had acknowledged. The node does not start on this data.
+- `diverged`: the state differs from that of the other members. The node starts, serves no clients, and fetches a
   snapshot from one of the listed members.
 
 A marker applies to one disk incarnation and is ignored by any other. An unreadable marker still

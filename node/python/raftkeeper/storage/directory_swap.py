@@ -1,9 +1,7 @@
 """Atomic replacement of all of a member's data. The old data is moved to a subdirectory and never deleted.
 
-The data consists of many files in several directories, which cannot be renamed atomically. The new
-data is therefore
-prepared in a staging directory, and a single file, `swap`, commits it. Once that file is durable,
-any process that
+The data consists of many files in several directories, which cannot be renamed atomically. The new data is therefore
+prepared in a staging directory, and a single file, `swap`, commits it. Once that file is durable, any process that
 opens the data directory completes the swap:
 
     fill staging/ ──► write swap: "out" ──► move the old data to discarded-<epoch>/

@@ -1,7 +1,6 @@
 """The file operations that storage uses, behind an interface so that tests can inject disk faults.
 
-`RealFiles` calls the operating system; the fake is in `harness.faulty_files`. No operation is
-retried, because the
+`RealFiles` calls the operating system; the fake is in `harness.faulty_files`. No operation is retried, because the
 state of a file is unknown after a failed fsync.
 """
 

@@ -1,14 +1,10 @@
 """The hard state file: the term, the vote, and a mark that records how much of the log is durable.
 
-    slot = magic "RKHS", version u32, sequence u64, term u64, vote u64, zeros, crc32c u32    (one
-    sector)
-    mark = see `crates/engine/src/wal/mark.rs`                                               (one
-    sector)
+    slot = magic "RKHS", version u32, sequence u64, term u64, vote u64, zeros, crc32c u32    (one sector)
+    mark = see `crates/engine/src/wal/mark.rs`                                               (one sector)
 
-The term and vote are written to two identical slots, and take effect once both are durable. A torn
-write or bit rot in
-one slot leaves the other intact. With one slot, or two alternating slots, a restart could revert to
-an older vote.
+The term and vote are written to two identical slots, and take effect once both are durable. A torn write or bit rot in
+one slot leaves the other intact. With one slot, or two alternating slots, a restart could revert to an older vote.
 
 Detecting a truncated log
 -------------------------
@@ -17,10 +13,8 @@ A log that ends in a partial block has two possible causes, and the bytes look t
 1.  A crash tore the last write. Its entries were never acknowledged.
 2.  The block was durable and the disk lost it later. Clients were told that its writes succeeded.
 
-Always discarding the block would silently lose committed writes in the second case. Always failing
-to start would
-require manual repair after every power failure. So a *mark* outside the log records where the last
-durable block ends:
+Always discarding the block would silently lose committed writes in the second case. Always failing to start would
+require manual repair after every power failure. So a *mark* outside the log records where the last durable block ends:
 
     block 1 │ block 2 │ partial block           never acknowledged: discard it
                       ▲ mark
@@ -28,14 +22,11 @@ durable block ends:
     block 1 │ block 2 │ partial block           was durable: the log is truncated
                                      ▲ mark
 
-The disk thread writes the mark after each block is durable and before the block is acknowledged.
-`Writer` syncs the
-mark only periodically, so it adds no fsync per block. After a process crash the mark is exact.
-After a power failure it
+The disk thread writes the mark after each block is durable and before the block is acknowledged. `Writer` syncs the
+mark only periodically, so it adds no fsync per block. After a process crash the mark is exact. After a power failure it
 may be older, and so detect less. A missing or unreadable mark detects nothing.
 
-A standalone node does not start on a truncated log. A member of an ensemble fetches the lost
-entries from its peers;
+A standalone node does not start on a truncated log. A member of an ensemble fetches the lost entries from its peers;
 `raft/elections.py` explains how it votes in the meantime. See ADR 5.
 """
 

@@ -1,7 +1,6 @@
 """The identity file, which permanently binds a data directory to a cluster, a member ID and an incarnation.
 
-A member that starts with an empty directory gets a new incarnation, and must never vote under its
-old ID. This module
+A member that starts with an empty directory gets a new incarnation, and must never vote under its old ID. This module
 only stores the identity; the server decides who may join.
 """
 

@@ -6,14 +6,10 @@ identity                cluster ID, member ID and disk incarnation
 hard_state              two copies of the term and vote, and the log mark
 corrupt, diverged       fault markers (`data_faults`)
 log/<sequence>.log      log segments, numbered consecutively
-snapshots/              <index>-<term>.snap, or <index>-<term>.installed.snap if received from
-another member
-staging/                replacement data in preparation; an unfinished restore if there is no
-identity
-swap                    commits the staged data, which is being moved into place
-(`directory_swap`)
-discarded-<epoch>/      the replaced data; a log on a separate volume keeps its part on that
-volume
+snapshots/              <index>-<term>.snap, or <index>-<term>.installed.snap if received from another member
+staging/                replacement data in preparation; an unfinished restore if there is no identity
+swap                    commits the staged data, which is being moved into place (`directory_swap`)
+discarded-<epoch>/      the replaced data; a log on a separate volume keeps its part on that volume
 *.corrupt               a quarantined segment or snapshot
 *.tmp                   an incomplete file, removed at the next start
 """

@@ -1,8 +1,7 @@
 """A sparse in-memory index of log entry locations and terms, with one extent per 256 KiB.
 
-A block whose first index is at or below the current last index replaces all entries from there on.
-This lets a
-follower resolve a conflict without overwriting anything on disk.
+A block whose first index is at or below the current last index replaces all entries from there on. This lets a follower
+resolve a conflict without overwriting anything on disk.
 """
 
 from bisect import bisect_right

@@ -1,16 +1,12 @@
 """The startup scan of the log, which distinguishes a torn write from corruption.
 
 - A RESTART record invalidates the log before it; a received snapshot covers its index.
-- A block is written only after the previous one is durable, so a crash can tear only the very last
-  block. That block
+- A block is written only after the previous one is durable, so a crash can tear only the very last block. That block
   was never acknowledged and is discarded.
-- The mark in the hard state file records how much of the log was durable. A log that ends before
-  the mark has lost
+- The mark in the hard state file records how much of the log was durable. A log that ends before the mark has lost
   acknowledged entries. The scan then changes nothing and lets the caller decide.
-- Anything else that is neither zeros nor a valid block is corruption and prevents startup: a bad
-  block followed by a
-  good one, a broken checksum chain, a missing segment (including the first), an index gap or a
-  decreasing term.
+- Anything else that is neither zeros nor a valid block is corruption and prevents startup: a bad block followed by a
+  good one, a broken checksum chain, a missing segment (including the first), an index gap or a decreasing term.
 """
 
 import logging

@@ -261,10 +261,8 @@ def _check_consistency(
     """Check that the snapshot, the log and the hard state are consistent.
 
     Returns:
-        False if the log must be restarted after the snapshot. This happens if a crash came between
-        installing a
-        snapshot and writing the RESTART record, or if the log `is_short` and lost entries that the
-        snapshot covers.
+        False if the log must be restarted after the snapshot. This happens if a crash came between installing a
+        snapshot and writing the RESTART record, or if the log `is_short` and lost entries that the snapshot covers.
 
     Raises:
         StorageError: The files are inconsistent.

@@ -1,14 +1,10 @@
 """Log segments: preallocated files that hold a header sector, then blocks, then zeros.
 
-    header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, zeros,
-    crc32c u32
+    header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, zeros, crc32c u32
 
-A segment is renamed into place only after its header and zeros are durable. An unreadable header
-therefore means
-corruption, and switching to the next segment costs no more than writing a block. The index of a
-segment's first entry
-is in its first block. Only segments that are still being written stay open, since a log may have
-thousands.
+A segment is renamed into place only after its header and zeros are durable. An unreadable header therefore means
+corruption, and switching to the next segment costs no more than writing a block. The index of a segment's first entry
+is in its first block. Only segments that are still being written stay open, since a log may have thousands.
 """
 
 import struct

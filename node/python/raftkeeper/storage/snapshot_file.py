@@ -2,8 +2,7 @@
 
     file    = header, chunk*, trailer
     header  = magic "RKSN", version u32, length u32, crc32c u32 of the metadata, metadata (JSON)
-    chunk   = length u32, raw length u32, crc32c u32 of both and the data, data (one zstandard
-    frame)
+    chunk   = length u32, raw length u32, crc32c u32 of both and the data, data (one zstandard frame)
     trailer = 0 u32, chunks u64, raw bytes u64, file bytes before the trailer u64,
               crc32c u32 of all bytes before the trailer, crc32c u32 of the trailer
 

@@ -1,7 +1,6 @@
 """The sending and receiving ends of a snapshot transfer between members.
 
-The file is copied verbatim, and a transfer can resume at any offset. A received snapshot is renamed
-into place only
+The file is copied verbatim, and a transfer can resume at any offset. A received snapshot is renamed into place only
 after it is verified and durable. These calls block: run them on a worker thread, one at a time.
 """
 

@@ -1,11 +1,9 @@
 """The snapshot directory: writing snapshots, finding the newest valid one, and removing old ones.
 
-A snapshot is renamed into place only after it is complete, durable and verified. `SnapshotJob.add`
-and `finish` block:
+A snapshot is renamed into place only after it is complete, durable and verified. `SnapshotJob.add` and `finish` block:
 run them on a worker thread, one at a time.
 
-Separate threads create, receive and send snapshots. A thread that adds, renames or removes a
-snapshot holds the store's
+Separate threads create, receive and send snapshots. A thread that adds, renames or removes a snapshot holds the store's
 lock from listing the directory until its last change.
 """
 

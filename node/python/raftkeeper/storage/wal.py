@@ -1,7 +1,6 @@
 """The write-ahead log as a sequence of segments, for reading and purging.
 
-The engine's `LogWriter` appends to it. A block is indexed as soon as it is assigned an offset,
-which is safe because a
+The engine's `LogWriter` appends to it. A block is indexed as soon as it is assigned an offset, which is safe because a
 failed write stops the node.
 """
 

@@ -1,13 +1,11 @@
 """The log writer, which passes entries to the disk thread and reports when they are durable.
 
 The hot path is in Rust: `crates/engine/src/wal/writer.rs` batches records into blocks, and
-`node/crates/bindings/src/log_writer.rs` exposes `write` and `poll`. This module creates and removes
-segments and handles
-failures. It runs on the event loop and never blocks; the disk and files threads wake the loop
-through a `WakeupChannel`.
+`node/crates/bindings/src/log_writer.rs` exposes `write` and `poll`. This module creates and removes segments and
+handles failures. It runs on the event loop and never blocks; the disk and files threads wake the loop through a
+`WakeupChannel`.
 
-A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in
-advance, so if that
+A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in advance, so if that
 fails, accepted writes still fit and the driver can reject new ones.
 """
 
@@ -164,7 +162,7 @@ class Writer(LogWriter):
         return self._wal.first_index
 
     def before_tail(self, last: int) -> int:
-        """Return the highest index that may be purged while retaining the entries just before `last` for lagging followers."""
+        """Return the highest purgeable index that leaves enough entries before `last` for lagging followers."""
         by_bytes = self._wal.before_tail(last, self._tail_bytes)
         return max(by_bytes, last - self._tail_entries, 0)
 

@@ -40,7 +40,7 @@ struct Progress {
     is_publishing: bool,
 }
 
-/// One step of memory compaction is run for each this many bytes of an applied entry. Compacting in proportion to entry
+/// The number of applied entry bytes per step of memory compaction. Compacting in proportion to entry
 /// size ensures that neither a fast writer nor log replay fragments memory faster than it is compacted.
 const ENTRY_BYTES_PER_STEP: usize = 4;
 

@@ -21,7 +21,7 @@ const LISTED_BYTES: u64 = 16;
 /// default maximum size, unless its ACLs expand. Without this margin, writes would fail just below the limit without
 /// raising the alarm.
 const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
-/// One session is allowed for each this many bytes of the state size limit. A session actually uses about a tenth as
+/// The state size limit divided by this value is the session limit. A session actually uses about a tenth as
 /// much. Sessions are limited separately from znodes, so that a client can connect to a full ensemble and delete data.
 const LIMIT_BYTES_PER_SESSION: u64 = 2048;
 /// The number of sessions that is allowed however small the state size limit is. It exceeds the default

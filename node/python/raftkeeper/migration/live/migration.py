@@ -267,7 +267,7 @@ class Migration:
 
     @property
     def _option(self) -> str:
-        """The flag that the user must add to allow changes to existing target znodes, or '' if they are already allowed."""
+        """The flag needed to allow changes to existing target znodes, or '' if changes are already allowed."""
         may_replace = self._plan.resume or self.outcome.findings.seen > 0
         return "" if may_replace else "--resume"
 

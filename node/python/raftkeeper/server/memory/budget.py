@@ -39,6 +39,8 @@ WARNING_PERCENT: Final = 80
 """Percentage of the state size limit at which members warn."""
 
 PRESSURE_PERCENT: Final = 90
+"""Measured memory use, as a percentage of the limit, at which memory pressure begins."""
+
 RELIEF_PERCENT: Final = 85
 """Measured memory use, as a percentage of the limit, at which memory pressure ends."""
 

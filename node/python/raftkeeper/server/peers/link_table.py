@@ -316,6 +316,6 @@ class LinkTable:
 
 
 def _name(member_id: int, connection: PeerConnection) -> str:
-    """Return the peer's name in the listener's format, so that a successful connection clears the rejections logged under that name."""
+    """Return the peer's name in the format under which the listener records rejected connections."""
     host, _, _ = connection.peer.rpartition(":")
     return f"member {member_id} at {host}"

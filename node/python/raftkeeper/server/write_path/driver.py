@@ -1,7 +1,6 @@
 """The write path. This is the only module that takes Readys from the Raft core.
 
-    requests → batch → proposed (via the leader) → written and fsynced → committed → applied →
-    responses
+    requests → batch → proposed (via the leader) → written and fsynced → committed → applied → responses
 
 Requests that arrive while a batch is in flight form the next batch. All code here is synchronous
 and runs on the event loop's thread, so no partial state is ever visible. It never acknowledges a

@@ -80,7 +80,7 @@ class StorageHealth:
 
     @property
     def why_restart(self) -> str:
-        """Why this process should be restarted, or '' if a restart would not help, for example when the whole quorum is stalled."""
+        """Why this process should be restarted, or '' if a restart would not help (e.g. all voters are stalled)."""
         is_dead = self._write_samples >= limits.DISK_DEAD_STALLS * self._stall_samples
         if is_dead and self.behind and self._samples_since_healthy_leader < self._stall_samples:
             return (
