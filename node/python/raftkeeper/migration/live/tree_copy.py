@@ -237,7 +237,7 @@ def _children_to_delete(path: str, listing: bytes) -> list[str]:
 
 
 def _is_behind(copy: ZnodeMetadata | int, original: ZnodeMetadata) -> bool:
-    """Return whether the target's sequence counter is behind, so that it would reuse a sequential name of the source."""
+    """Return whether the target's sequence counter is behind the source's, so that it would reuse a name."""
     if not isinstance(copy, ZnodeMetadata):
         return False
     target_count, source_count = (
