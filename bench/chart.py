@@ -34,7 +34,7 @@ def draw(standalone: list[CellResult], ensembles: list[CellResult], path: Path =
         f"{VALUE_BYTES}-byte values, fsync enabled",
         fontsize=10,
     )
-    # Without a date and random IDs, the same results give the same file.
+    # Omit the date and fix the ID salt, so that the same results produce an identical SVG file.
     with mpl.rc_context({"svg.hashsalt": "raftkeeper"}):
         figure.savefig(path, metadata={"Date": None})
     path.write_text("".join(f"{line.rstrip()}\n" for line in path.read_text().splitlines()))
@@ -51,7 +51,7 @@ def _draw_panel(axes: Axes, title: str, results: list[CellResult]) -> None:
         rates = [medians[op][kind].per_second for op in OPERATIONS]
         offsets = [row + (position - 0.5) * BAR_HEIGHT for row in range(len(rates))]
         bars = axes.barh(offsets, rates, BAR_HEIGHT, label=name, color=color)
-        # Digits beyond the third are noise.
+        # Round to three significant digits; the rest is measurement noise.
         axes.bar_label(bars, [f"{float(f'{rate:.3g}'):,.0f}" for rate in rates], padding=3)
     axes.set_title(title, loc="left", fontweight="bold")
     axes.set_yticks(range(len(OPERATIONS)), OPERATIONS)
@@ -62,7 +62,7 @@ def _draw_panel(axes: Axes, title: str, results: list[CellResult]) -> None:
 
 
 def main() -> None:
-    import report  # it imports this module
+    import report  # Imported here to avoid a circular import.
 
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("results", type=Path, help="the benchmarks.json of a complete run")

@@ -77,7 +77,7 @@ impl Channel {
                 Err(error) => return Err(error.to_string()),
             };
             self.split(&scratch.0[..count], &mut on_reply)?;
-            // A short read means that the socket is drained. More data will trigger a new event.
+            // A short read means that the socket is drained. The poller reports a new event when more data arrives.
             if count < scratch.0.len() {
                 return Ok(());
             }

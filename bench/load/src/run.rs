@@ -26,7 +26,7 @@ struct Start {
 
 pub fn run(options: &Options) -> Result<(), String> {
     let threads = options.threads.min(options.connections);
-    // A unique ID keeps paths from colliding with those left by an interrupted run.
+    // Include a timestamp in the znode paths, so that they do not collide with those left by an interrupted run.
     let run = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_err(|error| error.to_string())?
@@ -116,7 +116,7 @@ fn print(options: &Options, measured: &Measured) -> Result<(), String> {
 }
 
 fn longest_silence_ms(slots: &[u32]) -> u64 {
-    // The last slot is partial, so ignore it.
+    // Ignore the last time slot, because the run ended partway through it.
     let complete = &slots[..slots.len().saturating_sub(1)];
     let longest = complete.split(|count| *count > 0).map(<[u32]>::len).max().unwrap_or(0);
     longest as u64 * SLOT.as_millis() as u64

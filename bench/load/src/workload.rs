@@ -156,7 +156,7 @@ impl Workload {
             Mix::List => Kind::List,
             Mix::ReadWrite if draw % 10 < 7 => Kind::Get,
             Mix::Set | Mix::ReadWrite => Kind::Set,
-            // Creates and deletes alternate, so that each makes up 1% and none fails.
+            // Creates and deletes alternate, so each makes up 1% of the requests and a delete always finds its znode.
             Mix::Mixed => match draw % 100 {
                 0..=1 => Kind::CreateOrDelete,
                 2..=9 => Kind::Set,

@@ -14,7 +14,7 @@ from typing_extensions import disjoint_base
 
 __version__: str
 
-# ---- the data path
+# The engine, which processes client requests
 
 @final
 class Engine:
@@ -93,7 +93,7 @@ class Engine:
             file: Where the caller stored the token. Any client may query this path.
         """
 
-    # -- connections without a `ClientServer`, for the simulator, tests and tools
+    # Client connections without a `ClientServer`, for the simulator, tests and tools
     def connect(self, address: str, now_us: int) -> int:
         """Register a client connection and return its ID, which is unique within this process.
 
@@ -145,7 +145,7 @@ class Engine:
             orderly close.
         """
 
-    # -- the log
+    # Proposing and applying log entries
     def bootstrap_entry(
         self, *, cluster_id: bytes, secret: bytes, first_session: int, now_ms: int
     ) -> bytes:
@@ -190,7 +190,7 @@ class Engine:
     """True while an entry is partially applied. `snapshot_begin` fails in this state."""
     last_zxid: Final[int]
 
-    # -- sessions and housekeeping
+    # Session expiry and periodic maintenance
     def tick(self, now_us: int) -> None:
         """Advance the session clock. Call this every 100 to 500 ms.
 
@@ -241,7 +241,7 @@ class Engine:
         session are closed. Reads and pings are still served.
         """
 
-    # -- batches and entries
+    # Batching writes and forwarding them to the leader
     def set_member(self, member: int) -> None:
         """Set the member ID if it was unknown at construction. Call before the first client connects."""
 
@@ -258,7 +258,7 @@ class Engine:
         """
 
     pending_batch_count: Final[int]
-    has_own_writes: Final[bool]  # local writes are queued or in a pending batch
+    has_own_writes: Final[bool]  # whether this node's clients have writes that are not applied yet
     def pending_batches(self) -> list[tuple[int, bytes]]:
         """Return all pending batches in order, to resend after a leader change or a reconnect.
 
@@ -294,7 +294,7 @@ class Engine:
             (payload, IDs of the followers whose clients wait for it), or None if nothing is queued.
         """
 
-    # -- leadership and session leases
+    # Leadership and session leases
     def set_leader(self, leading: bool, now_us: int) -> None:
         """Set whether this node is the leader. A new engine starts as the leader.
 
@@ -354,7 +354,7 @@ class Engine:
     NOT_READ_ONLY.
     """
 
-    # -- barriers, for sync and linearizable reads
+    # Read barriers, which implement sync and linearizable reads
     def take_barrier(self) -> int | None:
         """Return one token for all requests that asked for a read barrier since the last call (None if none did).
 
@@ -368,7 +368,7 @@ class Engine:
         Their requests are served once `index` is applied. Check `pending_work` afterwards.
         """
 
-    # -- features, digests and draining
+    # Feature flags, state digests and connection draining
     def clickhouse_features(self) -> list[tuple[str, bool]]:
         """Return (name, enabled) for each ClickHouse Keeper feature flag."""
 
@@ -396,7 +396,7 @@ class Engine:
     def undrain(self) -> None:
         """Accept new clients again."""
 
-    # -- snapshots
+    # Taking and restoring snapshots
     def snapshot_begin(self) -> tuple[int, int]:
         """Start a copy-on-write snapshot and return its (applied index, zxid).
 
@@ -449,7 +449,7 @@ class Engine:
             EngineError: The snapshot is incomplete or corrupt.
         """
 
-    # -- metrics and listings for the admin commands
+    # Metrics and introspection for the admin commands
     def metrics(self) -> dict[str, Any]:
         """Return gauges and counters, under ZooKeeper's names where those exist.
 
@@ -490,7 +490,7 @@ class Engine:
     def set_config(self, data: bytes) -> None:
         """Set the data that this node serves for /zookeeper/config, and trigger its watches if it changed."""
 
-    # -- reconfig requests from clients (with `reconfig_enabled`)
+    # Reconfig requests from clients (requires `reconfig_enabled`)
     def take_reconfigs(self) -> list[tuple[int, bytes]]:
         """Return (connection, body) for each authorized reconfig request since the last call.
 
@@ -504,7 +504,7 @@ class Engine:
         Check `pending_work` and `take_replies` afterwards.
         """
 
-    # -- the audit log
+    # Audit logging
     def set_audit_time(self, time: str, user: str) -> None:
         """Enable audit logging, and set the timestamp and the process's user name for new lines."""
 
@@ -514,7 +514,7 @@ class Engine:
         Lines beyond 8 MiB are dropped and counted in `audit_lines_dropped`.
         """
 
-    # -- SASL authentication (with `sasl_enabled`)
+    # SASL authentication (requires `sasl_enabled`)
     def take_sasl_events(self) -> list[tuple[int, str | None]]:
         """Return (conn, remote address) for each new SASL token, and (conn, None) for each abandoned exchange."""
 
@@ -538,7 +538,7 @@ class Engine:
     def fail_sasl(self, conn: int, now_us: int) -> None:
         """Send an authentication failure and close the connection."""
 
-# ---- import and export
+# Importing and exporting the data files of other servers
 
 @final
 class StateImport:
@@ -660,7 +660,7 @@ def describe_entry(payload: bytes) -> dict[str, Any]:
         EngineError: The payload is malformed or has an unsupported version.
     """
 
-# ---- clients
+# Serving client sockets
 
 @final
 class TlsConfig:
@@ -762,7 +762,7 @@ def certificate_dates(certificate: bytes) -> tuple[int, int]:
         ValueError: The certificate cannot be parsed.
     """
 
-# ---- the log
+# Writing and reading the write-ahead log
 
 _Mark: TypeAlias = tuple[tuple[int, int], tuple[int, int], tuple[int, int], bool]
 """The durable position of the log, as the fields of `storage.hard_state.LogMark`."""
@@ -934,7 +934,7 @@ class FdWakeup:
     def notify(self) -> None: ...
     def drain(self) -> None: ...
 
-# ---- peer connections
+# Framing and encoding of peer messages
 
 def frame_body(body: bytes) -> bytes:
     """Return `body` prefixed with its length and checksum."""
@@ -1049,7 +1049,7 @@ class MessageStream:
         Malformed input is reported to `_on_malformed(reason)`.
         """
 
-# ---- time
+# Clocks
 
 def monotonic_us() -> int: ...
 def wall_ms() -> int: ...

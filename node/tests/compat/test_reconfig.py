@@ -54,8 +54,9 @@ def test_non_incremental_reconfig_outcomes(kind: str) -> None:
         four = dict.fromkeys(("server.1", "server.2", "server.3", "server.4"), "participant")
         assert outcome("") == four
         assert outcome("\n".join([*member_lines, "version=1"]), version()) == four
-        # ZooKeeper drops client connections when the leader's role changes, so change member 2. It
-        # never leads: an election here needs three members, and the highest ID wins.
+        # Change member 2, because ZooKeeper drops client connections when the leader's role
+        # changes. Member 2 never leads, since an election here needs three members and the highest
+        # ID wins.
         observer = member_lines[1].replace("participant", "observer")
         assert outcome(",".join([member_lines[0], observer, *member_lines[2:]])) == {
             **four,

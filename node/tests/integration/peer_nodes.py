@@ -99,7 +99,7 @@ class PeerNode:
     def is_up(self, other: "PeerNode") -> bool:
         return self.transport.is_up(other.member_id)
 
-    # The transport's handler interface.
+    # Callbacks from the peer transport
 
     def on_message(self, message: Any) -> None:
         self.received.append(message)

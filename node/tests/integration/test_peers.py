@@ -250,7 +250,8 @@ async def test_discovery_returns_the_member_or_none_if_unreachable() -> None:
 @on_uvloop
 async def test_invalid_handshake_closes_only_its_own_connection(data: bytes) -> None:
     async with linked_pair() as (one, two):
-        # A simultaneous dial may already have counted as a failed handshake.
+        # Compare against the current count, because simultaneous connection attempts may already
+        # have caused a failed handshake.
         failed = one.transport.metrics.handshakes_failed
         reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
         writer.write(data)

@@ -33,7 +33,7 @@ class Disk:
         self.fallback = b""
         """The content of the older snapshot that is served after `content` has been quarantined."""
 
-    # The store's interface.
+    # Methods that fake the snapshot store
     def newest(self) -> "Disk | None":
         return self if self.content else None
 
@@ -48,7 +48,7 @@ class Disk:
         self.offsets.append(len(part))
         return Receipt(self, (index, term, size), part)
 
-    # The open file's interface.
+    # This fake also acts as the open snapshot file.
     @property
     def size(self) -> int:
         return len(self.content)

@@ -177,7 +177,7 @@ class KeeperModel:
             if path != "/":
                 self.nodes[parent_of(path)].children.add(name_of(path))
 
-    # ---- writes
+    # Write operations
 
     def begin(self, time_ms: int) -> None:
         """Set the timestamp for the next batch, ignoring backward clock steps of up to an hour."""
@@ -348,7 +348,7 @@ class KeeperModel:
         self._check_version(values["version"], node.version)
         return {}
 
-    # ---- reads
+    # Read operations
 
     def read(self, name: str, values: Mapping[str, Any], session: int, ids: Sequence[Id]) -> Body:
         """Return the response body of a read, or raise `RequestError`."""

@@ -109,7 +109,7 @@ class Pair:
             )
         )
 
-    # ---- steps
+    # Operations that the test performs on both the engine and the model
 
     def connect(self) -> None:
         """Connect a client with a new session."""
@@ -223,7 +223,7 @@ class Pair:
             assert sent == wanted, f"the engine:\n{lines(sent)}\nthe model:\n{lines(wanted)}"
         assert not any(self.received.values()), "the engine sent data to an unexpected connection"
 
-    # ---- driving the engine
+    # Helpers that drive the engine
 
     def _handshake(self, session: int, password: bytes) -> Client:
         conn = self.engine.connect("127.0.0.1", self.now_us)

@@ -173,7 +173,7 @@ class ClusterScenario:
         self.limits = {name: int(value) for name, value in _options(words).items()}
         return []
 
-    # Member commands
+    # Scenario commands that act on a member
 
     def do_campaign(self, words: list[str]) -> list[str]:
         self._core(words).campaign()
@@ -313,7 +313,7 @@ class ClusterScenario:
         node.to_apply = []
         return [f"restored to entry {node.disk.snapshot.index}"]
 
-    # Network commands
+    # Scenario commands that act on the network
 
     def do_deliver(self, words: list[str]) -> list[str]:
         return self._deliver(self._matching(words))
@@ -358,7 +358,7 @@ class ClusterScenario:
             lines += self._deliver(list(self.network))
         raise AssertionError(f"still not idle after {SETTLE_ROUNDS_MAX} rounds")
 
-    # Inspection commands
+    # Scenario commands that print state
 
     def do_state(self, words: list[str]) -> list[str]:
         chosen = [int(word) for word in words] or sorted(self.nodes)

@@ -201,7 +201,7 @@ def _options(words: list[str]) -> dict[str, str]:
 def replay(path: Path) -> tuple[str, str]:
     """Run a scenario file, and return both its recorded text and the same text with the actual output."""
     text = path.read_text()
-    # A `nodes` command marks a multi-member scenario.
+    # Only scenarios with several members have a `nodes` command.
     is_cluster = any(line.startswith("nodes ") for line in text.splitlines())
     scenario = ClusterScenario() if is_cluster else Scenario()
     paragraphs: list[str] = []

@@ -36,8 +36,8 @@ class LockContest:
             disk=DiskOptions(),
             intervals=FaultIntervals(),
             mixed_releases=False,
-            # With this window, a follower that cannot send soon stops receiving entries, as it
-            # would under load.
+            # Use a small replication window, so that a follower whose replies are lost soon stops
+            # receiving entries, as it would under load.
             window_count=2,
             apply_steps_max=600_000,
         )
@@ -82,7 +82,8 @@ def driver_of(machine: Machine) -> Driver:
         pytest.param("follower", True, 8, id="follower-mute-mtu"),
         pytest.param("follower", False, 8, id="follower-deaf-mtu"),
         pytest.param("leader", True, 8, id="leader-mute-mtu"),
-        # A leader that misses only large messages keeps its quorum: see the next test.
+        # A leader that fails to receive only large messages keeps its quorum, so the next test
+        # covers that case.
     ],
 )
 def test_holder_is_disconnected_before_its_lock_is_free(

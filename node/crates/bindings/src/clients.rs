@@ -68,7 +68,7 @@ impl ClientServer {
         engine, *, plain_fd, tls_fd, tls, work_fd, notice_fd, now_us, connections_max,
         connections_per_address_max, unsent_bytes_max, unsent_stall_ms, super_subject, threads = 0
     ))]
-    #[allow(clippy::too_many_arguments)] // keyword arguments in Python
+    #[allow(clippy::too_many_arguments)] // Python passes these as keyword arguments
     fn new(
         py: Python<'_>,
         engine: Py<Engine>,

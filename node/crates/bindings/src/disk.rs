@@ -93,7 +93,7 @@ impl DiskThread {
         self.shared.wake.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread {
-            // Ignore a panic in the thread. `done` still reports the last completed job.
+            // Ignore a panic in the disk thread, because `done` still reports the last job that completed.
             py.detach(|| drop(thread.join()));
         }
     }

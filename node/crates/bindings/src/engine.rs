@@ -42,7 +42,8 @@ impl Engine {
         linearizable_reads = false, read_only_mode = false, unsent_bytes_max = 67_108_864,
         memory_bytes_max = 536_870_912, apply_steps_max = APPLY_STEPS_MAX
     ))]
-    #[allow(clippy::too_many_arguments, clippy::fn_params_excessive_bools)] // keyword arguments in Python
+    // Python passes these as keyword arguments
+    #[allow(clippy::too_many_arguments, clippy::fn_params_excessive_bools)]
     fn new(
         origin: u64,
         min_session_timeout_ms: i32,
@@ -108,7 +109,7 @@ impl Engine {
         self.with(|front| front.set_superuser_token(SuperuserToken { secret, file }));
     }
 
-    // ---- connections
+    // Client connections
 
     fn connect(&mut self, address: &str, now_us: i64) -> u64 {
         self.with(|front| front.connect(address, now_us))
@@ -146,7 +147,7 @@ impl Engine {
         actions.map(|(conn, action, reason)| (conn, action as u8, reason.into_owned())).collect()
     }
 
-    // ---- the log
+    // Proposing and applying log entries
 
     #[pyo3(signature = (*, cluster_id, secret, first_session, now_ms))]
     fn bootstrap_entry<'py>(
@@ -197,7 +198,7 @@ impl Engine {
         self.with(|front| front.machine().last_zxid())
     }
 
-    // ---- sessions and housekeeping
+    // Session expiry and periodic maintenance
 
     fn tick(&mut self, now_us: i64) {
         self.with(|front| front.tick(now_us));
@@ -211,7 +212,7 @@ impl Engine {
         self.with(|front| front.reject_writes(reason));
     }
 
-    // ---- memory
+    // Memory limits
 
     fn propose_capacities(&mut self, capacities: Vec<(u32, u64, bool)>) {
         let convert = |(member, state_bytes_max, under_pressure)| Capacity {
@@ -248,7 +249,7 @@ impl Engine {
         self.with(|front| front.is_blocked_by_snapshot())
     }
 
-    // ---- the ensemble
+    // Ensemble membership and leadership
 
     fn set_member(&mut self, member: u32) {
         self.with(|front| front.set_member(member));
@@ -396,7 +397,7 @@ impl Engine {
         self.with(Front::undrain);
     }
 
-    // ---- reconfiguration
+    // Reconfig requests
 
     fn take_reconfigs<'py>(&mut self, py: Python<'py>) -> Vec<(u64, Bound<'py, PyBytes>)> {
         let reconfigs = self.with(Front::take_reconfigs).into_iter();
@@ -407,7 +408,7 @@ impl Engine {
         self.with(|front| front.complete_reconfig(conn, error, now_us));
     }
 
-    // ---- SASL authentication
+    // SASL authentication
 
     fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
         self.with(Front::take_sasl_events)
@@ -438,7 +439,7 @@ impl Engine {
         self.with(|front| front.send_sasl_response(conn, SaslStep::Failed, now_us));
     }
 
-    // ---- the audit log
+    // Audit logging
 
     fn set_audit_time(&mut self, time: &str, user: &str) {
         self.with(|front| front.set_audit_time(time, user));
@@ -448,7 +449,7 @@ impl Engine {
         self.with(Front::take_audit_lines)
     }
 
-    // ---- snapshots
+    // Taking and restoring snapshots
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
     fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
@@ -485,7 +486,7 @@ impl Engine {
         self.with(Front::restore_end).map_err(to_py)
     }
 
-    // ---- views
+    // Metrics and introspection
 
     fn metrics<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
         views::metrics(py, self.with(|front| front.metrics()))

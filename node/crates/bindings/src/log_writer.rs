@@ -47,7 +47,7 @@ pub struct LogWriter {
 #[pymethods]
 impl LogWriter {
     #[new]
-    #[allow(clippy::too_many_arguments)] // there is only one caller
+    #[allow(clippy::too_many_arguments)] // the constructor has only one caller, so an options struct would not help
     fn new(
         disk: Py<PyAny>,
         wakeup: Py<PyAny>,
@@ -108,7 +108,7 @@ impl LogWriter {
     /// Collects completed jobs. Disk failures and segment allocation are delegated to the subclass.
     fn poll(slf: &Bound<'_, Self>) -> PyResult<Option<u64>> {
         let (py, mut writer) = (slf.py(), slf.borrow_mut());
-        // Drain first, so that a job that completes after this point wakes the loop again.
+        // Drain the wakeup descriptor first, so that a job that completes after this point wakes the event loop again.
         writer.wakeup.call_method0(py, intern!(py, "drain"))?;
         let (done, failure, errno): (u64, String, i32) =
             writer.disk.call_method0(py, intern!(py, "done"))?.extract(py)?;

@@ -40,7 +40,7 @@ pub struct MessageStream {
 #[pymethods]
 impl MessageStream {
     #[new]
-    #[allow(clippy::too_many_arguments)] // keyword arguments in Python
+    #[allow(clippy::too_many_arguments)] // Python passes these as keyword arguments
     fn new(
         py: Python<'_>,
         codec: Py<MessageCodec>,
@@ -82,7 +82,8 @@ impl MessageStream {
         }
         let class = message.get_type();
         let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
-        // Non-bulk messages are sent ahead of the queue, so the queued bytes do not count toward their limit.
+        // Small control messages are sent ahead of queued bulk data, so that data does not count toward their buffer
+        // limit.
         let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
         if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);

@@ -55,7 +55,7 @@ impl StateImport {
         self.state.acl(encoded).map_err(EngineError::new_err)
     }
 
-    #[allow(clippy::needless_pass_by_value)] // the extracted arguments own the data
+    #[allow(clippy::needless_pass_by_value)] // PyO3 extracts the arguments into owned values
     fn put_znodes(&mut self, znodes: Vec<(String, Option<PyBackedBytes>, Stat)>) -> PyResult<()> {
         for (path, data, stat) in &znodes {
             let meta = to_meta(*stat);
@@ -128,7 +128,7 @@ impl StateImport {
         self.state.machine().acl_schemes().into_iter().collect()
     }
 
-    // ---- methods shared with `Engine`
+    // Methods with the same signatures as in `Engine`
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
     fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {

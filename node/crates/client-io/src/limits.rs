@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-// ---- threads
+// Limits on I/O threads
 
 /// Maximum number of I/O threads. More threads would only wait for the engine: one thread serves about 170,000 requests
 /// per second, and the engine about a million.
@@ -10,7 +10,7 @@ pub const THREADS_MAX: usize = 8;
 /// Maximum iterations of the poll loop for which an I/O thread lets a write batch grow while more input keeps arriving.
 pub const BATCH_TURNS_MAX: u32 = 2;
 
-// ---- one turn of a thread
+// Limits per iteration of the poll loop
 
 /// Maximum socket events per poll. With fewer, responses go out earlier and clients send their next request sooner.
 /// With 300 connections, 64 gave higher read throughput than 16 or 256.
@@ -39,7 +39,7 @@ pub const ROUND_FULL_TURNS: usize = 3;
 /// clients.
 pub const ACCEPTS_MAX: usize = 64;
 
-// ---- sockets
+// Socket timeouts and buffer sizes
 
 /// Delay after a failed accept, usually for lack of file descriptors, to avoid spinning.
 pub const ACCEPT_RETRY: Duration = Duration::from_millis(250);
@@ -78,7 +78,7 @@ pub const KERNEL_UNSENT_BYTES: u32 = 128 * 1024;
 /// The sent prefix of a buffer is dropped once it reaches this size and exceeds the unsent part.
 pub const SENT_PREFIX_BYTES_MAX: usize = 64 * 1024;
 
-// ---- notices for the event loop
+// Limits on notifications to the Python event loop
 
 /// Maximum queued notices. Further notices that would only be logged are dropped.
 pub const NOTICES_MAX: usize = 1000;

@@ -196,7 +196,8 @@ impl RoutedEngine {
         now_us: i64,
         mail: &mut Vec<Mail>,
     ) -> usize {
-        // After reading has stopped, only an empty feed is allowed. It resumes input that is already buffered.
+        // During shutdown, new input is ignored. A call without data still goes through, to process requests that are
+        // already buffered.
         if !self.is_reading && !data.is_empty() {
             return 0;
         }

@@ -198,7 +198,7 @@ impl Server {
 fn waker_for(poll: &Poll) -> io::Result<Wakeup> {
     let waker = Waker::new(poll.registry(), Token(WAKER_TOKEN))?;
     Ok(Box::new(move || {
-        // This fails only if a wakeup is already pending.
+        // Ignore the error: `wake` fails only if a wakeup is already pending.
         let _ = waker.wake();
     }))
 }

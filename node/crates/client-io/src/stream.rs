@@ -177,7 +177,7 @@ impl Stream {
     pub fn send_close_notify(&mut self) {
         if let Some(tls) = &mut self.tls {
             tls.send_close_notify();
-            // Best effort: the socket is closed next.
+            // Ignore errors, because the socket is about to be closed.
             let _ = tls.write_tls(&mut self.socket);
         }
     }

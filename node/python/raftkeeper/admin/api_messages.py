@@ -44,7 +44,7 @@ async def read_body(request: web.Request, fields: Fields) -> dict[str, Any]:
     try:
         text = await request.text()
         given = json.loads(text) if text.strip() else {}
-    # These cover invalid UTF-8, invalid JSON and excessive nesting.
+    # ValueError covers invalid UTF-8 and invalid JSON, and RecursionError covers excessive nesting.
     except (ValueError, RecursionError) as error:
         raise bad_request(f"request body is not valid JSON: {error}") from error
     if not isinstance(given, dict):

@@ -85,8 +85,9 @@ class HttpPort:
                 connection.task = loop.create_task(connection.open(accepted, tls))
                 connection.task.add_done_callback(partial(self._on_opened, accepted, connection))
                 self._touch(connection)
-                # Wait for this address's queued input to be parsed. Otherwise a flood of new
-                # connections would evict earlier ones before their requests are seen.
+                # Wait until the input queued from this address has been parsed before accepting
+                # another connection. Otherwise a flood of new connections would evict earlier ones
+                # before their requests are read.
                 await self._view.scheduler.wait_turn(Lane.HTTP_INPUT, address)
 
     def _evictable(self) -> "dict[_Connection, str]":
@@ -117,8 +118,8 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # Protect the connection from eviction. An unauthenticated request is rejected before
-            # the handler yields, so it is never protected for long.
+            # Protect authenticated requests from eviction. An unauthenticated one is rejected
+            # before the handler first awaits, so it cannot abuse this protection.
             connection.is_protected = self._requires_auth
             return await handler(request)
 
@@ -177,8 +178,9 @@ class _Connection(web.RequestHandler):
         """Register the socket with the event loop, and complete the TLS handshake if the port uses TLS."""
         accepted.setblocking(False)
         if tls is not None:
-            # The event loop processes the ClientHello as soon as it owns the socket. Wait for the
-            # ClientHello here first, so that the scheduler controls when that work runs.
+            # The event loop starts the CPU-intensive TLS handshake as soon as it owns the socket.
+            # Wait for the ClientHello here instead, so that the scheduler decides when the
+            # handshake runs.
             await wait_readable(accepted)
             await self._scheduler.wait_turn(Lane.HTTP_INPUT, self.address)
         await asyncio.get_running_loop().connect_accepted_socket(lambda: self, accepted, ssl=tls)
@@ -195,8 +197,8 @@ class _Connection(web.RequestHandler):
         if not data:  # aiohttp passes empty data to resume parsing the input that it has buffered.
             super().data_received(data)
         elif self._input is not None:
-            # A health probe is recognized only after parsing, so give all short requests priority
-            # over long input.
+            # Give short requests priority over long ones, so that health probes stay fast. A probe
+            # cannot be identified until it is parsed.
             is_short = not self.owes_response and len(data) <= limits.HTTP_PARSE_BYTES
             self._input_lane = Lane.HTTP_INPUT if is_short else Lane.HTTP_BULK_INPUT
             self.owes_response = True

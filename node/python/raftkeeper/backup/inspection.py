@@ -165,7 +165,7 @@ class Inspector:
         has_started = found.hard_state is not None and found.hard_state.term > 0
         if has_started or self._has_log() or found.snapshots:
             self._recover(found, found.identity)
-        # Some files are read twice, so remove duplicate repairs.
+        # Some files are read twice, so the same repair can be listed twice. Remove the duplicates.
         found.repairs = list(dict.fromkeys(self.files.repairs))
         return found
 

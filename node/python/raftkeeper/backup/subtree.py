@@ -96,8 +96,8 @@ def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> 
     try:
         return asyncio.run(copy())
     except ConnectionLost as error:
-        # Do not suggest --replace here. It is needed only if this attempt wrote something, and the
-        # next attempt reports that.
+        # Do not suggest --replace here. It is needed only if this attempt wrote some znodes, in
+        # which case the next attempt says so.
         raise BackupError("the connection was lost; run the same command again") from error
     except MigrationError as error:
         raise BackupError(str(error)) from error

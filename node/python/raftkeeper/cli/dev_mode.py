@@ -25,7 +25,8 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
             ]
         )
     implied = {
-        # The HTTP port would collide with other development nodes.
+        # Disable HTTP unless a port is given, because the default port would collide with other
+        # development nodes.
         "--http-enabled": str("--http-port" in flags).lower(),
         "--four-letter-whitelist": "*",
         "--snapshot-on-exit": "false",

@@ -182,7 +182,7 @@ def directory(
     report = Report.of(server, loaded)
     _log("\n".join([f"read {server} up to {report.position}", *report.warnings]))
     tree = EngineClient(engine_from(loaded.state))
-    del loaded  # releases the first copy of the tree
+    del loaded  # free the loaded state, which has been copied into the engine
     origin, has_quotas = f"{server} at {report.position}", bool(report.counts["quotas"])
     work = import_tree(tree, Ownership(target, path), _log, origin=origin, has_quotas=has_quotas)
     summary = asyncio.run(work)

@@ -59,7 +59,7 @@ class Connector:
     @contextmanager
     def session(self, path: str) -> Iterator[KazooClient]:
         """Open a session. On any failure, report an error for `path` and exit."""
-        # kazoo would log the same errors that this command reports.
+        # Silence kazoo, which would log the same errors that this command reports.
         logging.getLogger("kazoo").setLevel(logging.CRITICAL)
         try:
             self.client.start(timeout=self.timeout_s)

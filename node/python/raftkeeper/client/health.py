@@ -149,7 +149,8 @@ def _replication_summary(reports: Sequence[MemberReport], problems: list[str]) -
             problems.append(f"{unreachable} of {len(reports)} servers unreachable")
         is_standalone = all(report.role == "standalone" for report in reports)
         return "standalone node" if is_standalone else "the ensemble has a leader"
-    # Trust the leader's view: a member can be healthy but unreachable from this host.
+    # Use the leader's count of synced followers, because a member can be healthy but unreachable
+    # from this host.
     voters = int(leader.metrics["quorum_size"])
     in_sync = int(leader.metrics["synced_followers"]) + 1
     summary = f"{in_sync} of {voters} voters in sync"

@@ -146,7 +146,8 @@ class Session(asyncio.Protocol):
         for future in waiting:
             if not future.done():
                 future.set_exception(ConnectionLost())
-                # Mark the exception as retrieved, in case the caller was cancelled.
+                # Retrieve the exception, so that asyncio does not log a warning if the caller was
+                # cancelled.
                 future.exception()
 
     def data_received(self, data: bytes) -> None:
@@ -239,8 +240,8 @@ class Session(asyncio.Protocol):
         if xid == wire.XID_EVENT:
             self._on_event(*wire.parse_event(frame[16:]))
         elif xid != wire.XID_PING and self._batches:
-            # The server skipped a request, so later responses would be matched to the wrong
-            # requests.
+            # An unexpected xid means that the server skipped a request. Abort, because later
+            # responses would be matched to the wrong requests.
             if xid != (self._last_response_xid + 1) & 0x7FFFFFFF:
                 self.has_dropped_request = True
                 self.abort()

@@ -63,7 +63,7 @@ class RaftCore(Elections):
         Most calls set this unconditionally; `persisted` and append replies, which usually change
         nothing, set it only when there may be work.
         """
-        # The values most recently reported to the driver.
+        # Remember what was last reported to the driver, so that a Ready includes only changes.
         self._reported_hard_state = initial.hard_state
         self._reported_soft_state = SoftState(self.role, self.leader_id)
         self._reported_membership = self.membership
@@ -71,7 +71,7 @@ class RaftCore(Elections):
         """The number of the latest Ready that contained something to persist."""
         self._persisted_number = 0
 
-    # Queries
+    # Read-only properties
 
     @property
     def transferee(self) -> MemberId:
@@ -99,7 +99,7 @@ class RaftCore(Elections):
         """Return the replication status of each follower, or an empty tuple if this member is not the leader."""
         return self.leader.list_followers() if self.leader else ()
 
-    # Driver API
+    # Inputs from the driver
 
     def bootstrap(self, membership: Membership) -> None:
         """Bootstrap an ensemble by appending its initial membership to an empty log.
@@ -394,7 +394,7 @@ class RaftCore(Elections):
         leader.resign()
         self._become_follower(self.term, NO_MEMBER)
 
-    # Output to the driver
+    # Outputs to the driver
 
     def ready(self) -> Ready:
         """Return the work that has accumulated since the previous call. See `Ready` for how to process it."""

@@ -125,7 +125,7 @@ class Elections(RaftState):
         This is not persisted, so the member asks again after a restart.
         """
 
-    # Queries
+    # Read-only properties
 
     @property
     def may_campaign(self) -> bool:
@@ -184,9 +184,9 @@ class Elections(RaftState):
         self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
-            # Draw a new timeout for each new leader. If only campaigns did this, members with long
-            # timeouts would keep them because others campaign first, and eventually all timeouts
-            # would be long.
+            # Draw a new random election timeout for each new leader. If it were redrawn only when
+            # campaigning, a member with a long timeout would never campaign and would keep it,
+            # until all members had long timeouts.
             self.reset_election_timeout = True
         self._set_leader(leader_id)
 
@@ -227,7 +227,7 @@ class Elections(RaftState):
             self._become_follower(self.term, leader_id)
         self.follower.timer.on_leader_contact()
 
-    # Messages from other terms
+    # Handling messages from other terms
 
     def _accepts_term(self, message: Message) -> bool:
         """Handle a message from a different term, and return whether to process it further.
@@ -274,7 +274,7 @@ class Elections(RaftState):
             case _:
                 pass
 
-    # Campaigning
+    # Running an election as a candidate
 
     def _tick_election(self) -> None:
         """Campaign if the election timeout has expired. Otherwise repeat any unanswered vote requests."""
@@ -372,7 +372,7 @@ class Elections(RaftState):
         self._become_follower(self.term, leader_id)
         self._removal_notified = True
 
-    # Voting
+    # Responding to vote requests
 
     def _on_pre_vote_request(self, request: PreVoteRequest) -> None:
         """Reply whether this member would vote for the sender."""
@@ -397,9 +397,9 @@ class Elections(RaftState):
             # early.
             self.follower.timer.campaign_within(STAGGER_TICKS)
         elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
-            # This member may not campaign, but its longer log blocks the sender's election, so let
-            # it campaign at the next timeout. (A request with an empty log only asks whether the
-            # sender has been removed.)
+            # This member is not a voter, but the sender cannot win without its vote, and its log is
+            # newer. Allow it to campaign at the next timeout to break the deadlock. (A request with
+            # an empty log only asks whether the sender has been removed.)
             self._set_leader(NO_MEMBER)
             self._blocks_election = True
 

@@ -72,9 +72,9 @@ class Follower:
         if commit > self._acknowledged_commit:
             self._acknowledged_commit = commit
         if state.log.last_term == state.term:
-            # The last entry is from the current term, so it came from this leader and the whole log
-            # matches the leader's. Otherwise the log could be from an old copy of the disk and
-            # differ from the committed entries.
+            # Advance the commit index only if the last entry is from the current term, which proves
+            # that the whole log matches the leader's. Otherwise the log could come from an old copy
+            # of the disk and differ from the committed entries.
             state.commit(commit)
         if heartbeat.sequence:
             # The reply only states that this member has not voted in a later term. That is true even if the current

@@ -48,8 +48,8 @@ class Leader(Replication):
         self.step_down_due = False
         """Whether this leader must step down, because a membership in which it is not a voter has been committed."""
         self._heartbeat_ticks = 0
-        # Extend the first quorum check, because heartbeat replies may take as long as the votes
-        # did.
+        # Delay the first quorum check by the duration of the election, because on a slow network
+        # heartbeat replies take as long as the votes did.
         self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
         """The index of the term's first entry. Until it commits, the leader's commit index may be stale."""
@@ -194,7 +194,8 @@ class Leader(Replication):
     def _send_heartbeats(self) -> None:
         state, me = self._state, self._state.config.member_id
         for member, progress in self.followers.items():
-            # Cap at the match index, because the follower's log may differ beyond it.
+            # Do not send a commit index beyond the follower's match index, because its log may
+            # differ from the leader's after that point.
             commit = min(state.commit_index, progress.match_index)
             state.messages.append(Heartbeat(me, member, state.term, commit, self.sequence))
             progress.sent_commit = max(progress.sent_commit, commit)

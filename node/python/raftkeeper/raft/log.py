@@ -157,7 +157,7 @@ class RaftLog:
 
     def evict(self, applying_index: Index) -> None:
         """Evict payloads up to `applying_index` until the cache is half full, so that eviction runs rarely."""
-        # The difference is negative after a restart, while uncached entries are being applied.
+        # Clamp at 0, because after a restart the entries being applied are older than the cache.
         evictable = max(applying_index + 1 - self.first_cached, 0)
         count = 0
         for entry in self._cached[:evictable]:

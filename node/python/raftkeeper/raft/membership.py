@@ -107,7 +107,8 @@ class Membership:
             "learners": sorted(self.learners),
             "outgoing": sorted(self.outgoing),
             "next_id": self.next_id,
-            # Members without details are omitted, since their IDs are listed above.
+            # Omit members that have only default attributes, because their IDs are already listed
+            # above.
             "members": [
                 [member.id, member.incarnation.hex(), member.address, member.zone, member.priority]
                 for member in self.members

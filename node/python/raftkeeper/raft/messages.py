@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import Enum, IntEnum
 from typing import NamedTuple, TypeAlias
 
-# Plain aliases rather than NewTypes, which would have to be rewrapped after every addition.
+# These are plain aliases because a NewType would need a cast after every arithmetic operation.
 Index: TypeAlias = int
 Term: TypeAlias = int
 MemberId: TypeAlias = int

@@ -98,8 +98,8 @@ class CommitLatency:
         if state.commit_index < self._target:
             self._ticks += 1
             return
-        # If no entry was being timed, recent entries committed within one tick, so let the estimate
-        # decay.
+        # If no entry was pending at the last tick, commits take less than one tick, so decay the
+        # latency estimate.
         self._last_ticks = self._ticks if self._target else max(0, self._last_ticks - 1)
         self._ticks = 0
         self._target = state.log.last_index if state.log.last_index > state.commit_index else 0

@@ -25,7 +25,8 @@ def majority(count: int) -> int:
 
 def decide_commit_index(membership: Membership, match: Mapping[MemberId, Index]) -> Index:
     """Return the highest index that is durable on a quorum. Members missing from `match` count as 0."""
-    # The lower median is the highest index that a majority has.
+    # With the match indexes sorted, the lower median is the highest index that a majority has
+    # reached.
     decided: Index | None = None
     for voters in (membership.voters, membership.outgoing):
         if voters:

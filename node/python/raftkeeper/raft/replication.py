@@ -141,8 +141,8 @@ class Replication:
             if notice_due or progress.next_index <= state.log.last_index:
                 self.appends_due = True
         else:
-            # Resume replication once the reply covers the latest probe (PROBE) or all compacted
-            # entries (SNAPSHOT).
+            # Resume normal replication once the follower has acknowledged the probed entry (in
+            # PROBE state) or every compacted entry (in SNAPSHOT state).
             is_probing = progress.state is PROBE
             if match_index >= (progress.next_index - 1 if is_probing else state.log.base_index):
                 progress.become_replicate()

@@ -40,8 +40,8 @@ class RaftState:
     applying_index <= persisted_index <= persisting_index <= log.last_index
     """
 
-    # A core has more than 30 attributes. Without slots, CPython stores that many in a slower
-    # dictionary.
+    # Use slots, because CPython falls back to slower attribute lookups for objects with more than
+    # 30 attributes.
     __slots__ = (
         "_persisting",
         "applied_index",
@@ -103,8 +103,8 @@ class RaftState:
         self.reads_granted: list[ReadGrant] = []
         self.reads_failed: list[int] = []
         if self.has_lost_entries:
-            # Leave the term in which the lost entries were acknowledged. See "Voting with a
-            # truncated log" in elections.py.
+            # Move to the next term, so that the leader to which the lost entries were acknowledged
+            # can no longer rely on them. See "Voting with a truncated log" in elections.py.
             self.term += 1
             self.vote = NO_MEMBER
         invariant(
@@ -114,8 +114,8 @@ class RaftState:
 
     def _recover_memberships(self, initial: InitialState) -> MembershipHistory:
         base = initial.membership or Membership.of(())
-        # Prefer the entry's own index to the snapshot's, so that `config_index` is the same on all
-        # members.
+        # Use the index of the membership entry rather than that of the snapshot, so that
+        # `config_index` is the same on all members.
         base_index = initial.config_index or initial.snapshot_index
         memberships = MembershipHistory(base_index, base, self.config.level_max)
         for index, payload in initial.configs:
@@ -123,7 +123,7 @@ class RaftState:
                 memberships.append(index, Membership.decode(payload))
         return memberships
 
-    # Queries
+    # Read-only properties
 
     @property
     def membership(self) -> Membership:
@@ -188,7 +188,7 @@ class RaftState:
         is_bootstrap = not before and self.persisted_index >= history.current_index
         return history.current.member_ids if is_bootstrap else before
 
-    # Mutations used by the roles
+    # State changes shared by the leader, candidate and follower roles
 
     def allow_proposals(self, *, allowed: bool) -> None:
         """Enable or disable proposals. Called when leadership or a leadership transfer begins or ends."""

@@ -196,7 +196,7 @@ class Node:
             bound.append((self._surfaces.admin(view), sock))
         return bound
 
-    # ---- startup ----
+    # Starting the node
 
     async def _load_data(
         self, directory: DataDirectory, transport: PeerTransport | None, stop: StopRequest
@@ -293,7 +293,8 @@ class Node:
 
         def on_fatal(error: BaseException) -> None:
             self._fatal = error
-            # A driver that has stopped does not drain its wakeups, so the loop would spin.
+            # A stopped driver no longer drains its wakeup descriptor, so stop polling it or the
+            # event loop would spin.
             asyncio.get_running_loop().remove_reader(self._wakeups.read_fd)
             stop.request("failure")
 
@@ -373,8 +374,8 @@ class Node:
         if not config.has_peer_port or not (config.admin.enabled or config.http.enabled):
             raise corruption
         self._view.corruption = str(corruption)
-        # The traceback references an engine, which must be dropped on this thread and not by a
-        # collection on another.
+        # Clear the traceback, because it references an engine. The engine must be freed on this
+        # thread, and the garbage collector could run on another.
         corruption.__traceback__ = corruption.__cause__ = corruption.__context__ = None
         try:
             for surface, sock in surfaces:
@@ -390,7 +391,7 @@ class Node:
                 await surface.stop()
         return EXIT_FAILED
 
-    # ---- running ----
+    # Periodic work while the node is serving
 
     async def _run_housekeeping(self, parts: NodeParts, stop: StopRequest) -> None:
         """Run periodic maintenance until a stop is requested."""
@@ -403,7 +404,7 @@ class Node:
             if self._clock.now_us() >= collect_at_us and not parts.driver.propose_collection():
                 collect_at_us = self._clock.now_us() + collect_us
 
-    # ---- shutdown ----
+    # Shutting down the node
 
     async def _shut_down(self, parts: NodeParts) -> int:
         """Shut down and return the exit code. Acknowledged writes are already durable."""

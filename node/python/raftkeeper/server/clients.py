@@ -129,7 +129,7 @@ class Clients:
         if self._admits:
             self._server.admit()
 
-    # ---- for the driver --------------------------------------------------------------------------
+    # Methods called by the driver
 
     @property
     def connected(self) -> int:
@@ -148,7 +148,7 @@ class Clients:
         if self._server is not None:
             self._server.disconnect_all()
 
-    # ---- for the node ----------------------------------------------------------------------------
+    # Methods called by the node for monitoring and shutdown
 
     def metrics(self) -> Mapping[str, int]:
         """Return the connection counters and gauges, which are all 0 before `serve`."""
@@ -208,7 +208,7 @@ class Clients:
             if sock is not None:
                 sock.close()
 
-    # ---- notices from the I/O threads ----
+    # Handling notifications from the I/O threads
 
     def _on_notices(self) -> None:
         self._notices.wakeup().drain()
@@ -252,7 +252,7 @@ class Clients:
         if command is None or self._server is None:
             return
         part = next(command.response, None)
-        if part == b"":  # this step produced no text
+        if part == b"":  # the command has produced no output yet
             self._queue_part(number)
             return
         if part is None:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-# ---- connections ------------------------------------------------------------------------------
+# Limits on connections
 
 ACCEPT_BACKLOG: Final = 1024
 """Listen backlog, large enough for many clients reconnecting while a batch is being applied."""
@@ -60,7 +60,7 @@ SPARE_DESCRIPTORS: Final = 256
 
 """
 
-# ---- log lines --------------------------------------------------------------------------------
+# Limits on log output
 
 LOG_BURST_LINES: Final = 30
 """Number of log lines of one event type that may be written in a burst before the rate limit applies.
@@ -89,7 +89,7 @@ LOG_TRACEBACK_LINE_MAX: Final = 300
 LOG_TRACEBACK_MAX: Final = 6000
 """Maximum characters logged for a whole traceback: about 30 frames."""
 
-# ---- the loop ---------------------------------------------------------------------------------
+# Limits on event loop work
 
 LATE_TICK_S: Final = 1.0
 """A tick delayed by more than this is logged as an event loop stall."""
@@ -106,7 +106,7 @@ REPLAY_SLICE_US: Final = 5_000
 READ_RETRY_S: Final = 0.5
 """Delay before retrying a log read that failed for lack of file descriptors."""
 
-# ---- snapshots --------------------------------------------------------------------------------
+# Limits on snapshots
 
 SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
 """Size of one snapshot chunk. The engine serializes about 1 GB/s, so a chunk takes well under a millisecond."""
@@ -127,7 +127,7 @@ This limits the restore to half a CPU and lets the node respond to votes.
 RESTORE_CHECK_ZNODES: Final = 5_000
 """Znodes validated per step at the end of a restore, which takes about a millisecond."""
 
-# ---- stopping ---------------------------------------------------------------------------------
+# Shutdown timeouts
 
 DRAIN_TIMEOUT_S: Final = 10.0
 """Time allowed at shutdown for writes in flight. Those that do not finish are never acknowledged."""
@@ -138,7 +138,7 @@ CLOSE_TIMEOUT_S: Final = 2.0
 SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 """Time allowed for the snapshot.on_exit snapshot. If it is aborted, the next start replays the log."""
 
-# ---- the ensemble -----------------------------------------------------------------------------
+# Limits on replication and membership
 
 BATCHES_IN_FLIGHT: Final = 2
 """Number of batches in flight at which the next batch is delayed, when clients pause between requests.

@@ -150,8 +150,8 @@ class Scheduler:
         try:
             self._measure(queue, step)
         finally:
-            # Schedule the next step only now, so that any task that this step has woken runs and is
-            # measured first.
+            # Schedule the next work item last, so that any task that this one has woken runs first
+            # and its time is counted.
             loop.call_soon(self._run_next)
 
     def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:

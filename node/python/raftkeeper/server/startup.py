@@ -61,7 +61,8 @@ class OpenData:
 def build_engine(config: "Config") -> Engine:
     """Create an empty engine with the configured limits and features."""
     budget = read_budget(config)
-    # The largest znode that a client may write must stay readable under any budget.
+    # Keep the response limit above the request limit, so that any znode that a client can write can
+    # also be read.
     response_bytes_max = max(budget.clients_bytes, 2 * config.client.frame_bytes_max)
     engine = Engine(
         origin=secrets.randbits(64),

@@ -161,8 +161,8 @@ class PeerTls:
         for role in (ssl.PROTOCOL_TLS_SERVER, ssl.PROTOCOL_TLS_CLIENT):
             context = ssl.SSLContext(role)
             context.minimum_version = ssl.TLSVersion.TLSv1_2
-            # Peers are identified by the CA and `peer_names`. The dialed address may be an IP
-            # address or a service name.
+            # Skip host name verification, because the dialed address may be an IP address or a
+            # service name. Peers are verified against the CA and `peer_names` instead.
             context.check_hostname = False
             context.verify_mode = ssl.CERT_REQUIRED
             trust(context, settings.ca_file)

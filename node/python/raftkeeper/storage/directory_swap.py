@@ -93,9 +93,9 @@ def finish_swap(
         old_dir, stage = _read_stage(files, root)
     except FileNotFoundError:
         return None
-    # A killed process may have left directory entries that are visible but not durable: the swap
-    # file and the new log. If a power failure dropped them after the steps below, the new data
-    # could be moved out as if it were old, or be left without a log.
+    # Sync the directories first, because a killed process may have created the swap file and the
+    # new log without making them durable. If a power failure lost them after the steps below, the
+    # new data could be mistaken for old data or be left without a log.
     for directory in (root, root / LOG):
         files.sync_directory(directory)
     if stage == _OUT:
@@ -177,7 +177,7 @@ def _move_out(files: Files, root: Path, old_dir: Path) -> None:
     old_log_dir = old_dir / LOG
     for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
-    # Create a lock file, so that `raftkeeper data inspect` can open the directory.
+    # Create a lock file in the archived directory, so that `raftkeeper data inspect` can open it.
     files.close(files.create(old_dir / LOCK))
     for old in list(_old_data(files, root)):
         new = old_dir / old.relative_to(root)

@@ -97,7 +97,8 @@ class SegmentAllocator:
             files.sync_directory(self._directory)
         except OSError:
             files.close(fd)
-            # The temporary file may already have been renamed, in which case a retry replaces it.
+            # Ignore a missing temporary file. It may already have been renamed, in which case a
+            # retry overwrites the renamed file.
             with suppress(OSError):
                 files.remove(temporary)
             raise

@@ -117,7 +117,7 @@ class Writer(LogWriter):
         self._failure: StorageFailed | None = None
         self._make_spare()
 
-    # Callbacks from `LogWriter.poll`
+    # Callbacks from the Rust base class, called by `poll`
 
     def _on_disk_failed(self, text: str, errno: int) -> None:
         self._failure = StorageFailed(
@@ -130,7 +130,7 @@ class Writer(LogWriter):
         if not self.allocation_error:  # After an allocation error, the next tick retries instead.
             self._make_spare()
 
-    # Maintenance
+    # Periodic maintenance
 
     def tick(self) -> None:
         """Collect finished segment operations, retry failed ones, and periodically sync the log mark.
@@ -191,7 +191,7 @@ class Writer(LogWriter):
         self._wal.close()
         self._files.close(self._hard_state.fd)
 
-    # Internals
+    # Private helpers
 
     def _make_spare(self) -> None:
         if self._making is None and self.needs_segment and self._failure is None:

@@ -57,7 +57,7 @@ def main(directory: str, configuration: str, port: str) -> None:
         except Exception as error:  # Report every error to the parent process.
             result = [False, str(error)]
         print(json.dumps(result), flush=True)
-    # chDB's threads do not survive interpreter shutdown, so skip it.
+    # Exit without interpreter shutdown, which crashes chDB's threads.
     os._exit(0)
 
 

@@ -141,7 +141,7 @@ def clone_part(node: Node, original: Path, count: int) -> None:
     with RawClient(node.port, DEADLINE_S) as client:
         header = client.handshake().get(f"{PARTS}/{original.name}").data()
     create(node, ((f"{PARTS}/{name}", header) for name in names))
-    # Advance the block counter past the clones.
+    # Advance the partition's block number past the cloned parts, by creating sequential znodes.
     lock = f"{TABLE}/block_numbers/{partition}/block-", b""
     create(node, [lock] * count, wire.EPHEMERAL | wire.SEQUENTIAL)
 

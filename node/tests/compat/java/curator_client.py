@@ -92,7 +92,8 @@ def run_upstream_test(classes: Path, directory: Path, suite: str, method: str) -
             *(java(), *(f"-D{name}={value}" for name, value in properties.items())),
             *("-cp", f"{classes}:{jars()}/*", "org.junit.platform.console.ConsoleLauncher"),
             *("execute", "--disable-banner", "--disable-ansi-colors", "--fail-if-no-tests"),
-            # Also run a test that Curator has disabled, which would otherwise count as passed.
+            # Force disabled tests to run. Otherwise a test that Curator has disabled would be
+            # reported as passed.
             "--config=junit.jupiter.conditions.deactivate=org.junit.*DisabledCondition",
             f"--select-method={suite}#{method}",
         ],

@@ -78,7 +78,7 @@ class Client:
         self._xid = 0
         self._closed = False
 
-    # ---- handshake
+    # The connect handshake
 
     def handshake(
         self,
@@ -126,7 +126,7 @@ class Client:
             f"password={masks.password(password)} readOnly={tail} ({len(reply)} bytes)"
         )
 
-    # ---- requests
+    # Sending requests
 
     def request(self, name: str, *, xid: int | None = None, **values: Any) -> None:
         """Send a request and record all frames up to its response."""
@@ -216,7 +216,7 @@ class Client:
                 pass
         self.connection.close()
 
-    # ---- internals
+    # Private helpers
 
     def _drain_unless_pipelined(self) -> None:
         if not self.pipelined:

@@ -218,7 +218,8 @@ def test_restore_can_be_rerun_after_interrupted_swap(tmp_path: Path) -> None:
     (tmp_path / "staging").mkdir()
     for name in ("lock", "swap", "hard_state"):
         (tmp_path / name).touch()
-    # Failing on the missing backup shows that the leftover files passed the empty-directory check.
+    # The restore gets as far as opening the missing backup, which shows that the leftover files
+    # were accepted.
     with pytest.raises(BackupError, match="No such file"):
         restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap")
 

@@ -78,7 +78,7 @@ def is_listening(port: int) -> bool:
         return sock.connect_ex(("127.0.0.1", port)) == 0
 
 
-# ---- AWS ----
+# Emulation of AWS STS
 
 
 def assume_role(request: Request) -> tuple[int, bytes]:
@@ -132,7 +132,7 @@ def test_s3_uses_the_pod_identity_agent(
     assert requests[0].authorization == POD_TOKEN
 
 
-# ---- Google Cloud and Azure ----
+# Emulation of the Google Cloud and Azure token endpoints
 
 
 def issue_token(_: Request) -> tuple[int, bytes]:

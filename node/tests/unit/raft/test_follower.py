@@ -137,7 +137,8 @@ def test_restored_entry_is_not_durable_from_earlier_write() -> None:
         (2, 3, Entry(3, 3, 2, b"b")),
         (1, 4, Entry(3, 2, 2, b"a")),
     ):
-        # The third leader has the first leader's entry, followed by one of its own.
+        # The third leader sends the first leader's entry again, followed by an entry from its own
+        # term.
         own = (Entry(4, 4, 1, b""),) if term == 4 else ()
         core.step(Append(leader, 3, term, 2, 2, (entry, *own), 2, 1))
         numbers.append(core.ready().number)

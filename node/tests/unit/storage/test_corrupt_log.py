@@ -131,7 +131,7 @@ def test_snapshot_replaces_whole_log_only_after_clean_shutdown(member: Member) -
     settle(writer)
     assert member.recover().last_index == LAST + 1
     member.files = kept
-    member.start()  # never closed, as if killed
+    member.start()  # not closed afterwards, which simulates a killed process
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
     with pytest.raises(StorageError, match="header is corrupt"):

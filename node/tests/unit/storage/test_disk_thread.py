@@ -96,7 +96,7 @@ def test_wakeups_never_block_and_one_drain_discards_all(
     channel = WakeupChannel.open()
     wakeup = channel.wakeup()
     wakeup.drain()
-    for _ in range(10_000):  # more than a pipe holds
+    for _ in range(10_000):  # more notifications than fit in a pipe buffer
         wakeup.notify()
     assert select.select([channel.read_fd], [], [], 0)[0]
     wakeup.drain()

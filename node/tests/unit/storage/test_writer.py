@@ -197,11 +197,12 @@ def test_mark_is_written_after_each_block_without_fsync() -> None:
     for index in (1, 2, 3):
         fixture.writer.write(index, None, [(index, 2, 2, b"x")])
         fixture.writer.poll()
-    # The mark was written with the segment's first block.
+    # The end of the log was last recorded when the segment's first block was written.
     assert mark_on_disk(fixture).last == (2, 1)
     before = fixture.files.steps
     fixture.writer.write(4, None, [(4, 2, 2, b"x")])
-    assert fixture.files.steps == before + 3  # the block, its fsync, the mark
+    # write the block, fsync it, and record the end of the log
+    assert fixture.files.steps == before + 3
     files = fixture.files.after_crash(Survival.KILLED, random.Random(0))
     mark = HardStateFile.open(files, Path("/data/hard_state")).mark
     assert mark == (end_of(fixture.writer._wal), (2, 4), EMPTY_LOG, False)

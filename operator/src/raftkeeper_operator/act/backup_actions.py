@@ -106,8 +106,8 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
     try:
         await context.kube.create(job)
     except Conflict:
-        # An earlier reconcile created the Job but stopped before writing the status. The observer
-        # ignores a Job with a different owner.
+        # An earlier reconcile created the Job but stopped before writing the status. If the Job has
+        # a different owner instead, the next reconcile ignores it.
         pass
     except Rejected as error:
         message = f"the backup Job cannot be created: {error}"
@@ -168,7 +168,7 @@ async def _create(context: BackupContext, action: CreateBackup) -> None:
     try:
         await context.kube.create(body)
     except Conflict:
-        # The operator created the backup but stopped before writing the status.
+        # An earlier reconcile created the backup but stopped before writing the status.
         pass
     context.scheduled[action.schedule] = {
         "lastScheduledAt": timestamp(action.due_ms),

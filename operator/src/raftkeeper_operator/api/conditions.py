@@ -39,7 +39,7 @@ class ConditionType(StrEnum):
 class Reason(StrEnum):
     """Machine-readable reasons for a condition's status."""
 
-    # Ready
+    # Reasons for the Ready condition
     QUORUM_AVAILABLE = "QuorumAvailable"
     """A leader is elected and a majority of voters is following it."""
     BOOTSTRAPPING = "Bootstrapping"
@@ -60,7 +60,7 @@ class Reason(StrEnum):
     """The pods belong to a different ensemble."""
     ADDRESS_CHANGED = "AddressChanged"
     """The volumes come from another namespace, cluster name or DNS domain."""
-    # Progressing
+    # Reasons for the Progressing condition
     RECONCILED = "Reconciled"
     """The cluster matches its spec."""
     RECONCILING = "Reconciling"
@@ -69,14 +69,14 @@ class Reason(StrEnum):
     """The next action is blocked. See status.plan.blockedBy."""
     PAUSED = "Paused"
     """Reconciliation is paused by spec.paused."""
-    # FullyReplicated
+    # Reasons for the FullyReplicated condition
     ALL_VOTERS_CAUGHT_UP = "AllVotersCaughtUp"
     """Every voter has all committed entries."""
     MEMBER_DOWN = "MemberDown"
     """A voter is not responding."""
     MEMBER_LAGGING = "MemberLagging"
     """A voter is missing committed entries."""
-    # SizeAligned
+    # Reasons for the SizeAligned condition
     SIZE_REACHED = "SizeReached"
     """The number and placement of members match the spec."""
     SCALING_UP = "ScalingUp"
@@ -85,12 +85,12 @@ class Reason(StrEnum):
     """A member is being removed."""
     LEARNER_STALLED = "LearnerStalled"
     """A new member is not catching up with the leader."""
-    # ObserversReady
+    # Reasons for the ObserversReady condition
     ALL_OBSERVERS_HEALTHY = "AllObserversHealthy"
     """Every observer in the spec is serving clients, or the spec has none."""
     OBSERVER_UNAVAILABLE = "ObserverUnavailable"
     """An observer is not serving clients. Quorum is unaffected."""
-    # Upgraded
+    # Reasons for the Upgraded condition
     UP_TO_DATE = "UpToDate"
     """Every pod runs the current revision."""
     ROLLING_OUT = "RollingOut"
@@ -105,21 +105,21 @@ class Reason(StrEnum):
     """A pod did not become ready with the new template, and the rollout has stopped."""
     ROLLED_BACK = "RolledBack"
     """Pods did not become ready with the new template and were rolled back to the previous revision."""
-    # DisruptionAllowed
+    # Reasons for the DisruptionAllowed condition
     ALL_VOTERS_HEALTHY = "AllVotersHealthy"
     """All voters are healthy, so one member may be taken down."""
     CHANGE_IN_PROGRESS = "ChangeInProgress"
     """A membership change or leadership transfer is in progress."""
     TOO_FEW_VOTERS = "TooFewVoters"
     """The ensemble is too small to lose a voter."""
-    # ZoneFaultTolerant
+    # Reasons for the ZoneFaultTolerant condition
     ZONES_BALANCED = "ZonesBalanced"
     """The quorum survives the failure of any single zone."""
     TOO_FEW_ZONES = "TooFewZones"
     """The voters are in fewer than three zones."""
     ZONES_UNBALANCED = "ZonesUnbalanced"
     """The voters are spread so unevenly that the failure of one zone would break quorum."""
-    # StorageHealthy
+    # Reasons for the StorageHealthy condition
     VOLUMES_HEALTHY = "VolumesHealthy"
     """All volumes exist and have enough free space."""
     VOLUME_PENDING = "VolumePending"
@@ -136,7 +136,7 @@ class Reason(StrEnum):
     """A member is rejecting writes because its volume is full."""
     STATE_DIVERGED = "StateDiverged"
     """A member's state has diverged from its peers. It resumes serving after installing a snapshot."""
-    # MemoryHealthy
+    # Reasons for the MemoryHealthy condition
     MEMORY_SUFFICIENT = "MemorySufficient"
     """The data uses less than 80% of the members' memory limit."""
     MEMORY_NEARLY_FULL = "MemoryNearlyFull"
@@ -145,7 +145,7 @@ class Reason(StrEnum):
     """Memory is exhausted, and writes that add data are rejected."""
     OUT_OF_MEMORY = "OutOfMemory"
     """A member was killed within the last hour because it ran out of memory."""
-    # CertificatesValid
+    # Reasons for the CertificatesValid condition
     CERTIFICATES_CURRENT = "CertificatesCurrent"
     """All certificates are valid and none is due for renewal."""
     RENEWAL_DUE = "RenewalDue"
@@ -154,7 +154,7 @@ class Reason(StrEnum):
     """A certificate has expired."""
     CERTIFICATE_MISSING = "CertificateMissing"
     """A Secret referenced by the spec does not exist or is missing a key."""
-    # SpecAccepted
+    # Reasons for the SpecAccepted condition
     SPEC_VALID = "SpecValid"
     """The spec is valid and no fields are ignored."""
     FIELDS_IGNORED = "FieldsIgnored"
@@ -163,26 +163,26 @@ class Reason(StrEnum):
     """The spec is invalid."""
     NAME_CONFLICT = "NameConflict"
     """An object that the cluster needs already exists and has a different owner."""
-    # BackupHealthy
+    # Reasons for the BackupHealthy condition
     LAST_BACKUP_SUCCEEDED = "LastBackupSucceeded"
     """The most recent backup succeeded."""
     NO_BACKUP = "NoBackup"
     """There is no backup of this cluster."""
     BACKUP_FAILED = "BackupFailed"
     """A backup failed."""
-    # RecoveryRequired
+    # Reasons for the RecoveryRequired condition
     NO_RECOVERY_NEEDED = "NoRecoveryNeeded"
     """A majority of voters is available or can recover automatically."""
     PERMANENT_QUORUM_LOSS = "PermanentQuorumLoss"
     """A majority of the voters' volumes is permanently lost. Manual recovery is required."""
-    # Complete (a backup)
+    # Reasons for a backup's Complete condition
     BACKUP_RUNNING = "BackupRunning"
     """The backup Job is running."""
     BACKUP_SUCCEEDED = "BackupSucceeded"
     """The backup was written to its destination and verified."""
     CLUSTER_NOT_FOUND = "ClusterNotFound"
     """The referenced RaftKeeperCluster does not exist in this namespace."""
-    # Scheduled (a schedule)
+    # Reasons for a backup schedule's Scheduled condition
     ON_SCHEDULE = "OnSchedule"
     """Backups are being created on schedule."""
     SUSPENDED = "Suspended"

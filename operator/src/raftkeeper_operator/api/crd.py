@@ -124,7 +124,8 @@ def build_crd(resource: CustomResource) -> dict[str, Any]:
         "kind": "CustomResourceDefinition",
         "metadata": {
             "name": f"{resource.plural}.{GROUP}",
-            # Deleting the CRD on chart uninstall would also delete every cluster.
+            # Keep the CRD when the chart is uninstalled, because deleting it would also delete
+            # every cluster.
             "annotations": {"helm.sh/resource-policy": "keep"},
         },
         "spec": {

@@ -18,7 +18,7 @@ impl IoThread {
         let listed = mem::take(&mut self.readable);
         for (at, &socket) in listed.iter().enumerate() {
             if self.input.len() - used < READ_BYTES_MAX {
-                // Next time, start with the sockets that were not read in this turn.
+                // The input buffer is full. Serve the sockets that were skipped first in the next loop iteration.
                 let more = mem::replace(&mut self.readable, listed[at..].to_vec());
                 self.readable.extend(more);
                 return;

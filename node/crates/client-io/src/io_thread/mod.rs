@@ -149,7 +149,7 @@ impl IoThread {
         }
     }
 
-    // ---- events
+    // Polling for socket events
 
     fn wait_for_events(&mut self) {
         let has_work = !self.readable.is_empty()
@@ -223,7 +223,7 @@ impl IoThread {
         self.acceptor = acceptor;
     }
 
-    // ---- the engine
+    // Calling the engine
 
     /// Runs a bounded number of requests under the engine lock, and collects the messages addressed to this thread.
     fn use_engine(&mut self, requests: &mut Vec<Request>, round: &mut Round) {

@@ -21,7 +21,7 @@ pub const LOST_CONNECTION_SLOT: &str =
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {
-    // ---- new connections
+    // Registering new connections
 
     /// Registers a newly accepted socket with this thread.
     pub(super) fn adopt(&mut self, accepted: Accepted) {
@@ -60,7 +60,7 @@ impl IoThread {
         }
     }
 
-    // ---- output
+    // Writing responses
 
     /// Queues output of the engine, if the socket still belongs to `conn`.
     pub(super) fn queue_response(
@@ -146,7 +146,7 @@ impl IoThread {
         }
     }
 
-    // ---- engine actions
+    // Performing the actions that the engine requests
 
     pub(super) fn act(&mut self, socket: u32, conn: u64, action: Action, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
@@ -155,8 +155,8 @@ impl IoThread {
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
                 connection.is_paused = true;
-                // The engine may have paused the connection only because it produced a lot of output, so resume it now.
-                // If the client is slow, `read_again` resumes it once the output has been sent.
+                // The engine also pauses a connection just to limit the output of one call, so resume it immediately. A
+                // slow client is resumed later, by `read_again`, once its output has been sent.
                 if !connection.is_slow {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
@@ -193,7 +193,7 @@ impl IoThread {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             let is_client = matches!(connection.stage, Stage::Client(_) | Stage::Connecting);
             match broadcast {
-                // Keep client sockets open for their outstanding responses.
+                // Keep client sockets open until their outstanding responses have been sent.
                 Broadcast::StopReading if is_client => connection.is_paused = true,
                 Broadcast::StopReading => self.close(socket, Reason::default()),
                 Broadcast::Close if is_client => self.close(socket, Reason::default()),
@@ -203,7 +203,7 @@ impl IoThread {
         }
     }
 
-    // ---- closing
+    // Closing connections
 
     /// Closes a socket once its output is sent. If the client stops reading, the periodic timeout check closes it
     /// instead.
@@ -240,7 +240,8 @@ impl IoThread {
     pub(super) fn remove(&mut self, socket: u32, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.stage == Stage::Connecting {
-            // The engine is about to create the connection. Defer closing, so that it sees the disconnect afterwards.
+            // The engine has not registered this connection yet. Defer closing, so that the engine sees the connect
+            // before the disconnect.
             (connection.is_closing, connection.reason) = (true, reason);
             return;
         }
@@ -282,7 +283,7 @@ impl IoThread {
         }
     }
 
-    // ---- deadlines
+    // Enforcing timeouts
 
     /// Adds a socket to the periodic timeout check, if it has a deadline.
     pub(super) fn watch(&mut self, socket: u32) {
@@ -311,7 +312,8 @@ impl IoThread {
         watched.sort_unstable();
         watched.dedup();
         for &socket in &watched {
-            // Retry the write: freeing a little socket buffer space does not trigger an event.
+            // Retry the write, because the kernel does not report a socket as writable when only a little buffer space
+            // is freed.
             self.mark_dirty(socket);
         }
         self.write_to_sockets();

@@ -147,7 +147,7 @@ fn run_sessions(
             session.send(round)?;
         }
         for session in &mut sessions {
-            // Leave this round in flight while the next one is sent.
+            // Leave the latest requests unanswered, so that they overlap with the next ones.
             session.read(6)?;
         }
         if is_over.load(Ordering::Relaxed) {

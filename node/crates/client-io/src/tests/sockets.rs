@@ -70,7 +70,7 @@ fn eof_arriving_with_the_last_bytes_is_detected() {
     let node = Node::start(1, None, settings());
     for _ in 0..100 {
         let mut socket = node.raw_connection();
-        // A partial connect request, enough to register the socket as a client.
+        // Send part of a connect request, which is enough for the server to treat the socket as a client.
         assert!(socket.write_all(&[0, 0, 0, 45, 0, 0]).is_ok());
         assert!(socket.shutdown(Shutdown::Write).is_ok());
         assert_eq!(socket.read(&mut [0]).ok(), Some(0));
@@ -199,7 +199,8 @@ fn next_command_chunk_is_requested_only_after_the_client_reads() {
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
     node.server.send_command_output(id, vec![b'x'; length]);
-    // Half of the chunk exceeds the kernel's buffers, so the server must not ask for the next chunk yet.
+    // The unread half of the output does not fit in the kernel's socket buffers, so the server must not ask for more
+    // yet.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
     assert!(!node.server.take_notices().contains(&Notice::CommandContinue { id }));

@@ -140,7 +140,7 @@ pub fn request(xid: i32, op: i32, path: &str, data: &[u8], watch: bool) -> Vec<u
     }
     put_buffer(&mut body, path.as_bytes());
     match op {
-        // A persistent recursive watch.
+        // Watch mode 1 is PERSISTENT_RECURSIVE.
         ADD_WATCH => body.extend(1_i32.to_be_bytes()),
         CREATE => {
             put_buffer(&mut body, data);

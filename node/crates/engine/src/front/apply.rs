@@ -119,8 +119,8 @@ impl Front {
         let (count, turn) =
             (self.applying.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
         for id in core::mem::take(&mut self.applying.postponed) {
-            // A single step can copy a megabyte, so limiting each connection's steps does not bound the total. Defer
-            // large responses once the turn's budget is spent.
+            // One unit of work can copy a megabyte, so per-connection limits do not bound the time spent in this loop.
+            // Defer large responses once the shared work budget is spent.
             self.budget.defer_large(self.machine.is_over(turn));
             self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
@@ -230,7 +230,7 @@ impl Front {
         progress.is_publishing =
             progress.is_publishing || self.machine.apply(request, auth, &mut effects, turn);
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
-        // Do not charge the write's steps to reads, which have a separate budget.
+        // Reads have their own work budget, so do not count the work of this write against it.
         let used = self.machine.steps() - before;
         self.turn.exclude(used);
         if !is_finished {
@@ -301,7 +301,7 @@ impl Front {
             connection.is_some_and(|c| machine.can_read(acl, auth.ids(c.auth)))
         };
         let work = watches.select_recipients(kind, path, may_read);
-        // The fixed charge per event already covers a typical search for watchers, so charge only the excess.
+        // The fixed cost per event already includes a typical search for watchers, so add only the work beyond that.
         machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
         if self.watches.recipients().is_empty() {
             return 0;
@@ -370,8 +370,8 @@ impl Front {
         };
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
-            // A negative connect response would mean "session expired" to the client. Close the connection instead, so
-            // that it retries.
+            // A client interprets a failed connect response as "session expired". Close the connection instead, so that
+            // it retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
                 self.close(
                     id,
@@ -397,7 +397,7 @@ impl Front {
         if pending.op == ops::CLOSE_SESSION {
             match self.connections.get_mut(id).filter(|c| !c.suspended.is_empty()) {
                 Some(connection) => {
-                    // Keep the connection open until its earlier reads have been sent.
+                    // Keep the connection open until the responses to its earlier reads have been sent.
                     connection.state = State::Closing;
                     self.sessions.detach(connection);
                 }
@@ -451,8 +451,8 @@ impl Front {
         let Some((version, id)) = oldest else { return false };
         let Some(connection) = self.connections.get(id) else { return false };
 
-        // All connections share one step budget, or the write's delay would grow with their number. Once the budget is
-        // spent, each connection still gets one normal turn, so that short reads can complete.
+        // The connections that delay a write share one work budget, so that the delay does not grow with their number.
+        // Once it is spent, each connection still gets the normal amount, so that short reads can complete.
         let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
             OVERDUE_STEPS_MAX
         } else {

@@ -20,8 +20,8 @@ impl Front {
         self.observe(now_us);
         self.sessions.tick(now_us);
         self.resume_postponed(now_us);
-        // Keep alive the sessions whose sockets this node has stopped reading, because their pings may be waiting
-        // there.
+        // Keep a session alive if this node has paused reading from its socket, because the client's pings may be
+        // waiting unread.
         for id in self.connections.stopped_by_server() {
             self.touch(id);
         }
@@ -36,8 +36,8 @@ impl Front {
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
-        // Expire no session while writes are rejected, because its client could not have kept it alive through another
-        // member either. If the next entry is full, a later tick finds the same sessions again.
+        // Do not expire sessions while writes are rejected, because their clients could not have reconnected through
+        // another member either. Sessions that do not fit in the next log entry are found again by a later tick.
         if self.proposals.can_decide()
             && self.machine.bootstrapped()
             && let Some(body) =
@@ -194,7 +194,8 @@ impl Front {
         if reason.is_empty() {
             return self.proposals.accept_writes();
         }
-        // The error responses keep their place in each queue: after writes in flight, and before later requests.
+        // Responses stay in request order: each error is sent after the connection's writes in flight and before its
+        // later requests.
         for (id, count) in self.proposals.reject_writes(reason, self.auth.sets_mut()) {
             match self.connections.get_mut(id) {
                 Some(connection) if connection.state == State::Opening => {
@@ -365,8 +366,8 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.session != 0 {
             connection.lease.acknowledged_us = Some(requested_us);
-            // The client's session timeout starts when it receives the response, which a slow log may have delayed, so
-            // restart ours too.
+            // The client starts its session timer when it receives the connect response, which a slow disk may have
+            // delayed. Restart the server's timer to match.
             self.touch(id);
             self.check_lease(id);
         }

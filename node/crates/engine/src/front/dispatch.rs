@@ -27,8 +27,8 @@ impl Front {
     /// Handles the handshake: proposes to create or attach a session, or rejects the client.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         if is_unsupported_protocol(frame) {
-            // The rejection carries protocol version 0. A client that asked for compression then reconnects without it;
-            // other clients report the version mismatch.
+            // Reject with protocol version 0. A ClickHouse client that asked for compression then reconnects without
+            // it, and other clients report a version mismatch.
             return self
                 .reject_session(id, "unsupported ClickHouse protocol version (10, 11 or 12)");
         }

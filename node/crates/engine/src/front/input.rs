@@ -50,7 +50,7 @@ impl Front {
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
-        // An empty feed also counts as activity: it means that the client has read its responses.
+        // A call without data also counts as client activity, because it means that the client has read its responses.
         self.touch(id);
         self.enforce_lease(id);
         let must_wait = self.machine.is_unfinished();
@@ -65,8 +65,8 @@ impl Front {
             }
             return self.postpone_input(id, data);
         }
-        // The caller fetches this connection's output right after this call. Marking it dirty now keeps it off the
-        // dirty list.
+        // The caller collects this connection's output immediately after this call. Set the dirty flag now, so that the
+        // connection is not also added to the list of connections with pending output.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::None {
             self.resume(id, now_us);
@@ -151,13 +151,14 @@ impl Front {
                 }
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
-                // A complete frame that has to wait still counts as being received. Otherwise there would be no limit
-                // on the frames admitted after it.
+                // Keep the memory of a complete but postponed frame reserved. Otherwise any number of further frames
+                // could be admitted while it waits.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }
             if !frame.is_complete() {
-                // A connection without a session cannot reserve memory by declaring a length.
+                // Reserve memory for the declared frame length only if the client has a session, so that an
+                // unauthenticated connection cannot exhaust the budget.
                 let has_session = connection.state != State::Handshake;
                 break (None, if has_session { LENGTH_BYTES + frame.length } else { 0 });
             }
@@ -170,7 +171,8 @@ impl Front {
         let was_waiting = connection.input.capacity() > 0
             || connection.is_blocked
             || connection.receiving_bytes > 0;
-        // Skip `get_mut` in the usual case that there is no input to store, because it triggers a memory recount.
+        // `get_mut` triggers a recount of the connection's memory, so avoid it in the usual case that there is no input
+        // to store.
         if (was_waiting || !rest.is_empty())
             && let Some(connection) = self.connections.get_mut(id)
         {

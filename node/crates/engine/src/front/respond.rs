@@ -38,7 +38,7 @@ impl Front {
     /// Takes the pending output of the next connection that has any.
     pub fn take_reply(&mut self) -> Option<(u64, Vec<u8>)> {
         while let Some(id) = self.connections.next_dirty() {
-            // The output may already have been taken after a `feed`.
+            // The output can be empty, because the caller of `feed` may already have collected it.
             let out = self.take_output(id);
             if !out.is_empty() {
                 return Some((id, out));
@@ -180,8 +180,8 @@ impl Front {
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
         if is_output_full(connection) || !connection.suspended.is_empty() {
-            // The read must start now, before any later write on its connection. Give it no steps, because its response
-            // can wait.
+            // Start the read now, so that it does not see any later write on its connection. Its response cannot be
+            // sent yet, so give it a work budget of zero.
             turn = self.machine.turn(0);
         }
         let at = begin_reply(&mut connection.out, header.xid, self.machine.visible_zxid());
@@ -217,7 +217,7 @@ impl Front {
                 connection.suspended = Suspended::default();
                 return true;
             };
-            // The client is waiting for this node's output, so it must not be counted as stalled.
+            // The client is waiting for this node to produce output, so do not treat it as a slow reader.
             connection.charge.clear_stall();
             if sendable_bytes + unsent_bytes >= OUTPUT_BYTES_MAX || !self.advance(id, 0, turn) {
                 return false;
@@ -272,7 +272,8 @@ impl Front {
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
             self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
         } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
-            // Clients ignore the response to setWatches, and would wait for events that never come.
+            // Clients ignore an error response to setWatches and would wait forever for events, so close the
+            // connection.
             self.close(
                 id,
                 Action::Abort,
@@ -294,7 +295,7 @@ impl Front {
     ) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let Connection { metrics: own, .. } = connection;
-        // The responding thread may have read the clock before the receiving thread did.
+        // The latency can be negative, because the two timestamps are taken by different threads.
         let latency_us = latency_us.max(0);
         own.sent += 1;
         own.last_op = op;

@@ -78,7 +78,7 @@ pub fn matches(identity: &AuthId, entry: &Entry<'_>) -> bool {
 fn is_authenticated(identity: &AuthId) -> bool {
     match &*identity.scheme {
         "ip" | "world" | "super" => false,
-        "sasl" => !identity.id.is_empty(), // see `AuthId::sasl_marker`
+        "sasl" => !identity.id.is_empty(), // an empty ID is the placeholder from `AuthId::sasl_marker`
         _ => true,
     }
 }

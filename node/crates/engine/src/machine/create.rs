@@ -89,7 +89,7 @@ impl<'a> Create<'a> {
     fn check_mode(&self) -> Result<(), ErrorCode> {
         let is_valid = match self.flags {
             TTL | TTL_SEQUENTIAL => (1..=TTL_MS_MAX).contains(&self.ttl_ms),
-            // "If not exists" has no meaning for a name that the server chooses.
+            // createIfNotExists does not support sequential modes, because the server chooses the name.
             0..=CONTAINER if self.op == ops::CREATE_IF_NOT_EXISTS => self.flags <= EPHEMERAL,
             0..=CONTAINER => self.op != ops::CREATE_TTL,
             _ => false,
@@ -165,7 +165,7 @@ impl<'a> Create<'a> {
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
         if self.returns_stat() {
-            // Return the initial Stat, even for a quota statistics znode that has already been updated.
+            // Return the Stat as it was at creation, even for a quota statistics znode, which has been updated since.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }
         effects.add_detailed_event(EventKind::Created, at, acl, self.flags.into());

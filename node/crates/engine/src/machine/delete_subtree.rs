@@ -51,12 +51,12 @@ impl<'a> DeleteSubtree<'a> {
         }
         let Some(Progress { mut scan, mut is_denied }) = progress.take() else { return Ok(true) };
         while !scan.is_finished() {
-            // Require DELETE on every znode that has children, as deleting the znodes one by one would.
+            // Require the DELETE permission on every znode that has children, as if the znodes were deleted one by one.
             if let Some(parent) = scan.step(&tree.store).filter(|znode| znode.num_children > 0) {
                 is_denied |= !context.allows(&tree.acls, parent.meta.acl, acl::DELETE);
             }
-            // Exceeding the server's size limit returns the same error as exceeding the client's, so that the client
-            // falls back to smaller deletions.
+            // Return NOT_EMPTY for the server's size limit as well as for the client's, so that the client falls back
+            // to smaller deletions.
             effects.too_large = tree.write_size.with_removal(scan.size).check().is_err();
             if effects.too_large || scan.size.znodes > u64::from(self.znodes_max) {
                 return Err(ErrorCode::NOT_EMPTY);

@@ -125,7 +125,7 @@ impl Import {
         if epoch > EPOCH_MAX {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
-        // A delayed request of an earlier connection must not overwrite what a later one has imported.
+        // Reject a delayed request from an earlier import connection, so that it cannot overwrite newer imported data.
         if last_zxid >> COUNTER_BITS > epoch.into() {
             return Err(ErrorCode::BAD_VERSION);
         }
@@ -290,7 +290,7 @@ impl Write<'_> {
         }
         self.check_quota(tree, 0, tree.data_growth(id, data), effects)?;
         tree.replace(id, path, data, &meta)?;
-        // As for ordinary requests, a change of only the ACL or the child counters fires no watch.
+        // As with ordinary requests, the data watch does not fire if only the ACL, cversion or pzxid changed.
         let writes = |meta: &Meta| (meta.czxid, meta.mzxid, meta.version);
         if !has_same_data || writes(&meta) != writes(&before) {
             let at = effects.add_path(path);
@@ -347,7 +347,8 @@ fn put_result(
         return out.extend_from_slice(&[0; 12]);
     };
     let mut meta = znode.meta;
-    // With `KEEP_COUNTER`, the target may keep a higher child counter than was sent. That is not a mismatch.
+    // With `KEEP_COUNTER`, the target may keep a higher cversion and pzxid than the source sent, which is not a
+    // mismatch.
     if let Some(sent) = record.znode.filter(|_| record.flags & KEEP_COUNTER != 0) {
         meta.creates = meta.creates.min(sent.meta.creates);
         meta.pzxid = meta.pzxid.min(sent.meta.pzxid);

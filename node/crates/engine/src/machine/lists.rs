@@ -254,7 +254,8 @@ impl Ephemerals {
             out.put_i32(0);
         }
         machine.meter().charge(work::PATH);
-        // A znode that the session owned at the pinned version is either still owned or has changed since.
+        // Every ephemeral znode that the session owned when the read began is either still owned or has changed since,
+        // so check both sets.
         let owned = machine.tree.ephemerals.get(&viewer.session);
         let owned = owned.and_then(|owned| owned.range(self.from..).next().copied());
         let Some(id) = owned.into_iter().chain(store.next_changed(self.from)).min() else {

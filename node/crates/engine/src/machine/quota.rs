@@ -84,8 +84,8 @@ impl Quotas {
     fn enclosing<'a>(&self, path: &'a str) -> Vec<&'a str> {
         let (mut enclosing, mut at) = (Vec::new(), path);
         while !at.is_empty() && enclosing.len() < NESTING_MAX {
-            // Any quota above `at` is also a prefix of the closest preceding key. Skipping to their common prefix
-            // avoids a search for every level of a deep path.
+            // Every ancestor of `at` that has a quota is a prefix of the greatest key <= `at`. Jump to the common
+            // prefix of that key and `at`, instead of looking up every ancestor of a deep path.
             let mut before = self.paths.range::<str, _>((Bound::Unbounded, Bound::Included(at)));
             let Some((closest, _)) = before.next_back() else { break };
             if **closest == *at {

@@ -91,7 +91,7 @@ impl StateImport {
         self.digest = ids.into_iter().fold(0, |sum, id| sum.wrapping_add(self.hash_of(id)));
     }
 
-    // ---- loading a snapshot
+    // Loading a snapshot
 
     /// Interns an ACL in wire format and returns its ID. An empty or null ACL is treated as open.
     ///
@@ -144,7 +144,7 @@ impl StateImport {
         self.machine.sessions.insert_imported(session, view);
     }
 
-    // ---- replaying a log of results
+    // Replaying a ZooKeeper transaction log
 
     /// Looks up a znode. Both "" and "/" are the root.
     pub fn find(&self, path: &str) -> Option<NodeId> {
@@ -234,7 +234,7 @@ impl StateImport {
         self.machine.time_ms = self.machine.time_ms.max(time_ms);
     }
 
-    // ---- replaying a log of requests
+    // Replaying a log of client requests (ClickHouse Keeper and RaftKeeper 2.x)
 
     /// Applies a client request as transaction `zxid` and returns its error code.
     pub fn request(
@@ -256,7 +256,7 @@ impl StateImport {
         }
     }
 
-    // ---- verification
+    // Verifying the imported state
 
     /// Returns the digest of the current tree, computed as the source server does.
     pub const fn digest(&self) -> u64 {
@@ -334,7 +334,7 @@ impl StateImport {
         let machine = &mut self.machine;
         let tree = &mut machine.tree;
         tree.add_special().map_err(|_| STORE_FULL)?;
-        // Clear the configuration, which lists the source's members.
+        // Clear /zookeeper/config, because it lists the members of the source ensemble.
         if let Some(config) = tree.store.lookup(CONFIG) {
             let meta = tree.store.meta(config);
             tree.store.set_data(config, Some(&[]), &meta).map_err(|_| STORE_FULL)?;

@@ -178,7 +178,7 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.put_u32((4 + 4 + 4 + head.len() + rest.len()) as u32);
     out.put_u32(slot);
     out.put_u32(parent);
-    // Store the distance to the previous sibling's slot. Distances repeat, so they compress well.
+    // Store the previous sibling as an offset from this znode's index, because the offsets repeat and compress well.
     out.put_u32(if previous == NIL { 0 } else { slot.wrapping_sub(previous) });
     out.extend_from_slice(head);
     out.extend_from_slice(rest);
@@ -254,7 +254,7 @@ fn varint(reader: &mut Reader) -> Result<u64, Malformed> {
         let byte = reader.u8()?;
         value |= u64::from(byte & 0x7F) << shift;
         if byte < 0x80 {
-            // The tenth byte may contribute only one bit.
+            // The tenth byte of a varint holds only bit 63, so a larger value would overflow.
             return if shift == 63 && byte > 1 { Err(Malformed) } else { Ok(value) };
         }
     }

@@ -107,7 +107,8 @@ impl Store {
 
     pub(super) fn unlink(&mut self, id: u32) {
         let slot = self.slots.get(id);
-        // Preserve the next sibling for a snapshot in progress, because its record refers to this znode.
+        // A snapshot in progress needs the next sibling's old version, because that sibling's record refers to this
+        // znode.
         self.save_for_walk(slot.next);
         self.save_for_readers(slot.parent);
         let mut links = self.links(slot.parent);

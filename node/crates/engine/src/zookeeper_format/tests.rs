@@ -71,7 +71,7 @@ proptest! {
             let head = file.len();
             file.extend_from_slice(&bytes);
             let _ = read(name, &[&file]);
-            // A log entry with a valid header and checksum, and an arbitrary body.
+            // Build a log entry with a valid header and checksum but an arbitrary body.
             file.truncate(head);
             let mut entry = vec![0; 12];
             entry.put_i64(1);

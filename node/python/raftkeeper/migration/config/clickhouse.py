@@ -233,7 +233,7 @@ def _put_members(translation: Translation, reader: SettingReader) -> None:
     put_members(translation, members, own_number, "raft_configuration")
 
 
-# ---- settings without an equivalent, and the resulting behavior
+# Settings that have no RaftKeeper equivalent, with a description of what RaftKeeper does instead
 
 
 def _under(prefix: str, names: str) -> str:

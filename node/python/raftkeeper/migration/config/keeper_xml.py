@@ -130,7 +130,7 @@ def _flatten(element: Element, path: str, values: dict[str, str]) -> None:
             _flatten(child, f"{name}.", values)
         elif child.text and child.text.strip():  # An empty element counts as unset.
             values[name] = child.text.strip()
-        # The command whitelist is an exception: an empty one disables all commands.
+        # An empty list of four-letter commands is meaningful, because it disables all of them.
         elif child.tag.startswith("four_letter_word"):
             values[name] = ""
 

@@ -113,7 +113,8 @@ def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
 def _put_storage(translation: Translation, reader: SettingReader) -> None:
     log = PurePosixPath(reader.text("keeper.log_dir", "./data/log"))
     snapshots = PurePosixPath(reader.text("keeper.snapshot_dir", "./data/snapshot"))
-    # Use a subdirectory, because the old data is often directly in the state directory.
+    # Use a subdirectory, because the old server's data is often directly in the systemd state
+    # directory.
     target = f"{DATA_DIR}/node"
     translation.put(
         "storage.data_dir", target, f"in the systemd service's state directory, not log_dir = {log}"

@@ -247,8 +247,8 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
     algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
     if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
         translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
-        # Mark the super digest as handled. No client could use it while digest authentication is
-        # disabled.
+        # Read the super digest only so that it is not reported as unknown. No client could use it
+        # while digest authentication is disabled.
         reader.text(f"{DIGEST}.superDigest")
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")

@@ -91,8 +91,8 @@ class Environment:
         if is_conditional:
             changed = _find_flags(before).items() ^ _find_flags(value).items()
             self._conditional |= {(name, flag) for flag, _ in changed}
-            # The variable may later be expanded inside a -D value, so treat a conditional change as
-            # unknown.
+            # This assignment runs only under a shell condition, and the variable may later be
+            # expanded inside a -D flag, so mark its value as unknown.
             if value != before and not _find_flags(value):
                 value = _UNKNOWN
         else:

@@ -6,7 +6,7 @@ Names are spelled as in zoo.cfg. The corresponding Java properties have the pref
 from raftkeeper.migration.config.translation import UnusedTable
 
 UNUSED: UnusedTable = (
-    # Members
+    # Settings for quorum and leader election
     (
         (
             "initLimit syncLimit connectToLearnerMasterLimit maxTimeToWaitForEpoch "
@@ -46,7 +46,7 @@ UNUSED: UnusedTable = (
         "tcpKeepAlive clientTcpKeepAlive",
         "not needed; unresponsive connections are closed automatically",
     ),
-    # Log and snapshots
+    # Settings for the transaction log and snapshots
     (
         "preAllocSize txnLogSizeLimitInKb",
         "log segments are preallocated with the size storage.segment_bytes",
@@ -66,7 +66,7 @@ UNUSED: UnusedTable = (
         "not needed; a node detects whether its data directory is empty, valid or corrupt",
     ),
     ("digest.enabled", "not needed; members always compare state digests"),
-    # Clients
+    # Settings for client connections and sessions
     (
         "localSessions*",
         "all sessions are global, so clients can move between members",
@@ -93,7 +93,7 @@ UNUSED: UnusedTable = (
     ),
     ("znode.container.maxPerMinute", "no rate limit; containers are deleted in small batches"),
     ("emulate353TTLNodes", "TTL znodes created by ZooKeeper 3.5.3 are not recognized"),
-    # Authentication and authorization
+    # Settings for authentication and authorization
     (
         "requireClientAuthScheme",
         "ZooKeeper ignored this and admitted anonymous clients; auth.required_schemes rejects them",
@@ -112,7 +112,7 @@ UNUSED: UnusedTable = (
         "set peer.kerberos_keytab for Kerberos between members, or peer.secret_file instead of a password",
     ),
     ("audit.impl.class", "the audit log is always written to log.audit_file"),
-    # TLS
+    # Settings for TLS
     ("ssl.*password* ssl.*.type", "certificates and keys are PEM files without a password"),
     (
         "ssl.crl ssl.ocsp ssl.quorum.crl ssl.quorum.ocsp",
@@ -139,7 +139,7 @@ UNUSED: UnusedTable = (
     ),
     ("ssl.quorum.clientAuth", "peer TLS is always mutual"),
     ("ssl.*", "had no effect without secureClientPort or sslQuorum"),
-    # Administration and monitoring
+    # Settings for administration and monitoring
     (
         "admin.rateLimiterIntervalInMS admin.snapshot.enabled admin.restore.enabled",
         "use `raftkeeper snapshot` and `raftkeeper backup` instead",

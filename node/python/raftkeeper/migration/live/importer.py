@@ -112,11 +112,11 @@ class Importer:
         cls, session: SingleSession, source_zxid: int, guard: Guard | None = None
     ) -> Self:
         """Start a new zxid epoch on the target, so that it rejects delayed import requests from earlier connections."""
-        if guard is not None:  # The guard's request also brings the session's zxid up to date.
+        if guard is not None:  # As a side effect, the guard's request updates `session.zxid`.
             await guard(session)
         status = await _read_status(session)
-        # Skip one epoch, because an earlier connection may still have a request in flight for the
-        # epoch after the source's.
+        # Skip one epoch, because an earlier connection may still have a request in flight that
+        # would start the next one.
         epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
         importer = cls(session, status.request_bytes_max, epoch, guard)
         await importer.advance(source_zxid)
@@ -145,8 +145,8 @@ class Importer:
         paths = {record.path for _, record in writes}
         self._writing.append(paths)
         results = await self._write(writes)
-        # This is not in a `finally` block, because the target still applies what was sent after a
-        # cancellation.
+        # Do not move this to a `finally` block. After a cancellation the target still applies the
+        # writes that were sent, so they must stay recorded as in progress.
         self._writing.remove(paths)
         return results
 
@@ -199,16 +199,17 @@ class Importer:
             epoch = self._epoch
             header = wire.request(wire.IMPORT, epoch.to_bytes(4))
             if self._guard is not None and epoch != self._guarded_epoch:
-                # Start the epoch before running the guard, so that a process that takes over after
-                # the check has to start a later epoch.
+                # Start the epoch before checking that this process still owns the import. A process
+                # that takes over after the check then has to start a later epoch, which fences this
+                # one.
                 await self.session.send_batch([header])
                 await self._guard(self.session)
                 self._guarded_epoch = epoch
             replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:
-                    # Another migration has started a newer epoch. This migration is still
-                    # connected, so it joins that epoch.
+                    # Another migration has started a newer epoch. Continue in that epoch, which is
+                    # safe because this connection has no older requests in flight.
                     self._epoch = max(self._epoch, self.session.zxid >> EPOCH_SHIFT)
                     batches = batches[done:]
                     break

@@ -116,7 +116,8 @@ class Ledger:
         changed = self._changed
         if not changed:
             return
-        # This runs during the cutover's write pause, so avoid executing Python bytecode per znode.
+        # This runs during the cutover while writes are paused, so use built-in iterators instead of
+        # a slow Python loop.
         kept = bytes(map(not_, map(changed.__contains__, self._hashes)))
         self._digests = array("Q", compress(self._digests, kept))
         self._hashes = array("q", compress(self._hashes, kept))

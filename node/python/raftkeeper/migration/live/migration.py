@@ -201,7 +201,8 @@ class Migration:
             if self.outcome.cutover is not None:
                 # Clients may be using the target by now, so do not suggest --resume.
                 self._notify(str(error))
-            elif self._guard is not None:  # a guarded migration resumes without a flag
+            # a supervised import resumes automatically, without --resume
+            elif self._guard is not None:
                 raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
                 raise MigrationError(
@@ -259,8 +260,8 @@ class Migration:
     async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""
         await check_source_and_target(readers, target, self._plan.root, self._option)
-        # A dry run cannot tell whether the source supports multiRead, because only a real run's
-        # addWatch reveals the version.
+        # Assume that the source has no multiRead. Its version is detected with addWatch, which a
+        # dry run does not send.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
         await count_all(readers, self._plan.root, self.outcome.findings)
@@ -284,8 +285,9 @@ class Migration:
             await check_source_and_target(readers, target, root, self._option)
         else:
             self._notify("a connection was lost; copying all znodes again")
-        # Nothing that an earlier connection saw can be trusted. The target may have lost its data or been written to,
-        # and the zxids of a RaftKeeper 2.x (C++) source decrease when it restarts.
+        # Discard the progress of earlier connections. The target may have lost its data or been
+        # written to since, and the zxids of a RaftKeeper 2.x (C++) source decrease when it
+        # restarts.
         self._since, self._ledger = 0, Ledger()
         importer = await Importer.begin(target, source.zxid, self._guard)
         await self._watch_target(target, importer)
@@ -314,8 +316,8 @@ class Migration:
                 raise ConnectionLost
             await self._catch_up(copy, source)
             if now() > advanced + SCAN_INTERVAL_S:
-                # Announce the import again, in case the target's leader has been restored from a
-                # snapshot.
+                # Tell the target again that an import is in progress, because a member that has
+                # loaded a snapshot no longer knows.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):

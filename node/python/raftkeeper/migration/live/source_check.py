@@ -72,8 +72,8 @@ async def _has_several_addresses(host: str, port: int) -> bool:
     except OSError as error:  # includes TimeoutError
         raise MigrationError(f"cannot resolve {host}: {error}. Use its IP address") from error
     addresses = {(family, address[0]) for family, _, _, _, address in found}
-    # One host may have both an IPv4 and an IPv6 address, so count only additional addresses of a
-    # family.
+    # A single host may have both an IPv4 and an IPv6 address, so report several hosts only if one
+    # address family has more than one address.
     return len(addresses) > len({family for family, _ in addresses})
 
 

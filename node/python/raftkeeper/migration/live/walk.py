@@ -75,8 +75,8 @@ async def visit_all(
                 return
             done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
-                # Remove one task at a time, so that the exceptions of the remaining tasks are still
-                # retrieved if this one raises.
+                # Remove each task only when its result is read. If one raises, the cleanup below
+                # still retrieves the exceptions of the others.
                 running.remove(task)
                 task.result()
     finally:

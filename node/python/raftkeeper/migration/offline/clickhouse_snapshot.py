@@ -124,7 +124,7 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
             found[czxid + 5],
             found[czxid + 6],
             owner,
-            # The child counter is unused for ephemeral znodes.
+            # ClickHouse Keeper does not maintain the sequence counter of an ephemeral znode.
             found[pzxid + 1] if owner <= 0 else 0,
         )
         return (znode, entries), pos

@@ -190,7 +190,7 @@ class KeeperSource:
         requests = self._reader.log(self._files, after, warnings, progress)
         with _translate_engine_errors():
             replay.apply_log(requests)
-        # The zxid is -1 in a RaftKeeper 2.x server that never had a client.
+        # A RaftKeeper 2.x server that has never had a client stores a zxid of -1.
         state.zxid = max(state.zxid, 0)
         files = [*(snapshot.files if snapshot else ()), *self._files.logs]
         reject_reserved(state, (CONFIG, *VIRTUAL))
@@ -221,8 +221,8 @@ class KeeperSource:
             if committed < written[1]:
                 replayed = _find_last_position(self._reader, files.logs, committed)
         term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
-        # If the positions are equal, prefer the longer log, so that the report lists its skipped
-        # entries.
+        # The last fields break ties in favor of the member with the longer log, so that the report
+        # lists its uncommitted entries.
         return Position((term, index, *written), f"term {term}, log index {index}")
 
     def _new_replay(self, state: StateImport) -> Replay:

@@ -219,7 +219,7 @@ def _parse_varint(data: bytes, pos: int) -> tuple[int, int]:
     raise ValueError("varint is too long")
 
 
-# The snapshot's elements are encoded in ZooKeeper's wire format.
+# Decoding of snapshot elements, which use ZooKeeper's wire format
 
 
 def _slice(data: bytes, pos: int, length: int) -> bytes:

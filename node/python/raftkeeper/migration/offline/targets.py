@@ -44,7 +44,8 @@ def check_empty(directory: Path, *allowed: str) -> None:
     """Raise ConversionError unless the directory is missing or contains only `allowed` names."""
     try:
         names = {path.name for path in directory.iterdir()} - {LOST_FOUND, *allowed}
-        # An earlier conversion was interrupted while moving the new data in.
+        # Allow the files left by an earlier conversion that was interrupted while it moved the new
+        # data into place.
         if is_swapping(directory):
             names.discard(HARD_STATE)
         for inner in {LOG, SNAPSHOTS}.intersection(allowed):

@@ -116,14 +116,16 @@ class ZookeeperSource:
         if not self._snapshots or self._has_log_nearby():
             return False
         zxid, path = self._snapshots[-1]
-        # The snapshot is from a standalone server, or is the empty tree of the first election.
+        # A zxid in epoch 0 means that the snapshot is from a standalone server, or is the empty
+        # tree written at the first election.
         if zxid <= ZXIDS_PER_EPOCH:
             return False
         if not self._logs and not self._is_new_member():
             return False
         if zxid % ZXIDS_PER_EPOCH == 0 or zxid // ZXIDS_PER_EPOCH < self._read_epoch():
             return True
-        # A follower rewrites currentEpoch after it has stored the leader's snapshot.
+        # A follower rewrites currentEpoch after storing a snapshot from the leader, so a newer
+        # currentEpoch means that the snapshot came from the leader.
         epoch_file = self._epoch_file
         return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
 

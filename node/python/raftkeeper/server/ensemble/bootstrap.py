@@ -77,7 +77,8 @@ async def find_identity(
     identity = _as_waiting(directory, identity, recovery.epoch if recovery else 0)
     listed = parse_members(settings.members)
     me = config.listed_member_id
-    # After a forced recovery the ensemble exists, so an empty disk must not bootstrap another.
+    # After a forced recovery an ensemble already exists, so a node with an empty disk must not
+    # bootstrap a second one.
     bootstraps = bool(listed) and settings.bootstrap and me == min(listed) and recovery is None
     adopted: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
     incarnation, epoch = identity.incarnation, identity.recovery_epoch

@@ -79,8 +79,8 @@ class CatchUpReads:
                 if total >= core.config.append_bytes_max:
                     break
         except (KeyError, StorageFull):
-            # The entries were purged, or no file descriptor is available. The core sends a snapshot
-            # instead.
+            # The entries were compacted, or no file descriptor is available. Returning no entries
+            # makes the Raft core send a snapshot instead.
             entries.clear()
         self._debt_bytes += cost
         core.entries_read(disk_read, tuple(entries))
@@ -92,8 +92,8 @@ class CatchUpReads:
             return 0.0
         now_us, logged = self._clock.now_us(), self._writer.bytes_written
         paid = (now_us - self._paid_us) * self._bytes_per_s / 1e6
-        # Add a multiple of the write rate, or members could never catch up with writes faster than
-        # the limit.
+        # Raise the limit by a multiple of the current write rate. Otherwise a member could never
+        # catch up while clients write faster than the limit.
         times = limits.CATCH_UP_WRITE_RATE_FACTOR * len(self._core.members)
         paid += times * (logged - self._paid_logged)
         self._paid_us, self._paid_logged = now_us, logged

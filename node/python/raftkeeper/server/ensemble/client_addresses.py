@@ -32,7 +32,8 @@ class ClientAddresses:
         try:
             core.change(UpdateClientAddresses(changed), core.config_index)
         except ChangeRejected:
-            return False  # another change or a transfer is in progress; retry on the next tick
+            # a membership change or leadership transfer is in progress; retry on the next tick
+            return False
         return True
 
     def _address_of(self, member: Member) -> str:

@@ -39,7 +39,7 @@ class Digests:
     ) -> frozenset[MemberId]:
         """Record this member's digest. Return the majority that disagrees with it, or an empty set."""
         self._states.setdefault(index, {})[self._me] = State(zxid, digest)
-        # An idle member reports the same index repeatedly.
+        # An idle member reports the same index repeatedly, so record each index only once.
         if not self._own_order or self._own_order[-1] != index:
             self._own_order.append(index)
         if len(self._own_order) > limits.DIGESTS_KEPT:

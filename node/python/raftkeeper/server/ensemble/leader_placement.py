@@ -59,8 +59,8 @@ class LeaderPlacement:
         if self.leaving:
             self._move(NO_MEMBER, self.ineligible)
         elif urgent:
-            # Choose only a member that is ready to take over, because each failed transfer blocks
-            # writes.
+            # Transfer only to a member that is ready to take over, because writes are blocked for
+            # the duration of each failed transfer.
             successor = self._core.find_transferee()
             if successor != NO_MEMBER:
                 self._move(successor, self.ineligible)

@@ -46,5 +46,6 @@ class LevelInUse:
         try:
             core.change(RaiseLevel(level), core.config_index)
         except ChangeRejected:
-            return False  # another change or a transfer is in progress; retry on the next tick
+            # a membership change or leadership transfer is in progress; retry on the next tick
+            return False
         return True

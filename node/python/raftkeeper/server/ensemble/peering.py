@@ -96,7 +96,7 @@ class Peering:
         """Whether this is the only member."""
         return not self.has_others and bool(self._core.membership.voters)
 
-    # ---- startup and state changes ----
+    # Startup and Raft state changes
 
     def start(self) -> None:
         """Initialize the engine and the links from the core. Call it before the first tick."""
@@ -186,7 +186,7 @@ class Peering:
             del self._departed[member]
             self._update_links()
 
-    # ---- peer events ----
+    # Handling events from peer connections
 
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> bool:
         """Queue a follower's batch, and return whether it was accepted."""
@@ -220,7 +220,7 @@ class Peering:
         if reset:
             self._core.leader_unreachable(member)
 
-    # ---- helpers ----
+    # Private helpers
 
     @property
     def _is_linked_to_leader(self) -> bool:

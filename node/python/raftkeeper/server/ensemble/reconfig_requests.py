@@ -58,7 +58,7 @@ class ReconfigRequests:
         self._number = 0
         self._forwarded: dict[int, _Forwarded] = {}
 
-    # ---- requests from local clients ----
+    # Handling reconfig requests from local clients
 
     def take_requests(self) -> None:
         """Take new requests from the engine, and execute them locally or forward them to the leader."""
@@ -105,7 +105,7 @@ class ReconfigRequests:
             ]:
                 self._end(number, RECONFIG_IN_PROGRESS)
 
-    # ---- requests from other members ----
+    # Handling reconfig requests forwarded by other members
 
     def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
         """Execute a forwarded request if this member leads. The sender has already authorized the client."""
@@ -120,7 +120,7 @@ class ReconfigRequests:
         else:
             self.on_request(body, reply)
 
-    # ---- /zookeeper/config ----
+    # Publishing the membership in /zookeeper/config
 
     def publish(self) -> None:
         """Publish the latest membership to the engine once it is committed and not joint.

@@ -101,7 +101,8 @@ class MemoryMonitor:
 
     def _sample(self) -> None:
         if self.used_bytes * 100 >= self.limit.limit_bytes * RELIEF_PERCENT:
-            # Release free pages first, so that they do not cause or prolong the alarm.
+            # Return free heap pages to the operating system before measuring, so that they do not
+            # trigger or prolong the memory alarm.
             system.release_free_memory()
         try:
             limit = system.read_limit(self._configured_bytes, self._limit_files)

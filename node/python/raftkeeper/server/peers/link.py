@@ -120,7 +120,7 @@ class Link(MessageStream, asyncio.Protocol):
         else:
             self.send(batch, may_drop=False)
 
-    # ---- callbacks from `MessageStream` ----
+    # Callbacks from the Rust base class, `MessageStream`
 
     def _on_other_message(self, message: Message | NodeMessage) -> None:
         handler = self._context.handler
@@ -169,7 +169,7 @@ class Link(MessageStream, asyncio.Protocol):
         self.queued_bytes += len(frame)
         self._send_queued()
 
-    # ---- flow control ----------------------------------------------------------------------------
+    # Flow control of bulk data
 
     def _send_queued(self) -> None:
         """Send as many fragments as the send window allows.
@@ -183,7 +183,8 @@ class Link(MessageStream, asyncio.Protocol):
             spent_bytes = 0
         if self._queue:
             self._context.metrics.window_waits += 1
-        # The allowance is 0 while frames are queued, so no later frame can overtake them.
+        # `allowance` is 0 while frames are queued, so that a later frame cannot be sent ahead of
+        # them.
         self.credit_bytes = max(0, allowance - spent_bytes)
         self._granted_bytes = spent_bytes + self.credit_bytes
 
@@ -230,7 +231,7 @@ class Link(MessageStream, asyncio.Protocol):
         self._context.handler.on_contact(self.member_id)
         self._send_queued()
 
-    # ---- closing ----
+    # Link status and shutdown
 
     @property
     def protocol(self) -> int:

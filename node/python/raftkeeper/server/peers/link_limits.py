@@ -6,7 +6,7 @@ PROTOCOL_MIN: Final = 1
 PROTOCOL_MAX: Final = 1
 """The highest supported peer protocol version. Each release must also support the previous release's version."""
 
-# ---- connecting ----
+# Limits on establishing connections
 
 HELLO_BYTES_MAX: Final = 4096
 """Maximum size of a handshake frame other than a Kerberos ticket. It bounds what an unauthenticated peer can buffer."""
@@ -50,7 +50,7 @@ If a peer dials later than this, it must have lost the existing connection.
 ACCEPT_BACKLOG: Final = 128
 """Listen backlog, large enough for all members and snapshot connections to reconnect together."""
 
-# ---- established connections ----
+# Limits on established connections
 
 STALL_TIMEOUT_MS: Final = 3_000
 """Close a connection whose sent data stays unacknowledged this long (TCP_USER_TIMEOUT).
@@ -80,7 +80,7 @@ network.
 FRAME_BYTES_MAX: Final = 16 * 1024 * 1024
 """Default peer frame size limit. It is raised if log entries can be larger."""
 
-# ---- flow control of appends, batches and snapshots -------------------------------------------
+# Flow control of appends, forwarded batches and snapshots
 
 QUEUE_DELAY_US: Final = 50_000
 """The queueing delay that bulk data may cause on a low-latency network: a fifth of the default election timeout."""
@@ -106,7 +106,7 @@ ROUND_TRIP_MEMORY_US: Final = 5_000_000
 Measuring it again costs a few round trips.
 """
 
-# ---- snapshots --------------------------------------------------------------------------------
+# Limits on snapshot transfers
 
 SNAPSHOT_SENDS_MAX: Final = 2
 """Maximum number of concurrent snapshot sends, which compete with appends for disk and network."""
@@ -126,7 +126,7 @@ SNAPSHOT_PAUSE_MAX_S: Final = 5.0
 A leader offers its snapshot on every heartbeat, even while it cannot send it.
 """
 
-# ---- other limits ----
+# Miscellaneous limits
 
 CAUSES_KEPT: Final = 256
 """Number of logged handshake rejections remembered to suppress duplicates. The set is cleared when it is full."""

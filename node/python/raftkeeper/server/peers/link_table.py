@@ -91,7 +91,7 @@ class LinkTable:
             on_lost=self._on_lost,
         )
 
-    # ---- membership ----
+    # Tracking membership changes
 
     def set_members(self, members: Mapping[int, Member]) -> None:
         """Set the other members to connect to.
@@ -182,7 +182,7 @@ class LinkTable:
         if entry.link is None:
             self._by_id.pop(entry.member.id, None)
 
-    # ---- establishing links ----
+    # Establishing links
 
     def check_incoming(self, hello: Hello) -> Rejection | None:
         """Check whether an incoming connection may become a link. Return a rejection, or None to accept it."""
@@ -282,7 +282,7 @@ class LinkTable:
             rejection = check_acceptor(response, hello)
             by_us = True
             if rejection is None:
-                # The link can be established: if the peer's connection to this node had completed
+                # There is no competing link: if the peer's connection to this node had completed
                 # first, this attempt would already have been canceled.
                 self.establish(connection, response, dialed_by_us=True)
                 return True
@@ -292,7 +292,7 @@ class LinkTable:
         self._rejections.record(_name(member.id, connection), rejection, by_us=by_us)
         return False
 
-    # ---- closed links ----
+    # Handling lost links
 
     def _on_lost(self, link: Link, loss: Loss) -> None:
         entry = self._by_id.get(link.member_id)

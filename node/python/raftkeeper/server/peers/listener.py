@@ -95,10 +95,12 @@ class Listener:
             )
             self._handshakes[task] = address[0]
             task.add_done_callback(lambda done: self._handshakes.pop(done, None))
-            # A task that is canceled before its first step cannot close the socket itself.
+            # A task that is canceled before it starts never runs its cleanup code, so close the
+            # socket in a callback.
             task.add_done_callback(partial(_close_if_cancelled, sock))
-            # Wait for this address's queued handshake steps. Otherwise a flood of new connections
-            # would evict handshakes before they can finish.
+            # Wait for the handshake work queued from this address before accepting another
+            # connection. Otherwise a flood of new connections would evict handshakes before they
+            # can finish.
             await self._scheduler.wait_turn(Lane.PEER_HANDSHAKES, address[0])
 
     def _evict_handshake(self) -> None:
@@ -113,7 +115,8 @@ class Listener:
         oldest.cancel()
 
     async def _handshake(self, sock: socket.socket) -> None:
-        # Create the protocol here, because with TLS uvloop returns its own wrapper instead.
+        # Keep our own reference to the protocol object, because with TLS uvloop returns a wrapper
+        # instead.
         connection = PeerConnection()
         try:
             prepare(sock)
@@ -139,8 +142,9 @@ class Listener:
         if tls is None:
             await loop.connect_accepted_socket(lambda: connection, sock)
         else:
-            # The event loop processes the ClientHello as soon as it owns the socket. Wait for the
-            # ClientHello here first, so that the scheduler controls when that work runs.
+            # The event loop starts the CPU-intensive TLS handshake as soon as it owns the socket.
+            # Wait for the ClientHello here instead, so that the scheduler decides when the
+            # handshake runs.
             await wait_readable(sock)
             await loop.connect_accepted_socket(
                 lambda: connection,
@@ -152,16 +156,16 @@ class Listener:
     def _dispatch(self, peer: AcceptedPeer) -> None:
         transport = peer.connection.transport
         if peer.rejection is None and transport is not None and transport.is_closing():
-            # The peer closed the connection while this step was queued. Fail now, because a link
-            # created on it would never learn that it is closed.
+            # The peer closed the connection while the handshake was waiting to be scheduled. Fail
+            # now, because a link created on it would never be notified of the close.
             raise ConnectionClosed("the connection was closed during the handshake")
         rejection = peer.rejection or self._on_accepted(peer)
         if rejection is None:
             return
         connection = peer.connection
         host = connection.peer.rpartition(":")[0]
-        # An unauthenticated peer can claim any member ID, which would defeat duplicate suppression
-        # in the log.
+        # Do not log the member ID that an unauthenticated peer claims. By varying it, the peer
+        # could bypass the suppression of duplicate log lines.
         name = "unauthenticated peer" if peer.rejection else f"member {peer.hello.member_id}"
         self._rejections.record(f"{name} at {host}", rejection, by_us=True)
         connection.write(encode_rejection(rejection))

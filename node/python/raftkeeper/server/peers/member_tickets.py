@@ -41,7 +41,7 @@ class MemberTickets:
         keytab.open("rb").close()  # Opening the file first gives a clearer error than GSSAPI does.
         self.principal = principal
         self._members = members
-        # The library obtains tickets with this keytab, caches them in memory and renews them.
+        # GSSAPI obtains tickets with this keytab, caches them in memory and renews them.
         self._store = {"client_keytab": str(keytab), "ccache": f"MEMORY:{secrets.token_hex(8)}"}
         self._kdc_lock = threading.Lock()
         self._overdue: Future[tuple[bytes, Sign]] | None = None
@@ -105,7 +105,7 @@ def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
     """Process the peer's final token, and return the token to send in response."""
     with _translate_errors():
         result = context.step(token)
-        # The library may defer an error from the step until these attributes are read.
+        # gssapi may defer an error from `step` until these attributes are read.
         if not context.complete or MUTUAL not in context.actual_flags:
             raise AuthenticationFailed("mutual authentication did not complete")
     return result or b""

@@ -37,7 +37,7 @@ class PeerConnection(asyncio.Protocol):
         self._may_write = asyncio.Event()
         self._may_write.set()
 
-    # ---- interface for the owning task ----
+    # Methods called by the task that owns the connection
 
     async def receive(self, bytes_max: int, timeout_s: float) -> bytes:
         """Return the body of the next frame, or raise ConnectionClosed."""
@@ -90,7 +90,7 @@ class PeerConnection(asyncio.Protocol):
         self._set_paused(paused=False)
         return self._reader.take_rest()
 
-    # ---- asyncio.Protocol ----
+    # Implementation of asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)

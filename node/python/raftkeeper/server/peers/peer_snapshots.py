@@ -152,8 +152,8 @@ class SnapshotServer:
             covers_index = _number(request, "covers_index")
             file = await loop.run_in_executor(self._thread, self._snapshots.newest)
             if file is not None and self._sent.pop(member_id, None) == (file.index, file.term):
-                # A repeated request means that the member could not use the file, which may be
-                # corrupt.
+                # The member is asking for the same snapshot again, so it could not use it. Check
+                # the file for corruption.
                 self._thread.submit(file.close)
                 await loop.run_in_executor(self._thread, self._snapshots.quarantine_corrupt)
                 file = await loop.run_in_executor(self._thread, self._snapshots.newest)
@@ -310,7 +310,8 @@ class SnapshotFetcher:
         except (FetchFailed, StorageError, OSError) as error:
             if self._is_new_failure(str(error), sender):
                 log.error("peer.snapshot_fetch_aborted", member=sender, reason=str(error))
-        except Exception as error:  # top-level handler; the core must still be notified
+        # top-level handler; the Raft core must still be told that the fetch failed
+        except Exception as error:
             log.critical("peer.snapshot_fetch_error", exc_info=error)
         if meta is None:
             self._metrics.snapshot_fetches_failed += 1
@@ -368,7 +369,8 @@ class SnapshotFetcher:
         try:
             incoming = await asyncio.wrap_future(receiving)
         except asyncio.CancelledError:
-            # Close the file on the worker thread, so that this happens after it has been opened.
+            # Close the file on the worker thread, so that the close is ordered after the pending
+            # open.
             self._thread.submit(_close, receiving)
             raise
         finished = False
@@ -383,8 +385,8 @@ class SnapshotFetcher:
             raise
         finally:
             if not finished:
-                # Close the file on the worker thread, so that this happens after any write in
-                # progress.
+                # Close the file on the worker thread, so that the close is ordered after any write
+                # in progress.
                 self._thread.submit(incoming.close)
 
     async def _copy(

@@ -62,7 +62,8 @@ class SendWindow:
         )
         self._delivered.append((now_us, length))
         self._delivered_bytes += length
-        # The extra quarter round trip leaves headroom for bursts on long paths.
+        # Keep an extra quarter of a round trip in the window, as headroom for bursts on
+        # high-latency links.
         since_us = now_us - self._round_trip_us * 5 // 4 - link_limits.QUEUE_DELAY_US
         while self._delivered[0][0] < since_us:
             self._delivered_bytes -= self._delivered.popleft()[1]

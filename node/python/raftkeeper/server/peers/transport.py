@@ -146,7 +146,7 @@ class PeerTransport:
         self._why_no_snapshot: Callable[[], str] = lambda: ""
         self._discovery_errors: dict[str, str] = {}
 
-    # ---- lifecycle ----
+    # Starting and stopping the transport
 
     async def start(self, sock: socket.socket) -> None:
         """Start listening on a bound socket."""
@@ -216,7 +216,7 @@ class PeerTransport:
         if self._link_table is not None:
             await self._link_table.stop()
 
-    # ---- PeerLinks, where these methods are documented ----
+    # Implementation of the `PeerLinks` protocol, which documents these methods
 
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
         if self._link_table is not None:
@@ -299,7 +299,7 @@ class PeerTransport:
         if link:
             link.end(reason)
 
-    # ---- status and discovery ----
+    # Link status and peer discovery
 
     def views(self) -> tuple[PeerView, ...]:
         """Return the status of the link to each peer."""
@@ -350,7 +350,7 @@ class PeerTransport:
             response.client_address,
         )
 
-    # ---- incoming connections ----
+    # Handling incoming connections
 
     def _on_accepted(self, peer: AcceptedPeer) -> Rejection | None:
         local, hello = self._local, peer.hello
@@ -402,7 +402,7 @@ class PeerTransport:
         on_adopted(hello.cluster_id, hello.to_member)
         return Rejection(RejectionCause.ADOPTED, "this node is joining the ensemble; try again")
 
-    # ---- outgoing connections ----
+    # Opening outgoing connections
 
     async def _dial_and_handshake(
         self, address: str, hello: Hello, attempt: int
@@ -415,8 +415,8 @@ class PeerTransport:
             raise
 
     def _note_discovery(self, address: str, error: str) -> None:
-        # Record errors only before bootstrap, when the configured member list bounds the number of
-        # addresses.
+        # Record errors only before bootstrap. The addresses then come from the configured member
+        # list, so the dictionary cannot grow without bound.
         if self._link_table is None:
             self._discovery_errors[address] = error
 

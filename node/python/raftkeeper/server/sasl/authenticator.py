@@ -111,7 +111,7 @@ class SaslAuthenticator:
             self._discard(conn)
         self._thread.shutdown(wait=True, cancel_futures=True)
 
-    # ---- in the worker thread ----
+    # Methods that run on the worker thread
 
     def _verify(self, pending: _PendingAuth, token: bytes) -> StepResult:
         """Process one token, or raise AuthenticationFailed."""
@@ -130,7 +130,7 @@ class SaslAuthenticator:
             )
         return mechanism.begin()
 
-    # ---- on the loop -----------------------------------------------------------------------------
+    # Methods that run on the event loop
 
     def _start_step(self, conn: int, pending: _PendingAuth) -> None:
         token = self._engine.take_sasl_token(conn)

@@ -114,7 +114,7 @@ def settings_by_flag() -> dict[str, tuple[str, str]]:
     }
 
 
-# ---- sources ----
+# Reading settings from files, the environment and flags
 
 
 def _from_file(file: Path, problems: list[str]) -> list[Setting]:
@@ -203,7 +203,7 @@ def _line_numbers(text: str) -> dict[tuple[str, str], int]:
     return lines
 
 
-# ---- error messages ----
+# Formatting validation errors
 
 
 def _describe(item: Mapping[str, Any], origins: dict[tuple[str, str], str]) -> str:

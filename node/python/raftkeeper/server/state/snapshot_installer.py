@@ -115,7 +115,7 @@ class SnapshotInstaller:
         elif self._fetching is None and self._clock.now_us() >= self._retry_at_us:
             self._fetch_for_repair()
 
-    # ---- catching up: fetch, install, restore ----
+    # Catching up from a snapshot: fetch it, install it in the Raft core, and restore the engine
 
     def on_core_fetch(self) -> None:
         """Record that the core has started a snapshot fetch, and cancel any fetch for repairing a diverged state."""
@@ -132,8 +132,8 @@ class SnapshotInstaller:
         purpose, self._fetching = self._fetching, None
         if meta is None:
             if purpose is Purpose.CATCH_UP:
-                # The transport has logged the cause. The core ignores further snapshot offers until
-                # it is told of the failure.
+                # The transport has already logged the cause. Report the failure after a delay,
+                # because the Raft core ignores further snapshot offers until then.
                 self._loop.call_later(
                     limits.SNAPSHOT_FETCH_RETRY_S, self._runner.guarded, self._core.snapshot_failed
                 )
@@ -171,7 +171,8 @@ class SnapshotInstaller:
             self._step, self._snapshot = Step.INSTALLING, meta
             self._restoring = None  # Abandon any older snapshot that is partly loaded.
 
-    # ---- repairing a diverged state: fetch, remove other snapshots, restore ----
+    # Repairing a diverged state: fetch a snapshot, remove all other snapshots, and restore the
+    # engine
 
     def on_mismatch(self, majority: frozenset[int]) -> None:
         """Stop serving and start a repair, because this member's state differs from the majority's."""
@@ -246,8 +247,8 @@ class SnapshotInstaller:
         elif self._step is Step.WAITING:
             self._remove_others(meta)
         else:
-            # The core may have requested this snapshot and since caught up from the log. It starts
-            # no other fetch until this one is completed.
+            # The Raft core may have requested this snapshot and then caught up from the log. Offer
+            # it anyway, because the core starts no other fetch until this one completes.
             self._offer(meta)
             if not is_ahead:
                 self._restore(meta)
@@ -256,7 +257,7 @@ class SnapshotInstaller:
         """Remove every snapshot except `meta`, so that a restart cannot load the diverged state."""
         assert self._snapshots is not None
         self._step = Step.CLEARING
-        self.on_replace(meta)  # aborts any snapshot of the diverged state in progress
+        self.on_replace(meta)  # aborts any snapshot that is being taken of the diverged state
 
         def on_removed(error: BaseException | None) -> None:
             self._runner.guarded(self._on_removed, meta, error)
@@ -269,11 +270,11 @@ class SnapshotInstaller:
         if self._snapshot is None:
             self._step = Step.NONE
         else:
-            # If a different snapshot arrived in the meantime, the removal must be repeated.
+            # If a different snapshot arrived in the meantime, remove the other snapshots again.
             self._step = Step.CLEARED if self._snapshot is meta else Step.WAITING
         self._advance()
 
-    # ---- restoring the engine ----
+    # Loading a snapshot into the engine
 
     def _restore(self, meta: SnapshotMeta) -> None:
         """Start loading a snapshot into the engine, superseding any restore in progress."""

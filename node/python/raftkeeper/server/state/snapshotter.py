@@ -90,7 +90,8 @@ class Snapshotter:
         if self._task is not None and not self._task.done():
             self._task.cancel()
         if self._job is not None:
-            # Cancel the job too, because the worker thread may be about to complete it.
+            # Cancel the write job as well as the task, because the worker thread may be about to
+            # finish the file.
             self._job.cancel()
 
     def on_install(self, meta: SnapshotMeta) -> None:
@@ -152,7 +153,8 @@ class Snapshotter:
 
     async def _take_and_purge(self) -> None:
         started_us = self._clock.now_us()
-        # Check the disk, because the last snapshot may since have been found corrupt.
+        # Look up the newest snapshot on disk instead of using the cached index, because that file
+        # may since have been quarantined as corrupt.
         newest_index = await asyncio.get_running_loop().run_in_executor(
             self._thread, self._data.snapshots.newest_index
         )
@@ -225,8 +227,8 @@ class Snapshotter:
             if not finished:
                 engine.snapshot_abort()
                 if begun is not None:
-                    # Abandon the file on the worker thread, so that this happens after its current
-                    # write.
+                    # Abandon the file on the worker thread, so that this is ordered after any write
+                    # in progress.
                     self._thread.submit(_abandon, begun)
         self._bytes_at_last = bytes_at_start
         return meta

@@ -123,7 +123,8 @@ class LeaderBatcher:
         core, pacer, work = self._core, self._pacer, self._engine.pending_work
         if not core.may_propose or self._writer.available_bytes < self._record_bytes_max:
             return False
-        # Entries stay in memory until they are committed and durable locally.
+        # Apply backpressure when the log cache is full, because entries stay in memory until they
+        # are committed and durable locally.
         if core.log.cached_bytes > self._log_bytes_max:
             return False
         in_flight = core.log.last_index - core.commit_index

@@ -104,7 +104,7 @@ class Driver:
         default_factory=lambda: deque(maxlen=limits.HELD_RESPONSES_MAX), init=False
     )
 
-    # ---- write path ----
+    # The write path
 
     def on_wake(self) -> None:
         """Handle a wakeup from another thread: clients have sent writes, or a disk write has completed."""
@@ -191,8 +191,8 @@ class Driver:
         if self.barriers.granted and not self.applier.blocked:
             self.barriers.pass_applied()
         if self._membership_uncommitted:
-            # The core uses a membership as soon as it is appended; other components wait for the
-            # commit.
+            # The Raft core uses a new membership as soon as it is appended, but other components
+            # must wait until it is committed.
             self.peering.connect_new_members()
             self.reconfigs.publish()
             self._membership_uncommitted = self.core.commit_index < self.core.config_index
@@ -217,7 +217,7 @@ class Driver:
                 log.warning("storage.space_available", effect="writes are accepted again")
             self.runner.schedule()
 
-    # ---- status and administration ----
+    # Status and administration
 
     @property
     def serving(self) -> asyncio.Event:

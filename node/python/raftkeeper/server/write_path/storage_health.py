@@ -74,8 +74,8 @@ class StorageHealth:
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a disk write is stalled"
-        # If every write takes seconds, each member is behind at times. Leave such disks to
-        # `DiskLatency`.
+        # If every disk write takes seconds, each member falls behind from time to time. That case
+        # is handled by `DiskLatency` instead.
         return self.behind if patience < self._stall_samples else ""
 
     @property

@@ -55,7 +55,8 @@ class Ticker:
         driver.reconfigs.tick()
         driver.leases.tick(now_us)
         driver.advance()
-        # Run the slow tick up to half a Raft tick early instead of a whole one late.
+        # Run the periodic maintenance up to half a Raft tick early, rather than up to a whole tick
+        # late.
         if now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us:
             self._slow_due_us = now_us + int(limits.SLOW_TICK_S * 1_000_000)
             self._on_slow_tick(now_us)
@@ -74,8 +75,8 @@ class Ticker:
             driver.leader_placement.tick(
                 ineligible=ineligible, slow_disk=driver.disk_latency.is_slow
             )
-            # Also report a follower as ineligible while it is catching up. A leader that is
-            # catching up keeps its leadership.
+            # Also report a follower as ineligible for leadership while it is catching up. This does
+            # not apply to the leader, which keeps its role.
             driver.peering.send_eligibility(
                 driver.leader_placement.ineligible or driver.serving_gate.waits_for()
             )
@@ -88,7 +89,7 @@ class Ticker:
         if not driver.peering.levels.tick():
             driver.peering.client_addresses.tick()
         if driver.draining:
-            # Count connections that are still closing.
+            # Include connections that the engine has released but whose sockets are still closing.
             left = driver.engine.drain(limits.DRAIN_PER_TICK)
             driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()

@@ -36,14 +36,14 @@ from . import (
 )
 
 SCENARIOS: tuple[ModuleType, ...] = (
-    # Must run first, on an empty server.
+    # This scenario must run first, because it needs an empty server.
     root,
-    # Tree operations.
+    # Scenarios for tree operations.
     *(create, paths, reads, set_data, delete, children, sequential, ephemeral, containers_ttl),
     *(acl, auth, multi, multi_read, system_nodes, quota),
-    # Watches, sessions and the wire protocol.
+    # Scenarios for watches, sessions and the wire protocol.
     *(watches, persistent_watches, watch_removal, set_watches, order, sessions, admin),
     *(malformed, frames, extremes),
-    # Randomized scenarios, then those that must run last.
+    # Randomized scenarios, followed by the scenarios that must run last.
     *(random_walk, bursts, quota_enforced, restart),
 )

@@ -25,7 +25,7 @@ def scenario(run: Run) -> None:
     nested = run.client("op -10")
     nested.request_raw("op-10", b"", code=-10)
     nested.ping()
-    # Server-internal and undefined opcodes.
+    # Send opcodes that are internal to the server or undefined.
     for code in (0, -1, 10, 23, 99, 108, 500, 997, -12, -1001, 2**31 - 1, -(2**31)):
         client = run.client(f"op {code}")
         client.request_raw(f"op{code}", b"", code=code)

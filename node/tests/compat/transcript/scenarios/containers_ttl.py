@@ -38,15 +38,16 @@ def scenario(run: Run) -> None:
         a.create_ttl(f"/kinds/ttl{ttl_ms}", ttl_ms)
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, CONTAINER, 7, -1):
         a.create_ttl(f"/kinds/t-flags{flags}", 3_600_000, flags=flags)
-    # A createTTL with a non-TTL mode and a TTL of -1 is omitted: ZooKeeper logs it, crashes, and
-    # crashes again on every restart. test_transcript.py checks that RaftKeeper rejects it.
+    # Do not send createTTL with a non-TTL mode and a TTL of -1. ZooKeeper writes it to its log,
+    # crashes, and crashes again on every restart. test_transcript.py checks that RaftKeeper rejects
+    # it.
     a.multi(container_op("/kinds/mc"), ttl_op("/kinds/mt", 3_600_000), create_op("/kinds/mc/x"))
     a.multi(container_op("/kinds/mc2"), ttl_op("/kinds/mt2", 0))
     a.multi(ttl_op("/kinds/mt3", 3_600_000, flags=PERSISTENT))
     a.get_children2("/kinds")
     a.delete("/kinds/c")
     a.delete("/kinds/t")
-    # deleteContainer is reserved for the server's own collector.
+    # Only the server itself may issue deleteContainer.
     intruder = run.client("intruder")
     intruder.delete_container("/kinds/mt")
     # ZooKeeper closes this connection. The session survives on both servers.

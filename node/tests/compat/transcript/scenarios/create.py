@@ -21,7 +21,7 @@ def scenario(run: Run) -> None:
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, EPHEMERAL_SEQUENTIAL):
         a.create(f"/create/mode{flags}-", b"x", flags=flags)
         a.create2(f"/create/mode{flags}2-", b"x", flags=flags)
-    # Modes that belong to another opcode, and undefined modes.
+    # Try create modes that belong to another opcode, and undefined modes.
     a.create("/create/container-by-create", b"x", flags=CONTAINER)
     a.create2("/create/container-by-create2", b"x", flags=CONTAINER)
     a.exists("/create/container-by-create")
@@ -29,7 +29,7 @@ def scenario(run: Run) -> None:
         a.create("/create/bad", b"x", flags=flags)
         a.create2("/create/bad", b"x", flags=flags)
     a.exists("/create/bad")
-    # The checks run in this order: mode, ACL, parent, then the znode itself.
+    # The server validates a create in this order: mode, ACL, parent, then the znode itself.
     a.create("/create/mode0-", b"again")
     a.create2("/create/mode0-", b"again")
     a.create("/create/no/parent", b"x")
@@ -51,7 +51,7 @@ def scenario(run: Run) -> None:
     a.get_data("/create/empty")
     a.create("/create/binary", bytes(range(48)))
     a.get_data("/create/binary")
-    # Deep paths, long names and unusual but valid names.
+    # Try deep paths, long names, and unusual but valid names.
     a.create("/create/a", b"")
     a.create("/create/a/b", b"")
     a.create("/create/a/b/c", b"")

@@ -51,7 +51,7 @@ def _expiry(run: Run) -> None:
     silent.await_disconnect()
     late = run.reconnect("late", silent)
     late.await_disconnect()
-    # The timeout of the most recent handshake applies.
+    # A reconnect replaces the session timeout with the one in its handshake.
     patient = run.client("patient", timeout_ms=20_000)
     patient.create("/ephemeral/z", b"", flags=EPHEMERAL)
     patient.drop()

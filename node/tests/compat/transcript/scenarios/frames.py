@@ -16,7 +16,7 @@ CREATE_OVERHEAD = 8 + 4 + len("/frames/x") + 4 + 4 + (4 + 4 + 5 + 4 + 6) + 4
 def scenario(run: Run) -> None:
     a = run.client("a")
     a.create("/frames", b"")
-    # The largest valid frame, then lengths that are out of range.
+    # Send the largest valid frame, then frames whose lengths are out of range.
     a.create("/frames/x", b"l" * (FRAME_BYTES_MAX - CREATE_OVERHEAD))
     a.exists("/frames/x")
     a.get_data("/frames/x")

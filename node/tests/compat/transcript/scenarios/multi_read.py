@@ -29,7 +29,7 @@ def scenario(run: Run) -> None:
     )
     a.multi_read(get_data_op("/multiread/none"))
     a.multi_read(get_data_op("multiread"), get_data_op("/multiread/"))
-    # Check whether the watch flag of a nested operation is honored.
+    # Record whether the server honors the watch flag of an operation inside a multiRead.
     a.multi_read(
         get_data_op("/multiread", watch=True),
         get_children_op("/multiread", watch=True),

@@ -19,14 +19,14 @@ def scenario(run: Run) -> None:
     _create(a, "/order", b"anew")
     _get(a, "/order")
     a.drain()
-    # A watch set between two writes sees the second and not the first.
+    # A watch that is set between two pipelined writes fires for the second write only.
     _set(a, "/order", b"w1")
     _get(a, "/order", watch=True)
     _set(a, "/order", b"w2")
     _set(a, "/order", b"w3")
     _get(a, "/order")
     a.drain()
-    # Operations that do not read or write the tree are ordered too.
+    # Requests that do not access the tree are also answered in order.
     _set(a, "/order", b"p1")
     a.send("whoAmI")
     a.send("sync", path="/order")

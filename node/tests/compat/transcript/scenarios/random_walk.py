@@ -118,7 +118,7 @@ class Walk:
             # The ping collects any watch events sent to another session.
             self._clients[(actor + 1) % len(self._clients)].ping()
 
-    # ---- choices
+    # Random choices of paths and arguments
 
     def _choose(self, actions: Sequence[tuple[int, Action]]) -> Action:
         ((_, action),) = self._random.choices(actions, [weight for weight, _ in actions])
@@ -137,7 +137,7 @@ class Walk:
     def _watch(self) -> bool:
         return self._random.random() < 0.5
 
-    # ---- actions
+    # Actions that a client can take
 
     def _create(self, client: ApiClient) -> None:
         flags, path, acl = self._random.choice(FLAGS), self._path(), self._random.choice(ACLS)

@@ -13,7 +13,8 @@ def scenario(run: Run) -> None:
     a.create("/seq/n", b"", flags=SEQUENTIAL)
     b.create("/seq/n", b"", flags=SEQUENTIAL)
     a.create("/seq/m", b"", flags=EPHEMERAL_SEQUENTIAL)
-    # Every successful create advances the counter. Deletes and failed creates do not.
+    # Every successful create advances the parent's sequence number. Deletes and failed creates do
+    # not.
     a.create("/seq/plain", b"")
     a.create("/seq/n", b"", flags=SEQUENTIAL)
     a.delete("/seq/plain")
@@ -35,12 +36,12 @@ def scenario(run: Run) -> None:
     a.create("seq/n", b"", flags=SEQUENTIAL)
     a.create("", b"", flags=SEQUENTIAL)
     a.create("/seq/none/n", b"", flags=SEQUENTIAL)
-    # The generated name may already exist.
+    # A sequential create can fail because the generated name already exists.
     a.create("/seq/taken", b"")
     a.create("/seq/taken/x0000000001", b"")
     a.create("/seq/taken/x", b"", flags=SEQUENTIAL)
     a.create("/seq/taken/x", b"", flags=SEQUENTIAL)
-    # Within a multi, each create sees the counter left by the previous one.
+    # Within a multi, each sequential create gets the next sequence number.
     a.multi(
         create_op("/seq/multi-", flags=SEQUENTIAL),
         create_op("/seq/multi-", flags=SEQUENTIAL),

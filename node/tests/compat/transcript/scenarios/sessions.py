@@ -90,7 +90,7 @@ def _closing(run: Run) -> None:
     d = run.client("d3")
     d.request("closeSession", xid=2**31 - 1)
     d.await_disconnect()
-    # A ping with an xid other than the reserved -2.
+    # Send a ping with an xid other than the reserved value -2.
     e = run.client("e3")
     e.ping()
     e.request("ping", xid=9)

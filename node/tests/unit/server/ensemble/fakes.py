@@ -130,7 +130,7 @@ class FakeCore:
         self.needs_snapshot = True
         self.failed_fetches = 0
 
-    # Use the real method on the fake memberships.
+    # Borrow the real implementation, so that it runs against the fake memberships.
     confirmed_members = RaftCore.confirmed_members
 
     @property

@@ -95,7 +95,7 @@ def test_concurrent_members_create_one_private_user_secret(
     with pytest.raises(NodeError, match="secret create"):
         ensure_user_secret()
     monkeypatch.delenv("HOME")
-    # as in a container whose UID is not in /etc/passwd
+    # Simulate a container whose UID is not in /etc/passwd.
     monkeypatch.setattr("os.getuid", lambda: 54_321)
     with pytest.raises(NodeError, match="secret create"):
         ensure_user_secret()

@@ -209,7 +209,7 @@ def test_lower_member_always_accepts_dial_from_higher() -> None:
     "state",
     [
         LinkState(),
-        # the peer dialed before and is redialing
+        # the peer opened the existing link and is reconnecting
         LinkState(linked=True, dialed_by_us=False, run=7),
         LinkState(linked=True, dialed_by_us=True, run=8),  # the peer restarted
         LinkState(linked=True, dialed_by_us=True, run=7, age_s=link_limits.CROSSING_S + 1),

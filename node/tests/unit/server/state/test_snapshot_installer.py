@@ -80,7 +80,7 @@ class Fixture:
             callback, arguments = self.loop.soon.popleft()
             callback(*arguments)
 
-    # The driver
+    # Methods that fake the driver
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         step(*arguments)
@@ -88,7 +88,7 @@ class Fixture:
     def schedule(self) -> None:
         self.calls.append("ready")
 
-    # The apply queue
+    # Methods that fake the apply queue
 
     def block(self, *, blocked: bool) -> None:
         self.is_blocked = blocked
@@ -99,7 +99,7 @@ class Fixture:
     def put_first(self, first: int, last: int) -> None:
         self.queued.insert(0, (first, last))
 
-    # The snapshot store
+    # Methods that fake the snapshot store
 
     def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
@@ -111,7 +111,7 @@ class Fixture:
         self.loaded.append(meta)
         return (b"%d.%d" % (meta.index, number) for number in range(3))
 
-    # The engine
+    # Methods that fake the engine
 
     def restore_begin(self) -> None:
         assert not self.connected, "clients must be disconnected before a restore"

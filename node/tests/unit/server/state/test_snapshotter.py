@@ -71,7 +71,7 @@ class Fixture:
         if self.purge_error is not None:
             raise self.purge_error
 
-    # The engine
+    # Methods that fake the engine
     def snapshot_begin(self) -> tuple[int, int]:
         self.chunks = [b"one"]
         return self.applied_index, 70
@@ -82,7 +82,7 @@ class Fixture:
     def snapshot_abort(self) -> None:
         self.abandoned += 1
 
-    # The snapshot store
+    # Methods that fake the snapshot store
     def newest_index(self) -> int:
         if self.newest_error is not None:
             raise self.newest_error

@@ -50,7 +50,7 @@ impl AuthSets {
             self.sets[number as usize].references += 1;
             return AuthSetId(number);
         }
-        // The list is stored twice: here and as the key of the index.
+        // The identities are stored twice, in the set and as the key of the lookup table, so count their size twice.
         let bytes =
             ids.iter().map(|id| 2 * (size_of::<AuthId>() + id.scheme.len() + id.id.len())).sum();
         let set = AuthSet { ids: ids.clone(), bytes, references: 1, epoch: 0, index: 0 };

@@ -74,7 +74,8 @@ impl Admission<'_> {
         if connection.queue.is_empty() && !is_write {
             return false;
         }
-        // Connections with little outstanding work may exceed the requests' share of memory by 50%.
+        // Let a connection with few outstanding bytes exceed the memory limit for requests by 50%, so that heavy
+        // clients cannot block light ones.
         let share = self.config.memory_bytes_max / REQUEST_SHARE;
         let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
         self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
@@ -85,11 +86,12 @@ impl Admission<'_> {
     }
 
     fn must_delay_write(&self, connection: &Connection) -> bool {
-        // This connection's earlier reads must not see the write. Once the write is in the log, their responses have to
-        // be buffered, so delay it while they are large.
+        // Earlier reads on this connection must not see the write, so their responses have to be buffered once the
+        // write is in the log. Delay the write while those responses are large.
         let reads = connection.queued_response_bytes;
         let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
-        // The log is FIFO, so every write in flight delays the next write of all other clients.
+        // The log is applied in order, so every write that one client has in flight delays the next write of all other
+        // clients.
         let is_contended = self.turn.now_us() < self.budget.contended_until_us;
         has_large_reads
             || connection.scanned_znodes >= SCANNED_ZNODES_MAX
@@ -171,8 +173,9 @@ impl Admission<'_> {
     /// Returns the bytes that are not part of any connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
-        // Watches, history and proposals have their own limits, and evicting clients does not free them. Cap their
-        // charge, so that an overshoot does not close every connection.
+        // Watches, version history and proposals have their own limits, and closing connections does not free them.
+        // Count at most three quarters of the budget for them, so that exceeding those limits does not close every
+        // connection.
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 

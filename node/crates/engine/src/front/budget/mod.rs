@@ -240,8 +240,8 @@ impl Budget {
             if freed > 0 || has_progressed {
                 charge.stalled_periods = 0;
             }
-            // Even a stalled client appears to make progress until the kernel's buffers are full, so count only later
-            // progress.
+            // A client that has stopped reading appears to make progress until the kernel's socket buffers fill up, so
+            // ignore progress at the start of a transfer.
             let is_moving = has_progressed && charge.transfer_periods >= STALLED_PERIODS_MIN;
             if (freed > SMALL_BYTES || is_moving) && !charge.is_released {
                 self.progress_us = now_us;

@@ -128,7 +128,8 @@ fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> b
 
 /// Returns whether the connection already has input that cannot be processed yet, so that reading more would not help.
 const fn has_backlog(connection: &Connection) -> bool {
-    // Clients send a few requests right after the handshake. Keep reading so that a disconnect is noticed.
+    // Clients send a few requests before their session is open. Keep reading during that time, so that a disconnect is
+    // noticed.
     let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);
     connection.is_blocked && !(is_starting && connection.input.len() <= SMALL_BYTES)
 }

@@ -86,7 +86,8 @@ impl Connections {
         let (mut idle, mut quota, mut remaining) = (Vec::new(), count, 0);
         for connection in self.iter_mut() {
             remaining += usize::from(connection.state != State::Closed);
-            // Let a connection finish opening its session first, or that session would be lost.
+            // Skip a connection whose session is still being created, because its client does not know the session ID
+            // yet and could not resume the session elsewhere.
             let can_drain = matches!(connection.state, State::Handshake | State::Open);
             if quota == 0 || !can_drain {
                 continue;

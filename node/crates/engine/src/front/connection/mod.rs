@@ -245,7 +245,7 @@ impl Connection {
         for pending in writes.filter(|p| matches!(p.kind, PendingKind::Write)).take(count) {
             let mut response = StatusResponse::error(ErrorCode::SYSTEM_ERROR);
             if pending.op == ops::CLOSE_SESSION {
-                // The connection accepts no more input, so it must not stay open.
+                // The connection reads no more requests after closeSession, so close it even though the request failed.
                 response.then_close = Some("closeSession failed because writes are rejected");
             }
             pending.kind = PendingKind::StatusResponse(response);
@@ -411,7 +411,8 @@ impl Connections {
         self.get(id)?;
         let number = id as u32;
         let slot = &mut self.slots[number as usize];
-        // Retire a slot whose generation counter is exhausted, so that no ID is reused.
+        // A connection ID combines a table index with a generation number. Stop reusing an index whose generations are
+        // exhausted, so that no ID is issued twice.
         if slot.generation < u32::MAX {
             self.free.push(number);
         }

@@ -32,7 +32,7 @@ impl Proposals {
     /// Adds one of the leader's own requests to its next entry. Such a request has no batch number, so it is never
     /// resent after a leader change.
     pub fn decide(&mut self, op: i32, body: &[u8]) {
-        // The leader's own requests have no client, so they share one empty auth list.
+        // Requests that the leader generates have no client, so they all share one empty list of identities.
         if self.decisions.is_empty() {
             self.decisions.add_auth(&[], None);
         }

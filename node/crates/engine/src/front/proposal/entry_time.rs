@@ -42,8 +42,8 @@ impl EntryTime {
         if is_new && newest_ms > self.last_ms {
             (self.last_ms, self.at_us) = (newest_ms, now_us);
         }
-        // If the last entry's time is further ahead than this, one of the clocks is wrong. Use the wall clock then, as
-        // the state machine does.
+        // If the last entry's timestamp is more than `BEHIND_MS_MAX` ahead of the wall clock, one of the clocks is
+        // wrong. Fall back to the wall clock then, as the state machine does.
         if (0..=BEHIND_MS_MAX).contains(&self.last_ms.saturating_sub(wall_ms)) {
             let passed_ms = (now_us - self.at_us).max(0) / (1000 * SLOWDOWN);
             self.last_ms += passed_ms;

@@ -101,8 +101,8 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Choose a run number above all that are known for this member. If the log contains an even higher one,
-            // this run's batches are skipped as superseded, and the node starts another run.
+            // Start a new batch sequence, with a `run` number higher than any known for this member. If the log holds a
+            // still higher number, these batches are skipped when applied and the node retries with a new one.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;
@@ -122,8 +122,8 @@ impl Proposals {
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);
-        // Discard the batches that are still being built too: they come from the same connections, and must not be
-        // applied without the lost writes.
+        // Also discard the batches that are still being built. They hold later writes from the same connections, which
+        // must not be applied without the lost ones.
         self.batches.discard(sets, |_| {});
     }
 }

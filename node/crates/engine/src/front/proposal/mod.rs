@@ -109,7 +109,8 @@ impl Proposals {
     /// Starts or ends leadership. Every member, including the new leader, resubmits its pending batches.
     pub fn set_leader(&mut self, leading: bool, config: &Config, machine: &Machine) {
         if !leading {
-            // Discard pending leader requests, such as expiries. The next leader issues its own.
+            // Discard the requests that this node generated as leader, such as session expiries. The next leader
+            // generates its own.
             self.discard_decisions();
         }
         self.leading = leading;
@@ -139,7 +140,7 @@ impl Proposals {
     pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
         match op {
             ops::MULTI_READ => config.clickhouse_frame_bytes_max(),
-            // The written value must still fit into a read response.
+            // Limit the size of a write, so that its value can still be returned in a read response.
             _ if is_write(op) && op != ops::RECONFIG => {
                 self.large_write_bytes_max.min(config.unsent_bytes_max / 2)
             }

@@ -114,7 +114,7 @@ mod tests {
         clients.note_write(&mut connections[1], 100, 0);
         assert!(!clients.have_returned());
         clients.next_round();
-        clients.note_write(&mut connections[0], 100, 0); // too late to count
+        clients.note_write(&mut connections[0], 100, 0); // this write is too late to count as a prompt return
         assert_eq!(clients.returned, 0);
     }
 

@@ -69,7 +69,7 @@ impl ProposalQueue {
         self.awaited.extend(taken.iter().filter(|batch| batch.is_prompt).map(|batch| batch.member));
         self.was_prompt = !self.awaited.is_empty();
         if !self.batches.is_empty() {
-            self.awaited.clear(); // batches are left over, so waiting for more gains nothing
+            self.awaited.clear(); // more batches are already queued, so waiting for further ones gains nothing
         }
         taken
     }
@@ -120,7 +120,8 @@ impl Proposals {
         wall_ms: i64,
         now_us: i64,
     ) -> Option<Proposal> {
-        // A stream of full batches must not delay the memory alarm or session expiry indefinitely.
+        // If the leader's own requests were deferred last time, give them this entry. Otherwise a stream of full
+        // batches could delay the memory alarm or session expiry indefinitely.
         let taken = if self.queue.deferred_decisions && !self.decisions.is_empty() {
             Vec::new()
         } else {
@@ -144,7 +145,7 @@ impl Proposals {
     ) -> Option<Vec<u8>> {
         let bytes = batches.iter().map(|batch| batch.len()).sum::<usize>()
             + self.decisions.finished_bytes();
-        // Entries have a size limit. Decisions that do not fit wait for the next entry.
+        // Log entries have a size limit, so the leader's own requests wait for the next entry if they do not fit.
         let fits = batches.is_empty() || bytes <= config.batch_bytes_max;
         let decides = fits && !self.decisions.is_empty();
         if batches.is_empty() && !decides {

@@ -62,7 +62,7 @@ impl SuspendedRead {
             if matches!(self.delivery, Delivery::Measuring { .. }) {
                 self.delivery = Delivery::Buffered;
             }
-            // Free the partial response. Its memory could otherwise get this or another connection evicted.
+            // Free the partial response, so that its memory does not cause this or another connection to be closed.
             self.response.truncate(REPLY_HEADER_BYTES);
             self.response.shrink_to_fit();
         }

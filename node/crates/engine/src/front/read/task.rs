@@ -212,7 +212,8 @@ impl ReadContext<'_> {
             if task.is_reading() {
                 self.read_some(task, body)?;
             } else if self.machine.is_unfinished() {
-                // Watches are compared with the current state, which is not readable during a write.
+                // Restoring a watch requires reading the current tree, which is inconsistent while a write is partly
+                // applied.
                 break;
             } else if let Some((offset, watch)) = task.watches.pop_front() {
                 self.catch_up(path_at(body, offset), watch, task);
@@ -263,8 +264,8 @@ impl ReadContext<'_> {
         if let Some((offset, query)) = sub.watch.filter(|_| !task.is_repeated)
             && let Some(watch) = Watch::after(query, outcome.err())
         {
-            // Register a watch on a virtual znode below /keeper directly. Comparing it with the tree would report it as
-            // deleted.
+            // Register a watch on a virtual znode under /keeper immediately. The usual check for missed changes would
+            // not find it in the tree, and would report it as deleted.
             if self.viewer.version.is_none() || matches!(sub.read, Ok(None)) {
                 self.watches.add(self.conn, path_at(body, offset), watch.bit());
             } else {

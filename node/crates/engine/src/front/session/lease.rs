@@ -99,7 +99,8 @@ impl Sessions {
         }
         self.lease.renewed_us = now_us;
         if required {
-            // This member was the leader until now, so all activity that it has seen counts as acknowledged.
+            // Until now this member was the leader, so all client activity that it has seen is already known to the
+            // leader.
             for Connection { lease, session, .. } in connections.iter_mut() {
                 if !self.touches.expiring.contains_key(session) {
                     lease.acknowledged_us = lease.acknowledged_us.and(Some(lease.active_us));

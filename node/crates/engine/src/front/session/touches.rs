@@ -101,8 +101,8 @@ impl Sessions {
         }
         let touches = &mut self.touches;
         touches.reports_taken += 1;
-        // The origin is random for each process, so a grant addressed to an earlier process of this member cannot match
-        // a report number.
+        // Offset report numbers by `origin`, which is random for each process. A lease renewal addressed to an earlier
+        // process of this member then matches none of our reports.
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
@@ -165,14 +165,16 @@ impl Sessions {
         for (id, active_us) in report.into_iter().flat_map(|report| report.activity) {
             let Some(connection) = connections.get_mut(id) else { continue };
             if rejected.contains(&connection.session) {
-                // Report the session again, because the leader may not have applied its reconnection yet.
+                // The leader did not renew this session. Report it again, because the leader may not have applied its
+                // reconnection yet.
                 self.touches.queue(connection);
             } else {
                 let lease = &mut connection.lease;
                 lease.acknowledged_us = lease.acknowledged_us.max(Some(active_us));
             }
         }
-        // Grants arrive in order, so any older report, or its grant, was lost. Send those sessions again.
+        // The leader responds to reports in order, so any older report or its response was lost. Report those sessions
+        // again.
         for _ in 0..position {
             self.requeue_oldest_report(connections);
         }
@@ -205,7 +207,7 @@ const TOUCH_BYTES: usize = 8 + 4 + 4;
 
 fn put_touch(out: &mut Vec<u8>, session: i64, age_us: i64, timeout_ms: i32) {
     out.put_i64(session);
-    // An I/O thread may have read the clock later than the caller.
+    // The age can be negative, because an I/O thread may have read the clock later than the caller.
     out.put_u32(u32::try_from(age_us.max(0) / 1000).unwrap_or(u32::MAX));
     out.put_i32(timeout_ms);
 }

@@ -100,7 +100,8 @@ impl SessionTracker {
     }
 
     pub fn close(&mut self, session: i64) {
-        // The stale wheel entry is skipped when it is due. Removing it now would require a scan.
+        // Leave the session's entry in the timer wheel, where it is skipped when due. Removing it now would require a
+        // scan.
         self.sessions.remove(&session);
     }
 
@@ -192,8 +193,7 @@ impl SessionTracker {
             let (key, mut sessions) = bucket.remove_entry();
             for at in 0..sessions.len() {
                 if out.len() == EXPIRIES_PER_TICK_MAX || deleted >= EXPIRED_ZNODES_PER_TICK {
-                    // Leave the rest for the next tick. After a leader change, all sessions can be due at the same
-                    // time.
+                    // Limit the work per tick, because after a leader change all sessions can expire at the same time.
                     self.wheel.insert(key, sessions.split_off(at));
                     return;
                 }

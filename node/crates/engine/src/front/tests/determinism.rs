@@ -148,7 +148,7 @@ fn check_restores(history: &[Step]) {
         }
         let expected = run(&mut live, step, |_| {});
         if step.is_marked {
-            // The snapshot is written after the step, so it relies on copy-on-write.
+            // The snapshot is read out after the operation has been applied, which exercises copy-on-write.
             replica.node.front.machine = restored(&mut live.node.front.machine);
         }
         assert_eq!(run(&mut replica, step, |_| {}), expected, "{step:?}");
@@ -203,7 +203,8 @@ fn quota_statistics_do_not_depend_on_the_order_of_deletion() {
     };
     let [.., quota, _, limits, data] = *PATHS else { unreachable!() };
     for last in [ops::REMOVE_RECURSIVE, ops::CLOSE_SESSION] {
-        // After the restore, the two members reuse the free slots in opposite orders.
+        // After the restore, the two members reuse freed znode IDs in opposite orders, which must not affect the
+        // results.
         check_restores(&[
             step(ops::DELETE, limits, false),
             step(ops::DELETE, data, false),

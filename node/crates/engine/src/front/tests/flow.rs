@@ -252,7 +252,7 @@ fn expensive_small_requests_are_spread_over_turns() {
     assert_eq!(xids(&responses), (1..=10).collect::<Vec<_>>());
     assert!((20..100).contains(&feeds), "{feeds}");
 
-    // A later write waits for the reads, so they are still spread over turns.
+    // Reads that are followed by a write must still be split across several calls.
     let frames = [set(1, "/a", b""), counts.repeat(10), set(2, "/a", b"")].concat();
     assert_eq!(node.feed(client.conn, &frames), []);
     assert_eq!(node.front.connections.outstanding(), 1 + 100);

@@ -186,7 +186,7 @@ fn shedding_closes_the_oldest_connections_after_their_responses() {
     let (busy, idle) = (node.client(), node.client());
     node.front.disconnect(gone.conn);
     node.tick(1);
-    let newest = node.client(); // reuses the first slot
+    let newest = node.client(); // reuses the first connection's table index
     node.feed(busy.conn, &create(1, "/a", b""));
     assert_eq!(node.front.shed(2), 2);
     assert_eq!(node.actions(), [(idle.conn, Action::Close)]);

@@ -49,7 +49,8 @@ fn streamed_response_equals_the_buffered_one_and_needs_little_memory() {
             }
         });
         assert!(rest.is_empty() && expected.len() > 4_000_000);
-        // The first turn produces 1.6 MB, and a growing buffer is counted with its old and its new allocation.
+        // The first call produces 1.6 MB of output, and a buffer that grows is counted with both its old and its new
+        // allocation.
         assert!(memory.bytes_max < 6_000_000, "{memory:?}");
         assert!(!bench.node.front.machine.store().is_pinned());
     }

@@ -181,7 +181,8 @@ impl Watches {
     fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
         let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
         self.ledger.set(conn, own + more);
-        // Free the watches of closed connections first, but only as many bytes as the new watch needs.
+        // Reclaim memory from the watches of closed connections, but only as much as the new watch needs, to keep this
+        // call short.
         let target = unreserved.max(self.bytes);
         let has_space = loop {
             while self.bytes + more > target && !self.disconnected.is_empty() {

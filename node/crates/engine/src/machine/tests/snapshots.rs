@@ -229,7 +229,7 @@ fn incremental_verification_error_persists() {
     let bytes = snapshot(&mut world.machine, 1 << 20).concat();
     let mut machine = Machine::new(1);
     machine.restore_begin();
-    // The last byte is part of the digest.
+    // The last byte of the snapshot belongs to the state digest, so flipping it causes a digest mismatch.
     let (last, before) = bytes.split_last().unwrap_or((&0, &[]));
     assert_eq!(machine.restore_chunk(before), Ok(()));
     assert_eq!(machine.restore_chunk(&[last ^ 1]), Ok(()));

@@ -93,7 +93,7 @@ fn time_recovers_after_a_clock_far_in_the_future() {
     assert_eq!(ctime(&world, "/ttl"), Some(now));
     world.time_ms = now + 1_001;
     assert_eq!(collect(&mut world, "/ttl", czxid), ErrorCode::OK);
-    // A small step back is ignored, and an entry without requests leaves the time unchanged.
+    // The state machine's time ignores a small backward clock jump, and does not advance for an entry without requests.
     world.time_ms -= hour;
     assert_eq!(world.create("/behind"), ErrorCode::OK);
     assert_eq!(ctime(&world, "/behind"), Some(now + 1_001));

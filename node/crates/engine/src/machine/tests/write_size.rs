@@ -17,7 +17,8 @@ fn failure(world: &mut World, operations: &[(i32, Vec<u8>)]) -> Option<ErrorCode
 fn removal_limit_applies_to_the_whole_multi() {
     let mut world = World::new();
     for top in ["a", "b"] {
-        // A 1 MiB path counts as 256 znodes. Link them directly, because requests would take too long.
+        // A 1 MiB path counts as 256 znodes toward the size limit. Insert the znodes directly, because create requests
+        // would take too long.
         let mut link = |parent, name: &str| {
             world.machine.tree.link(parent, name, None, &Meta::default()).unwrap_or(ROOT)
         };

@@ -78,7 +78,7 @@ impl World {
         world
     }
 
-    // Replication
+    // Replicating batches
 
     /// Builds a node's next batch, and sends its unsent batches to the leader.
     pub fn forward(&mut self, at: usize) {
@@ -125,7 +125,7 @@ impl World {
         self.nodes[self.leader].front.set_leader(false, 1);
         self.leader = (self.leader + 1) % NODES;
         self.nodes[self.leader].front.set_leader(true, 1);
-        // The new leader's no-op entry.
+        // A new leader appends a no-op entry.
         self.log.push(Vec::new());
     }
 
@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    // Faults
+    // Injecting faults
 
     /// Installs the next node's snapshot on this node, if this node is behind.
     pub fn install_snapshot(&mut self, at: usize) {
@@ -215,7 +215,7 @@ impl World {
         self.sent = [0; NODES];
     }
 
-    // Final checks
+    // Checking the final state
 
     /// Runs without faults until every request is complete.
     pub fn settle(&mut self) {
