@@ -99,7 +99,7 @@ def indent_lists(text: str) -> str:
     the list at such content, and restart the numbering at the next item.
     """
     lines: list[str] = []
-    columns = [0]  # where the content of each open list item starts
+    columns = [0]  # for each open list item, the column at which its content starts
     fenced = False
     for line in text.splitlines():
         while line.strip() and len(line) - len(line.lstrip()) < columns[-1]:

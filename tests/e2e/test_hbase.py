@@ -59,7 +59,8 @@ def test_hbase_with_kerberos_survives_a_key_rotation_and_a_rollout(
     server.put("first", 100, 200)
     assert pod_uids(ensemble) == pods
 
-    # The servers reconnect with tickets for the old key.
+    # After the restart, HBase reconnects with cached tickets for the old key, which must still be
+    # accepted.
     ensemble.restart()
     server.create("second")
     server.get("first", 0, 200)

@@ -68,7 +68,7 @@ def test_clickhouse_moves_from_zookeeper_and_keeps_inserting(
         ensemble.wait_settled(5)
         inserter.wait_for_progress()
 
-        # Prefer the leader's zone, but ClickHouse itself is a single pod and must stay up.
+        # Stop the leader's zone if possible, but never the zone of the only ClickHouse pod.
         spared = server.zone()
         members = sorted(ensemble.members(), key=lambda member: member.role != "leader")
         zone = next(member.zone for member in members if member.zone != spared)
@@ -123,7 +123,8 @@ def test_most_recent_of_three_zonal_volumes_is_imported(
     ensemble.wait("the Service to have endpoints", lambda: len(service_addresses(ensemble)) == 3)
     assert cli(ensemble.host, "get", "/early") == "on a majority"
 
-    # A cluster that is applied again finds the completed import on its volumes.
+    # A recreated cluster must find the completed import on its retained volumes and not import
+    # again.
     cli(ensemble.host, "set", "/early", "after the cut-over")
     ensemble.delete()
     bootstrap["import"]["cutOver"] = True

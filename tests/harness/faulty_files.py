@@ -125,7 +125,7 @@ class FaultyFiles:
         self._moves: list[tuple[Path, Path, _Inode]] = []
         self._next_fd = 1000
 
-    # The Files protocol
+    # Implementation of the `Files` protocol
 
     def lock(self, path: Path) -> int:
         if path in self._locked.values():
@@ -221,7 +221,7 @@ class FaultyFiles:
             raise OSError(errno.ENOTEMPTY, os.strerror(errno.ENOTEMPTY), str(path))
         del self._directories[path]
 
-    # Test controls
+    # Methods that tests use to inspect the disk and inject faults
 
     @property
     def used_bytes(self) -> int:

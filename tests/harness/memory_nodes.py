@@ -201,7 +201,7 @@ class Node:
             links=cast("Any", self.links) if members > 1 else None,
         )
 
-    # The driver's `Clients` interface
+    # Implementation of the driver's `Clients` interface
 
     def deliver(self) -> None:
         """Collect the engine's responses."""
@@ -214,7 +214,7 @@ class Node:
     def disconnect_all(self) -> None:
         """Do nothing: no test here disconnects clients."""
 
-    # Client API
+    # Methods that act as a client
 
     def connect(self) -> int:
         """Open a session and return its connection ID."""
@@ -231,7 +231,7 @@ class Node:
         if self.engine.pending_work:
             self.disk.is_due = True  # clients and the disk share one wakeup eventfd
 
-    # Process lifecycle
+    # Running the node's event loop
 
     def wake(self) -> bool:
         """Process pending socket data, disk jobs and callbacks once. Return whether there was any work."""

@@ -218,7 +218,7 @@ class ResumableSession:
             return
         try:
             self._dispatch(wire.parse_response(payload))
-        except Exception as error:  # The task that awaits a response raises it again.
+        except Exception as error:  # re-raised in the task that awaits a response
             self._error = error
             self.disconnect()
 

@@ -15,7 +15,7 @@ import raftkeeper
 from raftkeeper.cli.dev_mode import reserve_port
 from raftkeeper.testing import DevServer
 
-TIMEOUT_S = 300  # enough for an emulator
+TIMEOUT_S = 300  # long enough for running under QEMU
 NEED_GSSAPI = {"raftkeeper.server.sasl.kerberos", "raftkeeper.server.peers.member_tickets"}
 
 

@@ -109,7 +109,7 @@ def test_every_action_has_an_implementation() -> None:
     assert kinds == set(EFFECTS)
 
 
-# ---- ordinary objects ------------------------------------------------------------------------------
+# Actions on supporting objects
 
 
 async def test_foreign_object_is_not_modified(empty: Harness) -> None:
@@ -233,7 +233,7 @@ async def test_deleting_unwanted_object_is_idempotent(env: Harness) -> None:
     assert (await env.act(action)).result is DONE
 
 
-# ---- bootstrap -------------------------------------------------------------------------------------
+# Bootstrap actions
 
 
 async def test_bootstrap_config_is_never_overwritten(empty: Harness) -> None:
@@ -299,7 +299,7 @@ async def test_opening_bootstrap_requires_the_observed_version(env: Harness) -> 
     assert env.get("configmaps", "zoo-bootstrap")["data"]["bootstrap"] == "false"
 
 
-# ---- StatefulSets ----------------------------------------------------------------------------------
+# Actions on StatefulSets
 
 
 async def test_stateful_set_changes_require_the_observed_version(env: Harness) -> None:
@@ -434,7 +434,7 @@ async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -
     assert "deletionTimestamp" not in claim["metadata"]
 
 
-# ---- pods and volumes ------------------------------------------------------------------------------
+# Actions on pods and volumes
 
 
 async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) -> None:
@@ -517,7 +517,7 @@ async def test_retire_adopt_and_expand_are_idempotent(env: Harness) -> None:
     assert volume.owned
 
 
-# ---- the ensemble ----------------------------------------------------------------------------------
+# Actions on the ensemble
 
 
 async def test_membership_change_is_conditional_and_idempotent(env: Harness) -> None:

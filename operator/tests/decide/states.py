@@ -179,7 +179,7 @@ def healthy_cluster(**desired: Any) -> ObservedState:
     )
 
 
-# ---- modifications ---------------------------------------------------------------------------------
+# Helpers that return a modified state
 
 
 def want(state: ObservedState, **changes: Any) -> ObservedState:

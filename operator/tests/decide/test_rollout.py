@@ -178,7 +178,7 @@ def test_unhealthy_leader_is_kept_without_a_successor() -> None:
     assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
 
 
-# ---- broken pods -----------------------------------------------------------------------------------
+# Rollouts with broken pods
 
 
 def test_crashed_pod_is_deleted_first_without_checks() -> None:
@@ -235,7 +235,7 @@ def test_starting_pod_is_matched_to_its_member_by_name() -> None:
     assert decide(state).reason == "WaitingForPod"
 
 
-# ---- no leader -------------------------------------------------------------------------------------
+# Rollouts without a leader
 
 
 def test_broken_pods_are_replaced_without_a_leader() -> None:
@@ -263,7 +263,7 @@ def test_running_pods_are_kept_while_they_may_be_serving() -> None:
     assert decide(timed_out).action == DeletePod("x-0", "uid-x-0")
 
 
-# ---- manual strategies -----------------------------------------------------------------------------
+# Manual upgrade strategies
 
 
 @pytest.mark.parametrize("strategy", [Strategy.ON_DELETE, Strategy.PAUSED])

@@ -75,7 +75,7 @@ def learner(**changes: object) -> ObservedState:
     return add_member(newcomer(), make_member(4, "x-3", "learner", **changes))
 
 
-# ---- up --------------------------------------------------------------------------------------------
+# Scaling up
 
 
 def test_one_pod_is_added_at_a_time() -> None:
@@ -234,7 +234,7 @@ def test_scale_down_does_not_start_while_there_is_a_learner() -> None:
     assert decide(state).reason in {"RemovingLearner", "CreatingStatefulSet"}
 
 
-# ---- down ------------------------------------------------------------------------------------------
+# Scaling down
 
 
 def test_highest_follower_is_drained_then_removed() -> None:

@@ -41,7 +41,7 @@ class Controllers:
         for number in (1, 2, 3):
             self._add_node(f"node{number}", f"zone-{number}")
 
-    # ---- queries
+    # Read-only queries
 
     def of(self, plural: str) -> dict[str, Object]:
         return {body["metadata"]["name"]: body for body in self.api.objects.of(plural, SPACE)}
@@ -50,7 +50,7 @@ class Controllers:
         moment = datetime.fromtimestamp(self.now_ms / 1000, UTC)
         return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
 
-    # ---- ticks and faults
+    # Advancing time and injecting faults
 
     async def tick(self, seconds: float = 20.0) -> None:
         """Advance the clock and run each controller once."""
@@ -76,7 +76,7 @@ class Controllers:
         """Delete a pod."""
         self.api.objects.delete(("pods", SPACE, pod), {})
 
-    # ---- StatefulSets ----------------------------------------------------------------------------
+    # Simulation of the StatefulSet controller
 
     async def _reconcile_stateful_set(self, name: str, stateful_set: Object) -> None:
         pods = self.of("pods")
@@ -166,7 +166,7 @@ class Controllers:
         created["metadata"]["creationTimestamp"] = self.timestamp()
         self.created_pods.append(created)
 
-    # ---- kubelets --------------------------------------------------------------------------------
+    # Simulation of the kubelets
 
     async def _stop_leftovers(self) -> None:
         pods = self.of("pods")
@@ -250,7 +250,7 @@ class Controllers:
                 claim["metadata"]["finalizers"] = []
                 self.api.objects.delete(key, {})
 
-    # ---- budgets, nodes --------------------------------------------------------------------------
+    # Simulation of the disruption and node controllers
 
     def _count_budgets(self) -> None:
         for name, budget in self.of("poddisruptionbudgets").items():

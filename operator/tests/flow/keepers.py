@@ -80,7 +80,7 @@ class Keepers:
     domain: str = "cluster.local"
     """The only DNS domain in which addresses resolve."""
 
-    # ---- the ensemble ----------------------------------------------------------------------------
+    # State of the fake ensemble
 
     def running(self, row: Row) -> Node | None:
         return next((n for n in self.nodes.values() if n.disk.incarnation == row.incarnation), None)
@@ -139,7 +139,7 @@ class Keepers:
         mine = node is not None and any(r.incarnation == node.disk.incarnation for r in self.rows)
         return bool(self.leader_id) and mine
 
-    # ---- requests --------------------------------------------------------------------------------
+    # Handling admin API requests
 
     import_record: dict[str, Any] | None = None
 

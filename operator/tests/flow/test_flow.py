@@ -54,7 +54,7 @@ class World:
         self._keeper = keeper
         self._step: ClusterReconciler | None = None
 
-    # ---- the operator ----------------------------------------------------------------------------
+    # Running the operator
 
     def _start(self, failpoint: str) -> ClusterReconciler:
         self.starts += 1
@@ -105,7 +105,7 @@ class World:
             await self.controllers.tick()
         raise AssertionError(f"{text!r} was not reported: {self.plan()}")
 
-    # ---- invariants
+    # Checking invariants
 
     def check(self) -> None:
         """Assert the invariants that must hold after every reconcile."""
@@ -126,7 +126,7 @@ class World:
 
     failed_voters = 0
 
-    # ---- reading and changing the cluster
+    # Reading and changing the RaftKeeperCluster
 
     def cluster(self) -> Object:
         return self.api.objects.get(("raftkeeperclusters", *KEY))

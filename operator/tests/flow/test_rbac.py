@@ -132,7 +132,7 @@ async def restore_another(world: World) -> None:
     spec = {"bootstrap": {"restore": {"backupName": "none"}}}
     meta = {"namespace": SPACE, "name": "zoo"}
     world.api.objects.by_key.pop(("raftkeeperclusters", SPACE, "zoo"))
-    # With retained volumes, the backup would not be needed.
+    # Delete the retained volumes, or the operator would adopt them instead of restoring the backup.
     for claim in world.controllers.of("persistentvolumeclaims"):
         world.api.objects.by_key.pop(("persistentvolumeclaims", SPACE, claim))
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}

@@ -17,7 +17,8 @@ async def test_clients_are_rebalanced_only_while_enabled(world: World) -> None:
     await world.settle("")
     assert [node.clients for node in nodes] == [35, 0, 55]
     world.want(disruption={})
-    world.upgrade_operator(world.operator_version)  # restarts it with the failpoint
+    # restart the operator, so that the failpoint takes effect
+    world.upgrade_operator(world.operator_version)
     starts = world.starts
     await world.settle()
     assert [node.clients for node in nodes] == [30, 30, 30]

@@ -18,7 +18,7 @@ from raftkeeper_operator.manifests.node_config import (
 
 NODE_SOURCES = Path(__file__).parents[3] / "node" / "python"
 
-# The part of `raftkeeper config check` that does not need the compiled engine.
+# This script runs the part of `raftkeeper config check` that does not need the compiled engine.
 CHECK = """
 import sys
 from pathlib import Path

@@ -54,7 +54,7 @@ class ModelEnsemble:
         self.progress: dict[int, int] = {}
         self.ids_committed: dict[int, str] = {}
 
-    # ---- driven by the world
+    # State changes made by the simulation
 
     def bootstrap(self, initial_members: list[tuple[str, Disk]]) -> None:
         """Bootstrap the ensemble, assigning IDs 1 to n to the empty disks."""
@@ -128,7 +128,7 @@ class ModelEnsemble:
     def caught_up(self, member_id: int) -> bool:
         return self.progress.get(member_id, 0) >= CATCH_UP_TICKS
 
-    # ---- admin API
+    # Simulation of the admin API
 
     def view(self) -> Ensemble | None:
         """Return the leader's response to /v1/members?linearizable=1, or None without a leader."""

@@ -73,7 +73,7 @@ class ImportWorld(World):
         self.must_cancel &= requested
         want(self, import_request=replace(self.request, cut_over=requested))
 
-    # ---- time ------------------------------------------------------------------------------------
+    # Advancing simulated time
 
     def tick(self) -> None:
         super().tick()
@@ -120,7 +120,7 @@ class ImportWorld(World):
         self.zombies += self.importers.values()
         self.importers, self.service_open, self.must_cancel = {}, None, False
 
-    # ---- what the operator sees ------------------------------------------------------------------
+    # Building the state that the operator observes
 
     def observe(self) -> ObservedState:
         state = super().observe()
@@ -148,7 +148,7 @@ class ImportWorld(World):
         if status.phase == "ReadyForCutOver" and not (self.members or following):
             raise InvariantViolation("ReadyForCutOver is reported before the copy has finished")
 
-    # ---- what the operator does ------------------------------------------------------------------
+    # Executing the operator's actions
 
     def apply_service(self, state: ObservedState) -> None:
         """Apply the Service as it is built from `state`."""

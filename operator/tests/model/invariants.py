@@ -95,7 +95,8 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
         if late:
             raise Rejected("the volume belongs to a member")
         raise InvariantViolation(f"volume {claim.name} of member {disk.member_id} is deleted")
-    # If the pod's voter has lost its disk, the volume may be deleted despite the Retain policy.
+    # The Retain policy protects a volume only if its pod has no member. A voter whose disk is lost
+    # needs a new volume regardless of the policy.
     slot = claim.name.partition("-")[2]
     is_free = not any(member.pod == slot for member in ensemble.members)
     is_retained = is_free and world.desired.when_scaled is WhenScaled.RETAIN and not late

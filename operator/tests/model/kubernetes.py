@@ -139,7 +139,7 @@ class ModelKubernetes:
         self.made += 1
         return f"{kind}-{self.made}"
 
-    # ---- controllers -----------------------------------------------------------------------------
+    # Simulation of the Kubernetes controllers
 
     def tick(self, now_ms: int) -> None:
         """Advance every controller by one step."""
@@ -260,7 +260,7 @@ class ModelKubernetes:
             pod.may_bootstrap = self.bootstrap["members"]
         pod.order = self.bootstrap["recovery"] if self.bootstrap is not None else ""
 
-    # ---- effects ---------------------------------------------------------------------------------
+    # Effects of the operator's actions
 
     def stop(self, pod: ModelPod) -> None:
         pod.terminating = True

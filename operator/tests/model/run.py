@@ -109,7 +109,7 @@ class Run:
         self.history: list[str] = []
         self.failures = FailureTracker(lambda: world.now_ms / 1000)
 
-    # ---- the operator ----------------------------------------------------------------------------
+    # Running the operator
 
     def step(self, *, dies: bool = False) -> Plan:
         """Run one reconcile. With `dies`, the operator crashes before reporting."""
@@ -156,7 +156,7 @@ class Run:
         except Rejected as rejection:
             self.history.append(f"  rejected: {rejection}")
 
-    # ---- moves -----------------------------------------------------------------------------------
+    # Random events
 
     def move(self, kind: str, number: int) -> None:
         """Apply one random event."""
@@ -248,7 +248,7 @@ class Run:
         intact = self._count_intact()
         if claim is None or world.ensemble.before is not None or intact - 1 <= len(voters) // 2:
             return
-        if self._is_recovering():  # the survivor's disk may be the last one
+        if self._is_recovering():  # the survivor may hold the only remaining copy of the data
             return
         claim.terminating = True
         world.kube.stop(world.kube.pods[name])
@@ -330,7 +330,7 @@ class Run:
         epoch = max(facts.order.epoch if facts.order else 0, facts.recovered_epoch) + by
         want(self.world, force_quorum=ForceQuorum(epoch, survivor, acknowledged=True))
 
-    # ---- convergence
+    # Checking that the cluster converges
 
     def converge(self) -> int:
         """Stop all faults, make the spec satisfiable, and return the number of steps needed to converge."""

@@ -44,7 +44,8 @@ class WorldWithClients(World):
 
     def tick(self) -> None:
         super().tick()
-        # A pod can restart within one tick, but its clients reconnect sooner.
+        # A pod can restart within one tick, and its clients would have moved elsewhere by then, so
+        # ignore pods that have only just become ready.
         ready = [pod for pod in self.kube.pods.values() if 0 < pod.ready_since_ms < self.now_ms]
         uids = {pod.uid for pod in ready}
         for client in self.clients:

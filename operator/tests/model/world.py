@@ -101,7 +101,7 @@ class World:
         self.level_in_use = 0
         """The highest feature level that all members have supported at the same time."""
 
-    # ---- time ------------------------------------------------------------------------------------
+    # Advancing simulated time
 
     def tick(self) -> None:
         """Advance everything except the operator by one step."""
@@ -273,7 +273,7 @@ class World:
         self.taken_down.clear()
         self.restarted_at.clear()
 
-    # ---- what the operator sees ------------------------------------------------------------------
+    # Building the state that the operator observes
 
     def observe(self) -> ObservedState:
         """Return the current observed state."""
@@ -320,7 +320,7 @@ class World:
             feature_level=level_in_use(facts),
         )
 
-    # ---- external events
+    # Events that are outside the operator's control
 
     def drain(self, name: str) -> None:
         """Evict a pod as a node drain would, if the budget allows it."""
@@ -336,7 +336,7 @@ class World:
                 claim.lost_since_ms = self.now_ms
         self.kube.stop(self.kube.pods[name])
 
-    # ---- what the operator does ------------------------------------------------------------------
+    # Executing the operator's actions
 
     def execute(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
         """Execute one action.
@@ -553,8 +553,8 @@ class World:
         stopping = [pod for pod in pods if pod.stateful_set == name and pod.ordinal >= replicas]
         intact = {claim.uid for claim in claims if not claim.terminating}
         self.kube.stateful_set_with(name, seen).replicas = replicas
-        # Correcting the initial spec may stop an ensemble that has just bootstrapped. Its disks are
-        # kept.
+        # If the spec is corrected just as the ensemble bootstraps, the operator may stop it without
+        # knowing that it exists. That is allowed, because the disks are kept.
         unexpected = not self.previous.cluster_id and not (self.kube.bootstrap or {})["cluster_id"]
         for pod in stopping if replicas or not unexpected else ():
             voter = any(m.pod == pod.name and m.votes for m in self.ensemble.members)

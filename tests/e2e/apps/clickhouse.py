@@ -22,7 +22,7 @@ PACKAGES = ("clickhouse-server", "tini")
 START_TIMEOUT_S = 120
 ROWS = 100
 REPLICAS = ("first", "second")
-# Timeout for one batch during a rolling restart, including session expiry.
+# Timeout for inserting one batch during a rolling restart, which may include a session expiry.
 INSERT_TIMEOUT_S = 120
 SESSION_TIMEOUT_MS = 15_000
 # Pause between batches, so that merges keep up with the new parts.

@@ -11,7 +11,7 @@ PACKAGES = ("openjdk-17-jre-headless", "tini")
 FETCH_TIMEOUT_S = 600
 COMPILE_TIMEOUT_S = 120
 
-# The processes run only for a short time, so a quick start is better than an optimizing compiler.
+# These JVMs run only briefly, so optimize for startup time rather than peak performance.
 QUICK = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 

@@ -107,7 +107,7 @@ class ObjectStore:
 
 
 def _pod() -> Object:
-    # Directories under /data are buckets, so the cache must be elsewhere.
+    # rclone serves each directory under /data as a bucket, so its cache must be elsewhere.
     args = ["serve", "s3", "/data", f"--addr=:{PORT}", "--config=/dev/null", "--cache-dir=/cache"]
     args.append(f"--auth-key=$({KEY_ID}),$({SECRET})")
     environment = [

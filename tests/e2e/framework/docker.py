@@ -18,7 +18,8 @@ from harness.polling import wait_until
 
 START_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 30
-# A build mostly copies files, so one that takes this long is waiting for the network.
+# A build mostly copies files, so one that takes this long is probably stuck waiting for the
+# network.
 BUILD_TIMEOUT_S = 900
 
 

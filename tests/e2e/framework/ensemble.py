@@ -28,7 +28,8 @@ DEFAULTS: Object = {
     "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
     "upgrade": {"minHealthySeconds": 2, "progressDeadline": "60s"},
 }
-# The placement for tests that run more members than the three nodes. All others use the default.
+# Placement for tests that run more members than the cluster has nodes. All other tests use the
+# default placement.
 SHARED_NODES: Object = {"nodeAntiAffinity": "Preferred"}
 
 

@@ -27,7 +27,7 @@ def _remove(api: Api, name: str) -> None:
         for cluster in api.list(KIND, name):
             api.delete(KIND, name, name_of(cluster))
     except ApiError as error:
-        if error.status != 404:  # the CRDs are not installed yet
+        if error.status != 404:  # a 404 means that the CRDs are not installed yet
             raise
     api.delete("namespaces", None, name)
 

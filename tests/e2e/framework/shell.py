@@ -6,7 +6,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-# How much of the end of a failed command's output is shown.
+# Maximum length of the output shown for a failed command. The end of the output is kept.
 OUTPUT_CHARACTERS_MAX = 4000
 
 

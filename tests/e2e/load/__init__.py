@@ -14,7 +14,7 @@ from harness.polling import wait_until
 HERE = Path(__file__).resolve().parent
 PROGRAM = ("client.py", "writer.py", "main.py")
 PORT = 8000
-# The client port with TLS.
+# The port on which members accept TLS client connections.
 TLS_PORT = 2281
 CLIENTS = 4
 START_TIMEOUT_S = 90

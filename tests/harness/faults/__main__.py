@@ -17,7 +17,8 @@ from .ensemble import schedule as ensemble
 from .ensemble import testbed
 from .kill import schedule as kill
 
-# Each module has `add_arguments(parser)` and `run(arguments, directory, seed)`, which returns the failures.
+# Each schedule module provides `add_arguments(parser)` and `run(arguments, directory, seed)`, which
+# returns a list of failures.
 SCHEDULES = {"kill": kill, "ensemble": ensemble, "soak": soak}
 
 

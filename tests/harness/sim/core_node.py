@@ -100,7 +100,7 @@ class CoreNode:
         self._snapshot_index = 0
         self._snapshot_busy = False
 
-    # Lifecycle
+    # Starting and stopping the node
 
     def start(self) -> None:
         machine, options = self.machine, self.world.options
@@ -138,7 +138,7 @@ class CoreNode:
     def leave(self) -> None:
         self.world.clients.node_gone(self.machine)
 
-    # Inputs
+    # Handling messages and ticks
 
     def receive(self, sender: int, message: Any) -> None:
         accepts = not (self.writer.full and isinstance(message, Append) and message.entries)
@@ -165,7 +165,7 @@ class CoreNode:
         self.unresolved_reads.add(token)
         self.process_ready()
 
-    # Ready processing
+    # Processing the Raft core's output
 
     def process_ready(self) -> None:
         core = self.core
@@ -280,7 +280,7 @@ class CoreNode:
         self.core.entries_read(disk_read, tuple(entries))
         self.process_ready()
 
-    # Snapshots
+    # Taking and installing snapshots
 
     def take_snapshot(self) -> None:
         """Capture the state now, and write the snapshot on the simulated background thread."""

@@ -95,7 +95,7 @@ class FullNode:
         self._snapshot_busy = False
         self._job: Any = None
 
-    # Lifecycle
+    # Starting and stopping the node
 
     def start(self) -> None:
         machine, world = self.machine, self.world
@@ -140,7 +140,7 @@ class FullNode:
         if sockets is not None:
             sockets.process_gone()
 
-    # Inputs
+    # Handling messages and ticks
 
     def receive(self, sender: int, message: Any) -> None:
         """Do nothing: full nodes receive messages over links."""
@@ -176,7 +176,7 @@ class FullNode:
         apart = why_incompatible(self.feature_level, other.feature_level)
         return bool(apart) or other.feature_level < self.core.membership.level
 
-    # Snapshots, as in server/state/snapshotter.py but without asyncio
+    # Taking snapshots, as server/state/snapshotter.py does but without asyncio
 
     def take_snapshot(self) -> None:
         """Start writing a snapshot in chunks, while the engine keeps running."""
@@ -266,7 +266,7 @@ class FullNode:
     ) -> None:
         future.add_done_callback(lambda _: self.loop.soon(step, future, meta))
 
-    # Construction
+    # Building the node's components
 
     def _make_engine(self) -> Engine:
         options = self.world.options

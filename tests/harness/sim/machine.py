@@ -89,7 +89,7 @@ class Machine:
     def is_full(self) -> bool:
         return self.files.capacity_bytes < UNBOUNDED_BYTES
 
-    # Lifecycle and faults
+    # Starting, stopping and injecting faults
 
     def wipe(self) -> None:
         """Replace the disk with an empty one that has a new incarnation and no member ID."""
@@ -142,7 +142,7 @@ class Machine:
     def trace(self, what: str, details: object = "") -> None:
         self.world.trace.add(self.world.loop.now_us, self.name, what, details)
 
-    # Internals
+    # Private helpers
 
     def _receive(self, sender: int, message: Any) -> None:
         if self.loop is not None and self.node is not None:

@@ -62,7 +62,7 @@ class Session:
     def is_waiting(self) -> bool:
         return bool(self._in_flight)
 
-    # Sending
+    # Sending requests
 
     def start(self) -> None:
         self._poll()
@@ -141,7 +141,7 @@ class Session:
             return Operation(self.number, "create", QUEUE, b"the queue")
         return Operation(self.number, "get", path, watch=rng.happens(400))
 
-    # Receiving (`sockets.Client`)
+    # Receiving responses (implementation of `sockets.Client`)
 
     def received(self, connection: SimConnection, data: bytes) -> None:
         if connection is not self._connection:

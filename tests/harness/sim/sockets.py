@@ -43,7 +43,7 @@ class SimConnection:
         self.conn = 0
         self._node.loop.after(DELAY_US, self._accept)
 
-    # Client side
+    # Methods called by the client
 
     def send(self, data: bytes) -> None:
         if self.open:
@@ -55,7 +55,7 @@ class SimConnection:
             self.open = False
             self._node.loop.after(DELAY_US, self._gone)
 
-    # Node side
+    # Methods called by the node
 
     def write(self, data: bytes) -> None:
         if not self._is_ending:
@@ -81,7 +81,7 @@ class SimConnection:
             self.open = False
             self._world.after(DELAY_US, self._client.lost, self, reason)
 
-    # Internals
+    # Private helpers
 
     def _accept(self) -> None:
         driver = self._node.driver

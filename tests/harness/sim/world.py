@@ -120,7 +120,7 @@ class World:
         self._calm()
         self.checks.at_end()
 
-    # Services for the components
+    # Methods called by the simulated components
 
     def make_node(self, machine: Machine) -> Node:
         return FullNode(machine) if self.level == "node" else CoreNode(machine)
@@ -167,7 +167,7 @@ class World:
             machine.trace("state", describe(machine))
         raise SimFailure(kind, checker, message)
 
-    # Internals
+    # Private helpers
 
     def _make_clients(self) -> Clients:
         return SessionClients(self) if self.level == "node" else CoreClients(self)
@@ -193,8 +193,8 @@ class World:
         while reason := pending():
             if self.loop.now_us >= deadline_us:
                 self.fail(Kind.LIVENESS, "progress", reason)
-            # Keep restarting stopped processes, because one may detect the last fault and exit only
-            # later.
+            # Keep restarting stopped processes, because a process may detect the last injected
+            # fault late and exit after the faults have ended.
             for machine in self.machines:
                 machine.start()
             self.loop.run_until(self.loop.now_us + CALM_STEP_US)

@@ -9,7 +9,7 @@ API_VERSION: Final = f"{GROUP}/{VERSION}"
 APPLICATION: Final = "raftkeeper"
 MANAGER: Final = "raftkeeper-operator"
 
-# ---- labels -------------------------------------------------------------------------------------
+# Label keys
 
 NAME: Final = "app.kubernetes.io/name"
 INSTANCE: Final = "app.kubernetes.io/instance"
@@ -38,7 +38,7 @@ SCHEDULE: Final = f"{GROUP}/schedule"
 BACKUP: Final = f"{GROUP}/backup"
 """Name of the RaftKeeperBackup that a Job runs."""
 
-# ---- annotations --------------------------------------------------------------------------------
+# Annotation keys
 
 REVISION: Final = f"{GROUP}/revision"
 """Hash of the pod template. Set on pod templates and pods."""

@@ -80,7 +80,7 @@ class BootstrapSpec(ApiModel):
     """Initialization of a new ensemble. Used only during bootstrap."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
-        # `import` is a reserved word in CEL.
+        # `import` is a reserved word in CEL, so the API server escapes it as `__import__`.
         Rule(
             "!(has(self.restore) && has(self.__import__))",
             "only one of restore and import may be set",

@@ -101,9 +101,9 @@ class _Converter:
     def _serialized_default(self, field: Schema, converted: Schema, default: Any) -> Any:
         """Return a field's default as it would appear in a manifest."""
         if "$ref" in field:
-            # An omitted object defaults to `{}`, and its fields then get their own defaults. If it
-            # has rules, spell the default out, because the API server validates a default before
-            # filling in its fields.
+            # An omitted object normally defaults to `{}`, and its fields then get their own
+            # defaults. If the object has validation rules, write out the full default, because the
+            # API server validates a default before filling in its fields.
             model = self._models[field["$ref"].rpartition("/")[2]]
             full = model().model_dump(by_alias=True, exclude_none=True, mode="json")
             return full if _has_rules(converted) else {}

@@ -43,8 +43,8 @@ def build_registry(
             **connection, scheme=scheme.capitalize() or None, token=token.strip() or None
         )
 
-    # Without a cancellation_timeout, kopf never cancels a deleted cluster's task in the middle of
-    # its work.
+    # Do not set cancellation_timeout, so that kopf never cancels a deleted cluster's task in the
+    # middle of a reconcile.
     @kopf.daemon(
         *group_version,
         CLUSTERS.plural,

@@ -107,7 +107,7 @@ class Lease:
                 self._access.request(Call("PUT", self._path(), (), lease), CALL_DEADLINE_S)
             log.info("lease.released", lease=self._wanted.name)
         except KubeError as error:
-            # This is harmless, because the Lease will expire.
+            # A failed release is harmless, because the Lease will expire.
             log.info("lease.release_failed", lease=self._wanted.name, error=str(error))
 
     def _renew(self) -> None:
@@ -137,8 +137,8 @@ class Lease:
             log.warning("lease.unreachable", lease=self._wanted.name, error=str(error))
             return _Outcome.UNKNOWN
         if outcome is _Outcome.HELD:
-            # Count from before the request, so that the Lease expires locally before it does for
-            # other replicas.
+            # Measure the Lease from before the request was sent, so that this replica considers it
+            # expired before any other replica does.
             self._renewed_at = started
         return outcome
 

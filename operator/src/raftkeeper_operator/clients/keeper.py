@@ -84,7 +84,7 @@ class KeeperClient:
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self._session = session
 
-    # ---- reading ---------------------------------------------------------------------------------
+    # Read-only requests
 
     async def status(self, access: KeeperAccess, endpoint: str) -> JsonObject:
         """Return the member's local status, which is available without quorum."""
@@ -97,7 +97,7 @@ class KeeperClient:
         path = "/v1/members?linearizable=1"
         return await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
 
-    # ---- membership ------------------------------------------------------------------------------
+    # Membership changes
 
     async def add_learner(
         self,
@@ -158,7 +158,7 @@ class KeeperClient:
             access, endpoint, "PATCH", path, body=dict(details), change=change
         )
 
-    # ---- leadership, clients, snapshots ----------------------------------------------------------
+    # Leadership transfers, client draining and snapshots
 
     async def transfer(
         self, access: KeeperAccess, endpoint: str, *, leaving: int, to: int = 0, operation_id: str
@@ -189,7 +189,7 @@ class KeeperClient:
         """Make the member take a snapshot."""
         return await self._operate(access, endpoint, "POST", "/v1/snapshot", body={})
 
-    # ---- one request -----------------------------------------------------------------------------
+    # Sending HTTP requests
 
     async def _operate(
         self,

@@ -68,8 +68,8 @@ def why_not_recoverable(facts: Facts, survivor: str) -> str:
     `survivor` is the requested pod name, or '' to choose one automatically.
     """
     nodes, state = moved_nodes(facts), facts.state
-    # A pod with the old address would not recognize itself as the survivor, and would set its data
-    # aside.
+    # Wait for all pods to be updated. A pod that still has its old address would not recognize
+    # itself as the survivor, and would archive its data.
     revisions = [(item.name, item.revision) for item in state.stateful_sets]
     revisions += [(pod.name, pod.revision) for pod in state.pods]
     if old := [name for name, revision in revisions if revision != facts.desired.revision]:

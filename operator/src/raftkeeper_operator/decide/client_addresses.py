@@ -29,8 +29,8 @@ def _updates(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
         for member in filter(facts.is_ours, ensemble.at(wanted.pod)):
             current = member.client_address
             is_pod_name = current.rpartition(":")[0] == member.address.rpartition(":")[0]
-            # While the address is pending, the last one is likely to work, unless it is a name
-            # that external clients cannot resolve.
+            # While the new address is pending, keep advertising the previous one, which probably
+            # still works. The exception is a pod's DNS name, which external clients cannot resolve.
             if current == wanted.address or (wanted.pending and not is_pod_name):
                 continue
             yield act(

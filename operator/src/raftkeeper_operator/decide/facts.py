@@ -70,7 +70,7 @@ class Facts:
         self.state = state
         self.desired = state.desired
 
-    # ---- slots -----------------------------------------------------------------------------------
+    # Desired and existing pods
 
     @cached_property
     def sizes(self) -> dict[str, int]:
@@ -198,7 +198,7 @@ class Facts:
             *(Slot(volume.stateful_set, volume.ordinal) for volume in volumes),
         )
 
-    # ---- the ensemble ----------------------------------------------------------------------------
+    # State of the ensemble
 
     @property
     def cluster_id(self) -> str:
@@ -364,7 +364,7 @@ class Facts:
         why = serving[0].status_error or "no response"
         return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"
 
-    # ---- backoff ---------------------------------------------------------------------------------
+    # Backoff of failed actions
 
     def backoff(self, plan: Plan) -> Backoff | None:
         """Return the backoff of the plan's action, or None if the action may be attempted."""
@@ -379,7 +379,7 @@ class Facts:
             first = first or plan
         return first
 
-    # ---- waiting ---------------------------------------------------------------------------------
+    # Conditions that block further actions
 
     @cached_property
     def terminating(self) -> Pod | None:

@@ -93,11 +93,13 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
             continue
         is_due = facts.state.now_ms - job.finished_ms >= RETRY_MS
         if job.succeeded and not is_due:
-            continue  # the leader was read before the Job ended
+            continue  # the leader's status was read before the Job finished, so it is stale
         why = f"Job {job.name} failed: {job.problem or 'it reported no result'}"
         if not is_due:
             return wait(FAILED, f"{why}; retrying shortly", target=job.name)
-        # A failed copy may mean that the inspections are out of date. It goes last, so that a crash keeps the evidence.
+        # If the copy Job failed, the results of the inspection Jobs may be out of date, so delete
+        # all Jobs. Delete the failed one last, so that the operator resumes the cleanup after a
+        # crash.
         stale = sorted(jobs, key=lambda other: other is copy) if job is copy else [job]
         return _delete(facts, stale, FAILED, why)
     return None

@@ -108,7 +108,7 @@ def restart_observers(facts: Facts) -> Plan | None:
     if facts.state.ensemble is None or (pod.running and facts.state.revisions.good != target):
         return None
     if any(member.votes for member in facts.state.ensemble.at(pod.name)):
-        return None  # promoted manually, and about to be removed as a surplus voter
+        return None  # this observer was promoted manually, and will be removed as a surplus voter
     if pod.ready and (unsettled := _unsettled(facts, facts.state.ensemble, pod)):
         return wait(
             "WaitingForPod",

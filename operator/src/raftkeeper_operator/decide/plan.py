@@ -11,7 +11,7 @@ from typing import TypeAlias
 OPERATION_DIGEST_LENGTH = 24
 """Number of hex digits of the hash in an operation ID. Hashing keeps the ID within the nodes' length limit."""
 
-# ---- Kubernetes ------------------------------------------------------------------------------------
+# Actions on Kubernetes objects
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,7 +282,7 @@ class DeleteImportJob:
     uid: str
 
 
-# ---- the ensemble ----------------------------------------------------------------------------------
+# Actions on the ensemble, sent through the admin API
 
 
 @dataclass(frozen=True, slots=True)

@@ -106,7 +106,7 @@ def majority_is_lost(facts: Facts) -> bool:
     any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)
     if any_unreachable and len(_remaining(facts, previous)) >= quorum(len(previous)):
         return False
-    # An observer's log may be the newest, but it never campaigns.
+    # Exclude observers as candidates, because they never campaign even if they have the newest log.
     candidates = [
         node
         for node in nodes

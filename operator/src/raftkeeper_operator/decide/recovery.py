@@ -135,7 +135,7 @@ def force_recovery(facts: Facts) -> Plan | None:
     return plan or _fence_stale_members(facts)
 
 
-# ---- starting a recovery ---------------------------------------------------------------------------
+# Starting a forced recovery
 
 
 def _handle_request(facts: Facts) -> Plan | None:
@@ -187,7 +187,7 @@ def _reject(why: str) -> Plan:
     return wait("RecoveryRejected", f"recovery.forceQuorum rejected: {why}", recheck_ms=2_000)
 
 
-# ---- completing a recovery -------------------------------------------------------------------------
+# Completing a forced recovery
 
 
 def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:

@@ -52,8 +52,8 @@ def roll_out(facts: Facts) -> Plan | None:
         if pod.revision != target == stateful_sets.get(pod.stateful_set)
     ]
     if facts.state.ensemble is None or len(facts.state.ensemble.voters) < facts.desired.replicas:
-        # Do not restart a pod only to release its bootstrap volumes until the ensemble has all its
-        # voters, since the restart could cause an outage.
+        # A pod that differs only by still mounting the restore volumes is not restarted until the
+        # ensemble has all its voters, because the restart could cause an outage.
         outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
     if not outdated:
         return None
@@ -78,7 +78,7 @@ def roll_out(facts: Facts) -> Plan | None:
     return _with_leader(facts, ensemble, outdated, target)
 
 
-# ---- no leader -------------------------------------------------------------------------------------
+# Rollout while the ensemble has no leader
 
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
@@ -112,7 +112,7 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
     )
 
 
-# ---- with a leader ---------------------------------------------------------------------------------
+# Rollout while the ensemble has a leader
 
 
 def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: str) -> Plan:

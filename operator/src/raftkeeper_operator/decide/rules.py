@@ -113,8 +113,8 @@ RULES: tuple[Rule, ...] = (
     adopt_volumes,
     force_recovery,
     explain_leaderless,
-    # The address is corrected early, because the remaining rules find a member's pod by its
-    # address.
+    # Correct a single member's address early, because the remaining rules find a member's pod by
+    # its address.
     update_sole_address,
     # Finish membership changes that are in progress before starting repairs.
     finish_learners,
@@ -125,7 +125,8 @@ RULES: tuple[Rule, ...] = (
     reconcile_budget,
     # Certificates are renewed before user-requested changes, so that those cannot delay a renewal.
     renew_certificates,
-    # User-requested changes. Templates come last, because pods depend on the supporting objects.
+    # Apply the changes that the user requested. Pod templates come last, because pods depend on the
+    # other objects.
     handle_transfer_request,
     undrain_members,
     scale,
@@ -140,7 +141,7 @@ RULES: tuple[Rule, ...] = (
     remove_observers,
     add_observers,
     restart_observers,
-    # Low-priority work.
+    # Cleanup and other low-priority work.
     retry_unscheduled,
     retire_volumes,
     delete_empty_stateful_sets,
@@ -150,9 +151,10 @@ RULES: tuple[Rule, ...] = (
     move_leader,
     explain_rollback,
     advertise_client_addresses,
-    # After all other changes, because they may move the clients again.
+    # Rebalance clients after all other changes, because those changes may move the clients again.
     rebalance_clients,
-    # An import can wait for days, and must not hide what other rules are waiting for.
+    # The import comes last, because it can wait for days and would hide what the other rules are
+    # waiting for.
     import_data,
 )
 """The non-exclusive rules, in priority order. The first action is chosen, or else the first blocked plan."""

@@ -51,7 +51,7 @@ def scale(facts: Facts) -> Plan | None:
     return None
 
 
-# ---- scaling up ------------------------------------------------------------------------------------
+# Scaling up
 
 
 def grow(
@@ -165,7 +165,7 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
     return wait("PodNotReady", f"waiting to add {pod.name}: {problem}", target=pod.name)
 
 
-# ---- scaling down ----------------------------------------------------------------------------------
+# Scaling down
 
 
 def _shrink(
@@ -280,7 +280,7 @@ def undrain_members(facts: Facts) -> Plan | None:
     return None
 
 
-# ---- pods without members --------------------------------------------------------------------------
+# Removing pods that are no longer members
 
 
 def shrink_stateful_sets(facts: Facts) -> Plan | None:

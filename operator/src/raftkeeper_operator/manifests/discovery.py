@@ -17,7 +17,8 @@ HBASE_TLS = {
 def build_discovery_config(cluster: ClusterContext) -> Object:
     """Build the ConfigMap `<cluster>-discovery`."""
     names, port = cluster.names, cluster.published_port
-    # Pod names bypass the Services, which keep clients out during an import.
+    # List no pod names during an import, because clients could use them to bypass the closed
+    # Services.
     pods = () if cluster.importing else cluster.wanted_pods
     return {
         "apiVersion": "v1",

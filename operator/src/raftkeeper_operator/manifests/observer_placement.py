@@ -58,6 +58,6 @@ def require_zones(spec: Object, topology_key: str, zones: tuple[str, ...]) -> No
     """Restrict a pod spec to these zones, in addition to its existing node affinity."""
     in_zones = {"key": topology_key, "operator": "In", "values": list(zones)}
     affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
-    # Terms are ORed, so each of them must require the zone.
+    # Node selector terms are ORed, so add the zone requirement to every term.
     for term in affinity.setdefault(REQUIRED, {}).setdefault("nodeSelectorTerms", [{}]):
         term.setdefault("matchExpressions", []).append(in_zones)

@@ -131,8 +131,8 @@ def _pod_spec(cluster: ClusterContext) -> Object:
     spec: Object = {
         **_service_account(cluster),
         "automountServiceAccountToken": False,
-        # Service links for a Service named `raftkeeper` would collide with the RAFTKEEPER_
-        # variables.
+        # Disable service links, because a Service named `raftkeeper` would inject RAFTKEEPER_*
+        # variables that the node would read as settings.
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": TERMINATION_SECONDS,
         "securityContext": pod_security(cluster),

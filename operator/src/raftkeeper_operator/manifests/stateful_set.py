@@ -68,7 +68,8 @@ def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str
         identity = cluster.spec.service_account.annotations
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement
-    # Include the zone pinning in the digest, because it is not part of the shared template.
+    # Include the zone constraints in the digest, because they are not part of the pod template that
+    # all zones share.
     pin: object = [placement.topology_key, placement.requires_zones] if placement.zones else None
     if stateful_set["metadata"]["labels"][labels.ZONE] == OBSERVERS:
         pin = placement_digest(cluster)

@@ -103,8 +103,8 @@ async def find_restore(
     bootstrap = objects.get(CONFIG_MAPS, cluster.names.bootstrap_config)
     if restore is None or get_field(bootstrap or {}, "data", CLUSTER_ID):
         return None, ""
-    # Skip the restore if members' volumes were retained. They are adopted instead, and all their
-    # pods start together.
+    # Skip the restore if volumes of a previous cluster were retained, because the operator adopts
+    # those volumes instead.
     adopting = any(label(claim, labels.MEMBER) for claim in objects.of(VOLUME_CLAIMS).values())
     if adopting and get_field(bootstrap or {}, "data", BOOTSTRAP) != "true":
         return None, ""

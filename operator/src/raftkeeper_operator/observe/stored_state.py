@@ -60,7 +60,7 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
         good=good,
         rejected=str(data.get(REJECTED) or ""),
         known=tuple(sorted(recorded)),
-        # Without a good revision there is nothing to compare with.
+        # The set is empty until a known-good revision has been recorded to compare with.
         other_requirements=frozenset(
             revision
             for revision, required in requirements.items()

@@ -106,7 +106,7 @@ def _rolling(facts: Facts) -> bool:
     return outdated and wait_in_upgrade_queue(facts, target) is None
 
 
-# ---- conditions ------------------------------------------------------------------------------------
+# Evaluation of the individual conditions
 
 
 def _ready(facts: Facts, plan: Plan) -> Verdict:
@@ -286,7 +286,8 @@ def _upgraded(facts: Facts) -> Verdict:
     if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
         return no(C.UPGRADED, R.ROLLING_OUT, f"not ready yet: {', '.join(starting)}")
     if facts.state.upgrade_queue is not None and not is_rolled_out(facts, target):
-        # The cluster keeps its place at the front of the queue for as long as it reports a rollout.
+        # Keep reporting a rollout, so that the next cluster in the upgrade queue does not start
+        # yet.
         return no(C.UPGRADED, R.ROLLING_OUT, "all pods must stay healthy on the new revision")
     return yes(C.UPGRADED, R.UP_TO_DATE, f"all pods run revision {target}")
 

@@ -23,10 +23,10 @@ POD = "hbase"
 # CPUs.
 READY_TIMEOUT_S = 420
 CLIENT_TIMEOUT_S = 120
-# Allowance for the overhead of `kubectl exec`.
+# Extra time for the overhead of `kubectl exec`.
 EXEC_TIMEOUT_S = 30
 
-# The tables are tiny. Each JVM needs about as much off-heap memory as heap.
+# Small heaps suffice for the tiny test tables. Each JVM needs about as much off-heap memory again.
 SERVER_HEAP = "512m"
 CLIENT_HEAP = "128m"
 MEMORY_LIMITS = {"master": "1Gi", "region": "1Gi", "client": "384Mi"}

@@ -20,7 +20,8 @@ from e2e.providers.local.layout import (
 CHAIN = "RAFTKEEPER-E2E"
 # The chain that filters traffic between pods. `policies.py` maintains its rules.
 POLICY_CHAIN = f"{CHAIN}-POLICY"
-# The prefix of kube-proxy's chains. This assumes that no other Kubernetes runs on the host.
+# The name prefix of kube-proxy's iptables chains. This assumes that no other Kubernetes cluster
+# runs on the host.
 PROXY_CHAINS = ("KUBE-",)
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 

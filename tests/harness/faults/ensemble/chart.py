@@ -10,7 +10,8 @@ from typing import NamedTuple
 import matplotlib as mpl
 from matplotlib.figure import Figure
 
-# A longer run is split into rows of equal length, so that the fault names fit.
+# Maximum seconds per chart row. A longer run is split into rows of equal length, so that the fault
+# names fit.
 ROW_S_MAX = 330
 
 

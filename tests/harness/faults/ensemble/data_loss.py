@@ -35,8 +35,8 @@ async def roll_back_majority(context: FaultContext) -> None:
     for slot in rolled_back:
         ensemble.nodes[slot].boot()
     await ensemble.progress()
-    # The third node would detect the rollback, so remove it. An initial member's ID equals its
-    # testbed slot number.
+    # Remove the third member, which would otherwise detect the rollback. The ID of an initial
+    # member equals its testbed slot number.
     await ensemble.admin("member", "remove", str(slots[2]))
 
 

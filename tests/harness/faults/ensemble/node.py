@@ -16,7 +16,8 @@ from .testbed import Testbed, address_of
 CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
 STOP_TIMEOUT_S = 20.0
-# Snapshots are frequent, so that members need one after an outage and kills interrupt some of them.
+# Take snapshots often, so that members need one after an outage and some kills happen during a
+# snapshot.
 SNAPSHOT_EVERY_ENTRIES = 3_000
 # Segments are small, because a full disk is noticed only after the two preallocated segments are
 # used up.

@@ -48,8 +48,9 @@ class TruncationFaults:
         if machine.is_corrupt or machine.files_before_loss is not None or machine.node is None:
             return False
         core = machine.node.core
-        # Check the oldest membership in the log too. After truncation the member must still be the
-        # sole voter and fail to start, or it would wait for voters that no longer exist.
+        # Require the member to be the sole voter in the oldest membership of its log too. Otherwise
+        # truncation could revert it to a membership with other voters, and it would wait for them
+        # instead of failing to start.
         oldest = core.membership_at(core.first_index - 1)
         is_sole_voter = all(
             known.is_sole_voter(machine.member) for known in (oldest, core.membership)

@@ -79,7 +79,7 @@ def mutation(description: str, level: str = "core") -> Callable[[Callable[[Repla
     return register
 
 
-# Elections
+# Injected bugs in elections
 
 
 @mutation("the term is persisted without the vote, so a member can vote twice after a crash")
@@ -152,7 +152,7 @@ def id_reused_after_a_wipe(replace: Replace) -> None:
     replace(Machine, "wipe", keep_the_id)
 
 
-# Replication and commit
+# Injected bugs in replication and commitment
 
 
 @mutation("an entry from an earlier term is committed by counting replicas (Raft, figure 8)")
@@ -236,7 +236,7 @@ def append_without_term_check(replace: Replace) -> None:
     replace(Follower, "on_append", skip_check)
 
 
-# Reads
+# Injected bugs in reads
 
 
 @mutation("a leader grants reads without confirming its leadership")
@@ -265,7 +265,7 @@ def read_before_it_is_applied(replace: Replace) -> None:
     replace(CoreNode, "_serve_reads", premature)
 
 
-# Storage
+# Injected bugs in storage
 
 
 @mutation("directories are never synced")

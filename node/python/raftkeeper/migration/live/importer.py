@@ -208,8 +208,8 @@ class Importer:
             replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:
-                    # Another migration has started a newer epoch. Continue in that epoch, which is
-                    # safe because this connection has no older requests in flight.
+                    # Another migration has started a newer epoch. This migration is still
+                    # connected, so it resends the remaining batches in that epoch.
                     self._epoch = max(self._epoch, self.session.zxid >> EPOCH_SHIFT)
                     batches = batches[done:]
                     break
