@@ -1,4 +1,4 @@
-"""Tests that the status quotes the cause of a failure, and that a full ensemble is not killed."""
+"""Tests that the status reports the cause of a failure, and that a full ensemble rejects writes before an OOM kill."""
 
 from pathlib import Path
 

@@ -82,7 +82,7 @@ PREREQUISITES: dict[str, Callable[[Site], None]] = {
     "import-from-volumes.yaml": prepare_import,
     "tls.yaml": prepare_tls,
 }
-"""Functions that create what an example's comments ask for."""
+"""For each example, a function that creates the prerequisites that the example's comments list."""
 
 
 @pytest.mark.usefixtures("operator")

@@ -4,7 +4,7 @@ from e2e.framework.ensemble import Ensemble
 
 
 def test_mistyped_storage_class_can_be_corrected(ensemble: Ensemble) -> None:
-    """The correction is safe because a claim that was never bound has no data and can be replaced."""
+    """A claim that was never bound has no data, so the operator can safely replace it."""
     ensemble.apply(storage={"data": {"size": "1Gi", "storageClassName": "fst"}})
 
     def is_named() -> bool:

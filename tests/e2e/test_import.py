@@ -1,4 +1,4 @@
-"""Tests of moving from ZooKeeper with spec.bootstrap.import."""
+"""Tests of migrating from ZooKeeper with spec.bootstrap.import."""
 
 from collections.abc import Callable
 

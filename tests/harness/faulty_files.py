@@ -1,9 +1,7 @@
 """An in-memory fake of `RealFiles` that injects disk faults.
 
-In a crash, unsynced writes may be lost, kept, or torn at sector boundaries, and each unsynced
-directory change may be
-lost or kept independently. Tests can inject a crash or an errno at any step, and can limit the
-capacity. The caller
+In a crash, unsynced writes may be lost, kept, or torn at sector boundaries, and each unsynced directory change may be
+lost or kept independently. Tests can inject a crash or an errno at any step, and can limit the capacity. The caller
 supplies all randomness, so runs are deterministic.
 """
 

@@ -1,7 +1,6 @@
 """Full nodes in one thread without system calls, for measuring and tracing the write path.
 
-The engine, core, writer, driver and links are real. The disk completes jobs immediately, and
-sockets and the event loop
+The engine, core, writer, driver and links are real. The disk completes jobs immediately, and sockets and the event loop
 are in-memory queues, so measurements include only the nodes' own work.
 """
 

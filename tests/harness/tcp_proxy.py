@@ -1,7 +1,6 @@
 """A user-space TCP proxy that injects delay, bandwidth limits, resets and stalls, in one or both directions.
 
-It needs neither root nor netem. Changes apply to existing and future connections. It cannot
-simulate packet loss, for
+It needs neither root nor netem. Changes apply to existing and future connections. It cannot simulate packet loss, for
 which a frozen direction is the closest substitute. It runs on the test's event loop.
 """
 

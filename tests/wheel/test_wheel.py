@@ -1,4 +1,4 @@
-"""A smoke test of the installed wheel. It cannot use the harness, which users do not have."""
+"""A smoke test of the installed wheel. It does not use the test harness, which the wheel does not include."""
 
 import importlib
 import pkgutil

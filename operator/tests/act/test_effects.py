@@ -328,7 +328,7 @@ async def test_scaling_preserves_other_stateful_set_fields(env: Harness) -> None
 
 
 async def test_template_is_recorded_before_the_stateful_set_is_updated(env: Harness) -> None:
-    """The order matters because a rollback needs the recorded template."""
+    """A rollback needs the recorded template, so it must be recorded before any pod can use it."""
     spec = {"replicas": 3, "version": "1.0.1"}
     env.api.put({**env.get("raftkeeperclusters", "zoo"), "spec": spec})
     observed = await env.observe()
@@ -368,7 +368,7 @@ async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
 
 
 async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) -> None:
-    """Kubernetes is about to garbage-collect the previous cluster's ConfigMap, so anything written to it is lost."""
+    """The previous cluster's ConfigMap is about to be garbage-collected, so anything written to it would be lost."""
     object_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
     meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": object_labels}
     empty.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
@@ -398,7 +398,7 @@ async def test_deleted_revisions_config_map_is_recreated_with_its_template(env: 
 
 
 async def test_disruption_budget_update_requires_the_observed_version(env: Harness) -> None:
-    """The precondition matters because a budget computed from stale state could allow two voters to be evicted."""
+    """A PodDisruptionBudget computed from stale state could allow two voters to be evicted."""
     version = env.version("poddisruptionbudgets", "zoo")
     for requested in ((0, ""), (0, "1"), (None, "1")):
         assert (await env.act(plans.SetDisruptionBudget(*requested))).result is STALE, requested
@@ -422,7 +422,7 @@ async def test_orphaning_a_stateful_set_keeps_its_pods(env: Harness) -> None:
 
 
 async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -> None:
-    """This is a risk because, with `whenDeleted: Delete`, the StatefulSet owns even quarantined volumes."""
+    """With `whenDeleted: Delete`, the StatefulSet owns even quarantined volumes, so they could be deleted with it."""
     env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [
         {"uid": env.uid("statefulsets", "zoo"), "kind": "StatefulSet", "name": "zoo"}
     ]

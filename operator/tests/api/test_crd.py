@@ -48,7 +48,7 @@ def test_reference_page_is_up_to_date() -> None:
 
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)
 def test_every_spec_field_has_a_maximum_size(resource: CustomResource) -> None:
-    """Bounds are required because the API server uses them to estimate the cost of CEL rules."""
+    """The API server uses maximum sizes to estimate the cost of CEL rules."""
     unbounded = []
     for path, node in nodes(schema_of(resource)["properties"]["spec"]):
         kind = node.get("type")

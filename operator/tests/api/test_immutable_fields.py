@@ -92,7 +92,7 @@ def test_upgrade_to_an_adjacent_version_is_allowed() -> None:
 
 
 def test_storage_class_can_change_after_bootstrap() -> None:
-    """The class must stay mutable, or a typo in it would prevent the cluster from ever scaling up."""
+    """If the storage class were immutable, a typo in it would prevent the cluster from ever scaling up."""
     for volume in (data, log):
         mistyped, right = volume(storageClassName="fst"), volume(storageClassName="fast")
         assert errors_for(mistyped, right, clusterId="c") == []

@@ -100,7 +100,7 @@ async def test_backup_status_is_read_from_the_job_termination_message(
 
 
 async def test_backup_job_uses_the_last_good_template(api: FakeApi, kube: Kube) -> None:
-    """The Job avoids the spec's template because, after a rollback, the image in the spec may be broken."""
+    """After a rollback, the image in the spec may be broken, so the Job must not use the spec's template."""
     put_backup(api)
     overlay = {"spec": {"nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "dedicated"}]}}
     good = build_pod_template(make_cluster({"image": {"tag": "good"}, "podTemplate": overlay}))
@@ -124,7 +124,7 @@ async def test_failed_job_is_reported_with_its_error(api: FakeApi, kube: Kube) -
 
 
 async def start_job(api: FakeApi, kube: Kube, pod_status: Object | None = None) -> Object:
-    """Start a backup, optionally with a pod in this state, and return its Job."""
+    """Start a backup and return its Job. With `pod_status`, also create the Job's pod with that status."""
     put_backup(api)
     await reconcile_backups(kube, observation())
     job = await kube.get(JOBS, "default", "b-backup")

@@ -40,7 +40,7 @@ def test_annotation_sets_a_failpoint_and_invalid_one_is_ignored() -> None:
 
 
 def test_annotations_are_ignored_unless_enabled() -> None:
-    """Honoring them by default would let anyone who can edit one cluster stop the operator for all clusters."""
+    """Honoring failpoint annotations would let anyone who can edit one cluster crash the operator for all."""
     assert triggered_at("", *VISITS, annotation="before:*", honor_annotations=False) == []
     assert triggered_at(
         "after:EvictPod", *VISITS, annotation="before:*", honor_annotations=False

@@ -23,7 +23,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class Harness:
-    """Reconcile loops that run a test's reconcile function."""
+    """A `ReconcileLoops` instance that runs a reconcile function supplied by the test."""
 
     def __init__(self, reconcile: Reconcile) -> None:
         self.metrics = Metrics("1")

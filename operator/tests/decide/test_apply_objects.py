@@ -97,7 +97,7 @@ def test_budget_is_deleted_when_disabled() -> None:
 
 
 def test_budget_is_lowered_only_when_the_change_is_committed() -> None:
-    """The budget must stay high until then, because the outgoing voters are needed to commit the change."""
+    """The outgoing voters are needed to commit the membership change, so minAvailable must stay high until then."""
     state = replace(drop_member(healthy_cluster(), 3), budget=DisruptionBudget(3, 0, "1"))
     plan = reconcile_budget(Facts(state))
     assert plan is not None

@@ -47,7 +47,7 @@ def with_backoff(state: ObservedState, *actions: Action) -> ObservedState:
 
 
 def test_certificates_are_renewed_before_objects_are_applied() -> None:
-    """The order matters because an object that is always rejected could otherwise let the certificates expire."""
+    """Otherwise, an object that the API server always rejects could block renewal until the certificates expire."""
     state = replace(healthy_cluster(), drifted=(POLICY,), certificates=(OLD,))
     assert decide(state).action == RenewCertificate("x-tls")
 
@@ -69,7 +69,7 @@ def test_object_in_backoff_does_not_block_other_actions() -> None:
 
 
 def test_waiting_plan_takes_precedence_over_backoff() -> None:
-    """This matters because the drain timeout is measured from when the plan's reason last changed."""
+    """The drain timeout counts from the last change of the plan's reason, so reporting the backoff would reset it."""
     state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
     plan = decide(with_backoff(state, SetDisruptionBudget(4)))

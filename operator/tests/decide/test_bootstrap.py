@@ -55,7 +55,7 @@ def plan_of(plan: Plan | None) -> Plan:
 
 
 def retained() -> ObservedState:
-    """Return a cluster that may not bootstrap, with retained volumes and pods that have not responded yet."""
+    """Return a cluster with bootstrap closed, retained volumes, and pods that have not responded yet."""
     pods = tuple(make_pod(f"x-{at}", None, ready=False) for at in range(3))
     return replace(
         empty(),
@@ -102,7 +102,7 @@ def test_stateful_sets_are_created_with_all_initial_members() -> None:
 
 
 def test_adopted_cluster_starts_a_pod_for_every_volume() -> None:
-    """This includes members beyond spec.replicas, because they keep voting until they have been removed."""
+    """Members beyond spec.replicas also get a pod, because they keep voting until they have been removed."""
     volumes = tuple(make_volume(f"x-{at}", 0) for at in range(5))
     state = replace(empty(), bootstrap=CLOSED, volumes=volumes)
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
@@ -191,7 +191,7 @@ def test_existing_member_keeps_bootstrap_closed() -> None:
 
 
 def test_pods_created_before_the_bootstrap_opened_are_restarted() -> None:
-    """A restart is needed because a container reads the bootstrap ConfigMap only when it starts."""
+    """A container reads the bootstrap ConfigMap only when it starts."""
     state = replace(retained(), bootstrap=replace(OPEN, opened_ms=NOW))
     assert plan_of(adopt_volumes(Facts(state))).action == DeletePod("x-0", "uid-x-0")
     state = change_pod(drop_pod(drop_pod(state, "x-1"), "x-2"), "x-0", terminating=True)

@@ -1,4 +1,4 @@
-"""Tests for decisions about observers that the model does not reach."""
+"""Tests for decisions about observers that the model-based tests do not cover."""
 
 from dataclasses import replace
 
@@ -62,7 +62,7 @@ def test_manually_promoted_observer_is_removed_as_a_surplus_voter() -> None:
 
 
 def test_observer_that_leads_gives_up_leadership_before_anything_else() -> None:
-    """A learner leads briefly if it blocks an election (see `may_campaign` in the Raft core)."""
+    """An observer can briefly be the leader if no voter can win the election (see `may_campaign` in the Raft core)."""
     state = change_member(change_member(with_observer(), 1, role="voter"), 4, role="leader")
     action = decide(without_budget(change_ensemble(state, leader_id=4))).action
     assert isinstance(action, TransferLeadership)
@@ -70,7 +70,7 @@ def test_observer_that_leads_gives_up_leadership_before_anything_else() -> None:
 
 
 def test_observer_with_the_newest_log_does_not_count_as_a_candidate() -> None:
-    """The only remaining voter's log lacks the entry that made it the sole voter."""
+    """Only the observer's log has the membership change that makes the surviving voter the sole voter."""
     state = with_observer()
     assert state.ensemble is not None
     members = state.ensemble.members

@@ -31,7 +31,7 @@ READY_MS = 300_000
 
 
 def with_clients(*counts: int) -> ObservedState:
-    """Return a cluster with these connections, whose member x-1 restarted five minutes ago."""
+    """Return a cluster with these connection counts per member, in which x-1 restarted five minutes ago."""
     state = healthy_cluster(replicas=len(counts))
     for ordinal, count in enumerate(counts):
         state = change_node(state, f"x-{ordinal}", clients=count, shed_rounds=())
@@ -41,7 +41,7 @@ def with_clients(*counts: int) -> ObservedState:
 def after_rounds(
     state: ObservedState, *imbalances: int, age_ms: int = 10_000, shed: int = 5
 ) -> ObservedState:
-    """Record rounds on x-2, given the imbalance before each."""
+    """Record past rebalancing rounds on x-2, given the imbalance before each round."""
     rounds = tuple(
         ShedRound(number, age_ms + 10_000 * (len(imbalances) - number), shed, imbalance)
         for number, imbalance in enumerate(imbalances, 1)

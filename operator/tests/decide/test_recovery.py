@@ -117,7 +117,7 @@ def test_recovery_is_rejected_while_a_majority_can_return() -> None:
 
 
 def test_recovery_is_rejected_while_a_logged_membership_has_a_majority() -> None:
-    """The logged membership counts because a leader that the operator never saw may have committed it."""
+    """A leader that the operator never saw may have committed the membership that is in the log."""
     members = (make_member(4, "x-3"), make_member(5, "x-4"), make_member(6, "x-5"))
     state = with_request(change_node(lost(), "x-3", config=members, config_index=60))
     plan = decide(state)

@@ -52,7 +52,7 @@ def test_followers_are_evicted_first() -> None:
 
 
 def test_memory_alarm_does_not_block_a_rollout() -> None:
-    """The alarm must not block rollouts, because a rollout is the only way to raise the pods' memory limit."""
+    """A rollout is the only way to raise the pods' memory limit."""
     state = rolling()
     for pod in state.pods:
         state = change_node(state, pod.name, memory_level="alarm")
@@ -253,7 +253,7 @@ def test_broken_pods_are_replaced_one_at_a_time() -> None:
 
 
 def test_running_pods_are_kept_while_they_may_be_serving() -> None:
-    """Not seeing a leader proves no outage: the pods may be unreachable, or an election may be in progress."""
+    """The operator may see no leader although the pods are serving, if it cannot reach them or an election is running."""
     assert decide(rolling(base=leaderless(healthy_cluster()))).name != "DeletePod"
     none_ready = rolling(base=leaderless(healthy_cluster(), NOW - 1_000))
     for name in ("x-0", "x-1", "x-2"):

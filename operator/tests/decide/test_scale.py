@@ -129,7 +129,7 @@ def test_volume_labeled_with_a_current_member_blocks_the_slot() -> None:
 
 
 def test_member_label_from_another_ensemble_does_not_protect_a_volume() -> None:
-    """The label is ignored because member IDs are unique only within an ensemble."""
+    """Member IDs are unique only within an ensemble, so a label from another ensemble is ignored."""
     state = add_volume(GROWING, make_volume("x-3", 2, cluster_id="other"))
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
 

@@ -115,7 +115,7 @@ class Controllers:
         )
 
     def _own_claims(self, stateful_set: Object, pods: list[str]) -> None:
-        """Set the owner that the retention policy requires on the claims of existing pods."""
+        """Set the owner references that the retention policy requires on the claims of existing pods."""
         policy = stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"]
         owner = {"kind": "StatefulSet", "uid": stateful_set["metadata"]["uid"]}
         owners = [owner] if policy == "Delete" else []

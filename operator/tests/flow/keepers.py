@@ -256,7 +256,7 @@ class Keepers:
         return found
 
     def shed(self, node: Node, count: int, number: int, imbalance: int) -> None:
-        """Move clients to the idlest node, if `number` is the node's next round."""
+        """Move clients to the least loaded node, if `number` is the number of this node's next rebalancing round."""
         if number == len(node.shed_rounds) + 1:
             done = {"number": number, "age_ms": 0, "shed": count, "imbalance": imbalance}
             node.shed_rounds.append(done)

@@ -136,7 +136,7 @@ class World:
         return dict(found)
 
     def service_ports(self) -> set[int]:
-        """Return the ports of the client Service, or none if it does not exist yet."""
+        """Return the ports of the client Service, or an empty set if it does not exist yet."""
         service = self.controllers.of("services").get("zoo")
         return {port["port"] for port in service["spec"]["ports"]} if service else set()
 

@@ -1,4 +1,4 @@
-"""Imports against the fake Kubernetes, with an operator that crashes after every action."""
+"""Tests of imports against the fake Kubernetes, with an operator that crashes after every action."""
 
 import contextlib
 import json
@@ -19,7 +19,7 @@ VOLUMES = {"volumes": {"members": [{"data": {"claimName": f"zk-{n}"}} for n in r
 
 
 async def reach(world: World, phase: str, text: str = "") -> None:
-    """Reconcile until the operator waits in this phase, with `text` in its message."""
+    """Reconcile until the import is waiting in `phase`, with `text` in the operator's message."""
     for _ in range(STEPS_MAX):
         with contextlib.suppress(Crashed):
             await world._start("after:*")(KEY)

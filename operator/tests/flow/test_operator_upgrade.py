@@ -1,4 +1,4 @@
-"""An operator upgrade while another cluster is ahead in the queue."""
+"""Flow test of an operator upgrade while another cluster is ahead in the upgrade queue."""
 
 import copy
 

@@ -100,7 +100,7 @@ PREDICATES = {
     C.STORAGE_HEALTHY: (_disks_intact, True),
     C.RECOVERY_REQUIRED: (_needs_recovery, True),
 }
-"""The predicate that gives each condition's true value, and whether only a status of True is checked against it.
+"""For each condition, the predicate that gives its expected status, and whether only a True status is checked.
 
 Most conditions may conservatively be False, but Ready=False must be accurate.
 """

@@ -1,7 +1,8 @@
-"""The model world with an import: a source, the import's Jobs, the ensemble's record and the client Service.
+"""The model world with an import: a source, the import Jobs, the ensemble's import record and the client Service.
 
-The importer is modeled as the node implements it: only the pod that the record names can write, and a complete record
-is final. Everything else is the operator's responsibility, and is checked here.
+The importer is modeled as the node implements it: only the pod that the import record names can
+write, and a completed import is final. All other safety properties are the operator's
+responsibility, and are checked here.
 """
 
 from dataclasses import dataclass, replace
@@ -30,11 +31,11 @@ ZOMBIE_TICKS = 3
 
 @dataclass
 class Importer:
-    """A Job and the process in its pod."""
+    """An import Job and the importer process in its pod."""
 
     job: ImportJob
     spec: int
-    """The revision of the source's description that the Job was built from."""
+    """The revision of the import spec that the Job was built from."""
     selected: int = 0
     expected: tuple[int, ...] = ()
     started: bool = False
@@ -42,15 +43,15 @@ class Importer:
 
 
 class ImportWorld(World):
-    """A world whose cluster is created with an import from a live ensemble, or from the volumes of `members`."""
+    """A model world whose cluster imports from a live ensemble, or from the volumes of `members` source members."""
 
     def __init__(self, desired: DesiredState, members: int) -> None:
         super().__init__(replace(desired, import_request=ImportRequest(members=members)))
         self.members = members
         self.source_running = True
-        """Whether the live source has writers, or the members of the source are running."""
+        """Whether the source is active: a live source has writers, or the source members are still running."""
         self.positions = [0] * max(members, 1)
-        """The last write that each source member has."""
+        """The position of the last write that each source member has stored."""
         self.spec = 0
         self.importers: dict[int, Importer] = {}
         self.zombies: list[Importer] = []
@@ -58,7 +59,7 @@ class ImportWorld(World):
         self.service_open: bool | None = None
         """Whether the client Service has endpoints, or None if it does not exist."""
         self.must_cancel = False
-        """A cut-over has failed, and the user has not canceled it since."""
+        """Whether a cut-over has failed and the user has not canceled it since."""
 
     @property
     def request(self) -> ImportRequest:
@@ -211,7 +212,7 @@ class ImportWorld(World):
 
 
 class ImportRun(Run):
-    """A run with the events in `EVENTS`, which converges to a complete import."""
+    """A model run that draws from the import events in `EVENTS`, and must converge to a completed import."""
 
     world: ImportWorld
 

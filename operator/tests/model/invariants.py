@@ -40,7 +40,7 @@ def check_roles(world: "World") -> None:
 
 
 def check_observer_removal(world: "World", member: Member) -> None:
-    """Check that a desired observer is removed only if it cannot run on its disk."""
+    """Check that an observer that the spec requires is removed only if its disk is unusable."""
     if Slot.of(member.pod) not in Facts(world.observe()).observer_slots:
         return
     zones, claim = world.desired.observer_zones, world.kube.claims.get(f"data-{member.pod}")
@@ -50,7 +50,7 @@ def check_observer_removal(world: "World", member: Member) -> None:
 
 
 def check_observer_restart(world: "World", pod: ModelPod) -> None:
-    """Check that a serving observer is stopped only while the other desired observers serve."""
+    """Check that a serving observer is stopped only while all other observers that the spec requires are serving."""
     if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return
     wanted = {slot.pod for slot in Facts(world.observe()).observer_slots}
@@ -105,9 +105,9 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
 
 
 def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> None:
-    """Check that the volume is empty.
+    """Check that a volume that the operator deletes as empty really is empty.
 
-    Like the real action, this queries the node again, which rejects stale decisions.
+    Like the real action, this queries the node again, so that stale decisions are rejected.
     """
     if not claim.bound:
         return

@@ -30,7 +30,7 @@ class ModelStatefulSet:
     observed: bool = True
     """Whether the controller has observed the latest change."""
     allowed_zones: tuple[str, ...] = ()
-    """The observers' placement."""
+    """The zones in which the observers may run."""
 
     def touch(self, expected_version: str) -> None:
         """Increment the resource version, or raise `Rejected` if it does not match."""
@@ -56,7 +56,7 @@ class ModelClaim:
     retired_ms: int = 0
     terminating: bool = False
     lost_since_ms: int = 0
-    """When the node that holds this volume was lost, or 0."""
+    """The time at which the Kubernetes node that holds this volume was lost, or 0 if it was not lost."""
     owned: bool = True
     owner_uids: frozenset[str] = frozenset()
     """The UIDs of the StatefulSets that own the claim. It is deleted with them."""
@@ -72,7 +72,7 @@ class ModelClaim:
 
 
 def corruption_reason(data: ModelClaim, log: ModelClaim | None) -> str:
-    """Return the error that a node reports if its two volumes do not match, or ''."""
+    """Return the error that a node reports if its data and log volumes do not match, or '' if they match."""
     disk = data.disk
     if log is None or log.written_by == disk.incarnation:
         return ""
@@ -93,7 +93,7 @@ class ModelPod:
     claim_uid: str = ""
     """The UID of the mounted data claim."""
     log_uid: str = ""
-    """The UID of the mounted log claim, if any."""
+    """The UID of the mounted log claim. Empty if the pod has no log volume."""
     running: bool = False
     ready_since_ms: int = 0
     unready_since_ms: int = 0
@@ -108,7 +108,7 @@ class ModelPod:
     may_bootstrap: str = ""
     """The initial member list that the container started with, or '' if it may not bootstrap."""
     order: str = ""
-    """The recovery setting that the container started with."""
+    """The value of the `ensemble.recovery` setting that the container started with."""
     allowed_zones: tuple[str, ...] = ()
 
 
@@ -208,7 +208,7 @@ class ModelKubernetes:
         return [self.claims.get(f"{kind}-{pod.name}") for kind in kinds]
 
     def why_no_volume(self, pod: ModelPod) -> str:
-        """Return why the pod's claims cannot be mounted, or ''."""
+        """Return why the pod's claims cannot be mounted, or '' if they can."""
         for claim in self.claims_of(pod):
             if claim is None or (claim.terminating and not pod.claim_uid):
                 return "its volume is being deleted"
@@ -226,7 +226,10 @@ class ModelKubernetes:
         return frozenset(oversized if good and good not in oversized else ())
 
     def why_unschedulable(self, pod: ModelPod) -> str:
-        """Return the scheduler's message, or ''. A scheduled pod keeps its node while its zone is up."""
+        """Return why the pod is unschedulable ('' if it is not).
+
+        A scheduled pod keeps its node while its zone is up.
+        """
         if pod.zone in self.zones_down:
             return "the zone is down"
         if pod.runnable_since_ms:

@@ -12,7 +12,7 @@ def level_of(revision: str) -> int:
 
 
 def is_compatible(revision: str, used: int) -> bool:
-    """Return whether a revision can run when level `used` is in use. 0 means that none is in use yet."""
+    """Return whether a revision can run while feature level `used` is active. 0 means that no level is active yet."""
     return not used or used <= level_of(revision) <= used + 1
 
 
@@ -23,6 +23,6 @@ def can_interoperate(revisions: Iterable[str]) -> bool:
 
 
 def fitting(used: int, number: int) -> str:
-    """Return the name of a new revision that supports the level in use."""
+    """Return the name of a new revision that supports the active feature level."""
     name = next((name for name, level in LEVELS.items() if level == used), "v")
     return f"{name}{number}"

@@ -19,7 +19,7 @@ from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedSt
 
 Decide: TypeAlias = Callable[[ObservedState], Plan]
 Move: TypeAlias = tuple[str, int]
-"""An event's kind, and a number that selects its target."""
+"""A random event in a scenario: its kind, and a number that selects its target."""
 
 KEY = ("ns", "x")
 
@@ -98,7 +98,7 @@ Only some scenarios use them, because they can mask other faults.
 
 
 class Run:
-    """A model world, an operator, and the operator's recent observations."""
+    """One run of the model: a world, an operator, and the operator's recent observations."""
 
     def __init__(self, world: World, decide: Decide) -> None:
         self.world = world
@@ -112,7 +112,7 @@ class Run:
     # Running the operator
 
     def step(self, *, dies: bool = False) -> Plan:
-        """Run one reconcile. With `dies`, the operator crashes before reporting."""
+        """Run one reconcile. If `dies` is set, the operator crashes after the action, before it writes the status."""
         state = self.world.observe()
         backed_off = self.failures.of(KEY, state.generation)
         state = replace(state, backed_off=backed_off)
@@ -303,7 +303,7 @@ class Run:
                 world.kube.stop(world.kube.pods[name])
 
     def _restore_disk(self, name: str) -> None:
-        """Restore a claim's lost disk, unless its current disk belongs to a member."""
+        """Restore a claim's lost disk, unless the claim's current disk belongs to a member."""
         world = self.world
         claim = world.kube.claims.get(name)
         voters = {member.incarnation for member in world.ensemble.members}
@@ -325,7 +325,7 @@ class Run:
         return pods[number % len(pods)] if pods and number % 4 == 0 else ""
 
     def force(self, by: int = 1, survivor: str = "") -> None:
-        """Request a forced recovery with data loss acknowledged. With `by=0`, repeat the last request."""
+        """Request a forced recovery by raising its epoch by `by`, with data loss acknowledged."""
         facts = Facts(self.world.observe())
         epoch = max(facts.order.epoch if facts.order else 0, facts.recovered_epoch) + by
         want(self.world, force_quorum=ForceQuorum(epoch, survivor, acknowledged=True))

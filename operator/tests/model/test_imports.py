@@ -37,7 +37,7 @@ def run_until(run: ImportRun, reason: str) -> None:
 
 
 def migrate(members: int, decide: Decide = decide) -> ImportRun:
-    """Cut over too early, cancel, stop the source and cut over again."""
+    """Run an import in which the user cuts over too early, cancels, stops the source and cuts over again."""
     run = ImportRun(ImportWorld(first_desired(3, ()), members), decide)
     world = run.world
     run_until(run, "AwaitingCutOver")

@@ -28,7 +28,7 @@ def started(size: int = 3, zones: tuple[str, ...] = (), *, log: bool = False) ->
 
 
 def crash_after_every_action(run: Run) -> None:
-    """Reconcile until there is nothing to do, with an operator that reports only while it waits."""
+    """Reconcile until idle, with an operator that crashes after each action, before it writes the status."""
     for _ in range(STEPS_MAX):
         is_committed = run.world.ensemble.before is None
         plan = run.step(dies=decide(run.world.observe()).action is not None)

@@ -23,7 +23,7 @@ TEN_MINUTES = 600_000 // TICK_MS
 @dataclass
 class Client:
     prefix: str
-    """The client connects only to pods whose name starts with this."""
+    """The client connects only to pods whose name starts with this prefix."""
     pod_uid: str = ""
     since_ms: int = 0
 
@@ -84,7 +84,7 @@ class WorldWithClients(World):
 
 
 def run_for(world: WorldWithClients, ticks: int) -> None:
-    """Run an operator that crashes in two of three reconciles, while its predecessor repeats the last action."""
+    """Run an operator that crashes in two of three reconciles, and execute every `ShedClients` action twice."""
     run = Run(world, decide)
     for turn in range(ticks):
         plan = run.step(dies=turn % 3 > 0)

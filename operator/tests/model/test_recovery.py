@@ -88,7 +88,7 @@ def test_recovery_never_starts_without_a_request() -> None:
 
 
 def test_node_that_has_seen_a_member_never_bootstraps() -> None:
-    """One disk is lost before bootstrapping is disabled, and the other two while its restarted node is running."""
+    """One disk is lost while bootstrap is still open. The other two are lost after the first pod has restarted."""
     run = Run(World(first_desired(3, ())), decide)
     world = run.world
     while not world.ensemble.leader_id:

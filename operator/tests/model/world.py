@@ -196,7 +196,7 @@ class World:
                 disk.term, disk.last_index = self.ensemble.term, self.ensemble.last_index
 
     def member_of(self, pod: ModelPod) -> int:
-        """Return the pod's member ID in the current ensemble, or 0."""
+        """Return the pod's member ID in the current ensemble, or 0 if it is not a member."""
         disk = self.claim_of(pod).disk if pod.running else None
         mine = disk is not None and disk.cluster_id == self.ensemble.cluster_id
         return disk.member_id if disk is not None and mine else 0
@@ -280,7 +280,7 @@ class World:
         return observe(self)
 
     def allowed_zones(self, stateful_set: str) -> tuple[str, ...]:
-        """Return the zones that the spec allows for the observers' StatefulSet, or () for any other."""
+        """Return the zones that the spec allows for the observers' StatefulSet, or () for a voters' StatefulSet."""
         return self.desired.observer_zones if stateful_set == OBSERVER_SET else ()
 
     def allowed(self) -> int:

@@ -36,7 +36,7 @@ CONFIGURATION = REPOSITORY / "node" / "tests" / "compat" / "clickhouse"
 
 
 def image() -> Path:
-    """Return the image archive."""
+    """Return the path of the ClickHouse image archive, building it if necessary."""
     root = debian.root("clickhouse", PACKAGES)
     command = ["tini", "--", "clickhouse-server", "--config-file=/config/config.xml"]
 
@@ -51,7 +51,7 @@ class QueryFailed(Exception):
 
 
 class ClickHouse:
-    """The pod with ClickHouse."""
+    """A pod that runs ClickHouse."""
 
     def __init__(self, api: Api, namespace: str) -> None:
         self._api = api
@@ -93,7 +93,7 @@ class ClickHouse:
         return str(labels["topology.kubernetes.io/zone"])
 
     def insert(self, batch: int) -> None:
-        """Insert ROWS numbers into one replica. ClickHouse deduplicates a repeated batch."""
+        """Insert a batch of `ROWS` rows into one replica. ClickHouse deduplicates a repeated batch."""
         text = (
             f"INSERT INTO {REPLICAS[batch % 2]} (day, number) "
             f"SELECT toDate('2026-01-01'), number FROM system.numbers LIMIT {batch * ROWS}, {ROWS}"
@@ -154,7 +154,7 @@ class Inserter:
     """Inserts batches in a background thread, retrying each until it is accepted."""
 
     def __init__(self, server: ClickHouse, api: Api, *, batches: int = 0) -> None:
-        """`batches` is the number of batches that were inserted earlier."""
+        """Create an inserter. `batches` is the number of batches that were inserted earlier."""
         self._server = server
         self._api = api
         self._stop = threading.Event()

@@ -1,4 +1,4 @@
-"""A stand-in for the EKS Pod Identity agent, which runs in a pod.
+"""A fake EKS Pod Identity agent, which runs in a pod.
 
 It returns the S3 keys in its environment to callers whose token names the expected ServiceAccount.
 It does not verify the token's signature. Usage: PORT SERVICE_ACCOUNT.

@@ -51,7 +51,7 @@ def image() -> Path:
 
 
 class Kdc:
-    """The pod and Service of a new realm. Its ConfigMap `kdc` holds the clients' krb5.conf."""
+    """The KDC pod and Service of a new Kerberos realm. The ConfigMap `kdc` holds the clients' krb5.conf."""
 
     def __init__(self, provider: Provider, api: Api, namespace: str) -> None:
         self._provider = provider

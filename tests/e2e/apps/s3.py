@@ -22,7 +22,7 @@ START_TIMEOUT_S = 60
 
 
 def image() -> Path:
-    """Return the image archive."""
+    """Return the path of the object store's image archive, building it if necessary."""
     program = binary("rclone")
 
     def write(target: Path) -> None:
@@ -32,7 +32,7 @@ def image() -> Path:
 
 
 class ObjectStore:
-    """The pod, its Service, and the Secret with its credentials."""
+    """The object store's pod and Service, and the Secret with its credentials."""
 
     def __init__(self, api: Api, namespace: str) -> None:
         self._api = api
@@ -61,7 +61,7 @@ class ObjectStore:
         )
 
     def start_identity_agent(self, service_account: str) -> Object:
-        """Give the store's keys to one ServiceAccount, and return a podTemplate like the one EKS injects."""
+        """Give the store's keys to one ServiceAccount, and return a podTemplate with the settings that EKS injects."""
         command = ["python", "-c", AGENT.read_text(), str(PORT), service_account]
         pod = program_pod("agent", command)
         pod["spec"]["terminationGracePeriodSeconds"] = 1

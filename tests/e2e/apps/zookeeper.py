@@ -37,7 +37,7 @@ def image() -> Path:
 
 
 class ZooKeeper:
-    """The ensemble, with one member in each zone."""
+    """A ZooKeeper ensemble with one member in each zone."""
 
     def __init__(self, api: Api, namespace: str) -> None:
         self._api = api
@@ -62,7 +62,7 @@ class ZooKeeper:
         self._wait_for(REPLICAS)
 
     def scale(self, replicas: int) -> None:
-        """Stop the members with the highest ordinals, keeping their volumes."""
+        """Scale the StatefulSet to `replicas`. Members that are stopped keep their volumes."""
         self._api.patch("statefulsets", self._namespace, NAME, {"spec": {"replicas": replicas}})
         self._wait_for(replicas)
 

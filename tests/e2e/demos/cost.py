@@ -92,14 +92,14 @@ def _all_hibernated(api: Api) -> bool:
 
 
 class _Meter:
-    """Measures the active operator replica."""
+    """Measures the resource usage of the active operator replica."""
 
     def __init__(self, provider: Provider, api: Api) -> None:
         self._kubectl = [*provider.kubectl, f"--kubeconfig={provider.kubeconfig}"]
         self._api = api
 
     def read(self, clusters: int) -> Cost:
-        """Wait for SETTLE_S, then measure for MEASURED_S."""
+        """Wait for `SETTLE_S` seconds, then measure the resource usage for `MEASURED_S` seconds."""
         progress(f"measuring with {clusters} clusters")
         time.sleep(SETTLE_S)
         holder = self._holder()

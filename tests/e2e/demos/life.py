@@ -48,7 +48,7 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The visible state of the cluster at one point in time."""
+    """The state of the cluster that a user can see at one point in time."""
 
     at: float
     acknowledged: int
@@ -144,7 +144,7 @@ class _Recorder:
         run(*self._kubectl, "--namespace", NAMESPACE, *args, stdin=stdin)
 
     def settle(self, replicas: int) -> None:
-        """Wait until the cluster has converged, then pause."""
+        """Wait until the cluster has converged, then pause so that the chart shows the steady state."""
         self._ensemble.wait_settled(replicas, timeout_s=SETTLED_TIMEOUT_S)
         self.recording.settled.append(self._now())
         time.sleep(PAUSE_S)

@@ -1,4 +1,4 @@
-"""Admission policies that imitate a platform's rules for the pods of one namespace."""
+"""Admission policies that imitate the rules that a platform imposes on the pods of one namespace."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,7 @@ GROUP = "/apis/admissionregistration.k8s.io"
 
 @contextmanager
 def rejecting(api: Api, namespace: str, unless: str, message: str) -> Iterator[None]:
-    """Reject pods with `message`, unless they satisfy a CEL expression."""
+    """Reject new pods with `message` for the duration of the block, unless they satisfy a CEL expression."""
     spec = {"validations": [{"expression": unless, "message": message}]}
     with _policy(api, namespace, "v1/validating", spec, {"validationActions": ["Deny"]}):
         yield

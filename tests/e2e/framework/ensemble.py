@@ -146,7 +146,7 @@ class Ensemble:
 
     @property
     def host(self) -> str:
-        """The Service that clients connect to."""
+        """The host name of the Service that clients connect to."""
         return f"{self.name}.{self.namespace}.svc"
 
     def wait(

@@ -120,7 +120,7 @@ def _key() -> str:
 
 
 def _delete_stale_archives(kept: set[Path]) -> None:
-    """Delete the archives of earlier builds, which take hundreds of megabytes each."""
+    """Delete the image archives of earlier builds, which take hundreds of megabytes each."""
     for target in (*TARGETS, "next"):
         for path in (home() / "images").glob(f"{target}-*.tar"):
             if path not in kept:

@@ -23,7 +23,7 @@ class Provider(Protocol):
 
     @property
     def kubeconfig(self) -> Path:
-        """The kubeconfig of an administrator."""
+        """The path of a kubeconfig with administrator permissions."""
 
     @property
     def kubectl(self) -> list[str]:
@@ -31,7 +31,7 @@ class Provider(Protocol):
 
     @property
     def helm(self) -> list[str]:
-        """The command for Helm."""
+        """The command line that runs Helm."""
 
     @property
     def storage_class(self) -> str:
@@ -43,7 +43,7 @@ class Provider(Protocol):
 
     @property
     def zones(self) -> list[str]:
-        """The values of topology.kubernetes.io/zone."""
+        """The cluster's zones, as values of the node label topology.kubernetes.io/zone."""
 
     def check(self) -> None:
         """Raise MissingTool, with installation instructions, if a prerequisite is missing."""
@@ -74,7 +74,7 @@ class Provider(Protocol):
 
 
 def choose_name() -> str:
-    """Return RAFTKEEPER_E2E_PROVIDER, or else `kind` if it is usable and `local` if it is not."""
+    """Return the provider name in RAFTKEEPER_E2E_PROVIDER. The default is `kind` if it is usable, or else `local`."""
     if name := os.environ.get(CHOICE):
         return name
     installed = all(map(shutil.which, ("docker", "kind", "kubectl", "helm")))

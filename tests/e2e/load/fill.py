@@ -28,14 +28,14 @@ def exchange(sock: socket.socket, frames: list[bytes]) -> list[bytes]:
 
 
 def first_error(sock: socket.socket, operation: int, bodies: list[bytes]) -> int:
-    """Send requests and return the first error code, or 0."""
+    """Send requests and return the first nonzero error code, or 0 if all succeed."""
     frames = [wire.request_frame(xid, operation, body) for xid, body in enumerate(bodies, 1)]
     errors = (wire.parse_response(payload).error for payload in exchange(sock, frames))
     return next(filter(None, errors), 0)
 
 
 def main() -> None:
-    """Fill the ensemble."""
+    """Create znodes until one is rejected, then print the error codes of that create, a read and a delete."""
     with socket.create_connection((sys.argv[1], 2181), TIMEOUT_MS / 1000) as sock:
         exchange(sock, [wire.connect_frame(TIMEOUT_MS)])
         created = error = 0

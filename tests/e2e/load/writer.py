@@ -29,12 +29,12 @@ class Record:
     acknowledged: set[str] = field(default_factory=set)
     sent: int = 0
     unknown: int = 0
-    """Writes that got no response and were resolved later."""
+    """The number of writes that got no response, and whose outcome was determined later."""
     applied: int = 0
-    """Writes that got no response but had been applied."""
+    """The number of writes that got no response but had been applied."""
     reconnects: int = 0
     refused: int = 0
-    """Failed connection attempts."""
+    """The number of failed connection attempts."""
     expired: int = 0
     errors: list[str] = field(default_factory=list)
     error_count: int = 0

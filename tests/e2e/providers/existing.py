@@ -14,7 +14,7 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 class ExistingCluster:
-    """An existing cluster."""
+    """A Kubernetes cluster that the tests use but do not start or stop."""
 
     name = "kubeconfig"
 
@@ -45,7 +45,7 @@ class ExistingCluster:
 
     @property
     def storage_class(self) -> str:
-        """RAFTKEEPER_E2E_STORAGE_CLASS, or the cluster's default class."""
+        """The storage class in RAFTKEEPER_E2E_STORAGE_CLASS, or else the cluster's default class."""
         return os.environ.get("RAFTKEEPER_E2E_STORAGE_CLASS", "")
 
     @property

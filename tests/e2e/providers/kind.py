@@ -15,7 +15,7 @@ READY_TIMEOUT_S = 180
 
 
 class KindCluster:
-    """One control plane and three workers, one in each zone."""
+    """A kind cluster with one control plane node and three workers, one in each zone."""
 
     name = "kind"
     storage_class = "standard"
@@ -110,6 +110,6 @@ class KindCluster:
 
 
 def _container(zone: str) -> str:
-    """Return the container name of a zone's worker. Kind omits the number of the first one."""
+    """Return the container name of a zone's worker. kind omits the number from the first worker's name."""
     number = ZONES.index(zone) + 1
     return f"{CLUSTER}-worker" + (str(number) if number > 1 else "")

@@ -1,7 +1,6 @@
 """Allocation of free ports for test servers.
 
-Binding to port 0 would choose from the ephemeral range, where an outgoing connection can take the
-port before the
+Binding to port 0 would choose from the ephemeral range, where an outgoing connection can take the port before the
 server binds it.
 """
 

@@ -3,11 +3,9 @@
     --seeds 10000 --jobs 2        run ten thousand simulations in two processes
     --seed 4711 --trace t.txt     run one, print its options and save its full trace
     --mutation NAME               inject a bug, to verify that it is caught
-    --level core|node|both        simulate only the core and storage, or full nodes with clients
-    (slower)
+    --level core|node|both        simulate only the core and storage, or full nodes with clients (slower)
 
-Exit codes: 0 success, 10 crash, 11 safety violation, 12 no progress, 2 usage error. If there are
-several kinds of
+Exit codes: 0 success, 10 crash, 11 safety violation, 12 no progress, 2 usage error. If there are several kinds of
 failure, 11 takes precedence over 10, and 10 over 12.
 """
 

@@ -139,7 +139,7 @@ class Administrator:
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Start each machine with an empty disk under the member ID that a committed membership assigns to that disk."""
+        """Start each machine with an empty disk under the ID that a committed membership assigns to that disk."""
         for machine in self._world.machines:
             if machine.member:
                 continue

@@ -1,7 +1,6 @@
 """A core-level node: the real Raft core and storage, with a trivial state machine.
 
-It follows the driver contract in `raftkeeper.raft` directly. This exposes core and storage bugs
-without the real driver
+It follows the driver contract in `raftkeeper.raft` directly. This exposes core and storage bugs without the real driver
 and engine, and runs ten times as fast.
 """
 

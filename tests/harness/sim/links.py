@@ -119,8 +119,8 @@ class LinkManager:
     ) -> None:
         """Deliver an advisory message, which may be lost or reordered.
 
-        This uses a separate random stream, so that changing how often such messages are sent does
-        not affect pinned seeds.
+        This uses a separate random generator, so that changing how often such messages are sent
+        does not change the runs of recorded seeds.
         """
         me, peer = sender.machine, link.other(sender.machine)
         if self._world.network.carries(me.number, peer.machine.number, arguments):

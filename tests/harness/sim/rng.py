@@ -1,7 +1,6 @@
 """Reproducible randomness: independent integer streams derived from one seed.
 
-Only the Mersenne Twister's `getrandbits` is used, because it is stable across Python versions. Each
-component has its
+Only the Mersenne Twister's `getrandbits` is used, because it is stable across Python versions. Each component has its
 own stream, so an extra draw in one does not affect the others.
 """
 

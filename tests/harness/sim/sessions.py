@@ -1,7 +1,6 @@
 """Simulated clients that use the ZooKeeper wire protocol.
 
-Each client pipelines requests, sets watches, reconnects to a random node after a disconnect, and
-reports its requests
+Each client pipelines requests, sets watches, reconnects to a random node after a disconnect, and reports its requests
 and responses to the checkers.
 """
 

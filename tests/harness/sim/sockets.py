@@ -1,7 +1,6 @@
 """Simulated client sockets of a full node.
 
-`SimSockets` is the driver's view of its clients. A `SimConnection` delivers bytes in order, with a
-delay, until either
+`SimSockets` is the driver's view of its clients. A `SimConnection` delivers bytes in order, with a delay, until either
 side closes it or the process dies.
 """
 

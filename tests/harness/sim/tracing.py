@@ -2,11 +2,9 @@
 
     time (µs)  source  event           details
       1234567  m2      becomes         leader of term 3, log 17
-      1234890  m2>m1   Append          term=3 prev_index=16 …      (`m2x>m1` if the message was
-      lost)
+      1234890  m2>m1   Append          term=3 prev_index=16 …      (`m2x>m1` if the message was lost)
 
-`m2` is machine 2, whatever its member ID. `--` marks network, fault, client and administrator
-events. Rows are
+`m2` is machine 2, whatever its member ID. `--` marks network, fault, client and administrator events. Rows are
 formatted only when they are read.
 """
 

@@ -1,7 +1,6 @@
 """The top level of a simulation: machines, network, clients, administrator, faults and checkers.
 
-`run` injects faults, ends them, and waits for progress. It raises SimFailure unless every invariant
-holds and the
+`run` injects faults, ends them, and waits for progress. It raises SimFailure unless every invariant holds and the
 ensemble recovers.
 """
 

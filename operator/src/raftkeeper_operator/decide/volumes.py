@@ -165,9 +165,9 @@ def _belongs_to_removed_member(
 ) -> bool:
     """Return whether the disk of this pod ordinal belongs to a removed member.
 
-    The node's own report takes precedence. Until it responds, use the volumes' labels and ordinal. A
-    volume that was lost or misplaced before any member used it also qualifies, as does a corrupt
-    disk without an identity whose ordinal has no member.
+    The node's own report takes precedence. Until the node responds, the volumes' labels and ordinal
+    are used instead. The result is also True for a volume that was lost or misplaced before any
+    member used it, and for a corrupt disk without an identity whose ordinal has no member.
     """
     node = pod.node
     if node is not None and node.state == "starting" and node.corruption:

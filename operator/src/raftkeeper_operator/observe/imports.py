@@ -97,7 +97,7 @@ def _finished_ms(job: Object, pod: Object) -> int:
 async def _volume_users(
     kube: Kube, namespace: str, volumes: SourceVolumes, jobs: set[str]
 ) -> tuple[str, ...]:
-    """Return the unfinished pods that mount a source claim, other than those of these Jobs."""
+    """Return the unfinished pods that mount a source volume, excluding the pods of the import Jobs."""
     claims = {claim for member in volumes.members for claim in source_claims(member)}
     users = []
     async for page in kube.pages(PODS, namespace):

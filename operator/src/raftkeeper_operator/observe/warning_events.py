@@ -31,7 +31,7 @@ async def creation_error(
 async def latest_warning(
     kube: Kube, body: Mapping[str, Any], reasons: Sequence[str], since_ms: int = 0
 ) -> str:
-    """Return the note of an object's latest Event with one of these reasons, or ''.
+    """Return the message of an object's latest Event with one of these reasons, or '' if there is none.
 
     Events only add detail to the status, so a failure to list them is not an error.
     """

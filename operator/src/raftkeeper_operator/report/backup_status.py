@@ -31,7 +31,7 @@ def pending_backup_report(observed: ObservedBackups) -> tuple[Status, Verdict]:
 
 
 def running_backup_report(problem: str, before: Mapping[str, Any]) -> tuple[Status, Verdict]:
-    """Return the status and condition of a running backup, given its Job's current problem or ''."""
+    """Return the status and condition of a running backup. `problem` is its Job's current problem, if it has one."""
     status: Status = {
         key: before[key] for key in ("phase", "jobName", "startedAt") if key in before
     }

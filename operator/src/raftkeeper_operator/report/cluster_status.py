@@ -134,7 +134,7 @@ def _member(
 
 
 def describe_crash(pod: Pod | None) -> str:
-    """Return the time and cause of the pod's last crash, or ''."""
+    """Return the time and cause of the pod's last crash, or '' if it has not crashed."""
     crash = pod.last_crash if pod is not None else None
     return f"{timestamp(crash.at_ms)}: {crash.cause}" if crash is not None else ""
 

@@ -14,13 +14,14 @@ PHASES: Final[dict[str, ImportPhase]] = {
     imports.CUTTING_OVER: "CuttingOver",
     imports.FAILED: "Failed",
 }
-"""The phase for each reason of the import rule."""
+"""The import phase that corresponds to each plan reason of the import rule."""
 
 
 def import_status(facts: Facts) -> ImportStatus | None:
-    """Return the progress of the import, or None if the spec has none.
+    """Return the progress of the import, or None if the spec has no import.
 
-    Completed is reported only once the client Service has been opened, and is then kept.
+    The phase Completed is reported only once the client Service routes to the members, and it is
+    final.
     """
     state = facts.state
     if facts.desired.import_request is None:

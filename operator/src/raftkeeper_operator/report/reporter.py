@@ -33,7 +33,7 @@ log = structlog.get_logger(__name__)
 NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUT_OVER, COPYING})
 """Reasons of waiting plans that may last for hours by design, and must not raise an alert.
 
-A stuck upgrade queue is reported by the cluster at its front.
+If the upgrade queue is stuck, the cluster whose rollout is blocking it raises the alert.
 """
 VOLATILE_S = 30.0
 """Minimum interval between status writes that change only `VOLATILE` fields."""
@@ -150,7 +150,7 @@ class Reporter:
         return True
 
     def _update_metrics_for_invalid_spec(self, body: Object) -> None:
-        """Remove the cluster's now stale gauges, and report its plan as blocked."""
+        """Remove the gauges of a cluster whose spec is invalid, because they are stale, and report it as blocked."""
         cluster = (str(get_field(body, "metadata", "namespace")), name_of(body))
         self._metrics.forget(*cluster)
         self._metrics.blocked_seconds.labels(*cluster, "SpecInvalid").set(
@@ -192,7 +192,7 @@ class Reporter:
 
 
 def _event_subject(observation: Observation, plan: Plan) -> Object | None:
-    """Return the object to attach the event to: the StatefulSet after `kubectl rollout restart`, else None."""
+    """Return the StatefulSet if the event concerns `kubectl rollout restart`, or None to attach it to the cluster."""
     stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None

@@ -39,8 +39,9 @@ def merge_conditions(
 ) -> list[dict[str, Any]]:
     """Build `status.conditions`, updating lastTransitionTime only when a condition's status changes.
 
-    Leaving hibernation or an import also counts as a transition. Otherwise a cluster without a
-    leader would appear to have had none since it stopped being ready.
+    The end of hibernation or of an import also counts as a transition. Otherwise, a cluster that
+    has no leader at that point would appear to have been leaderless for the whole time that it was
+    not ready.
     """
     old = {item.get("type"): item for item in before}
     found = []

@@ -47,7 +47,7 @@ TRUSTED_SINCE = "trusted-since-ms"
 """Key in the members' Secret that records when the newest CA was added. Absent until the bundle changes."""
 
 PREVIOUS_MAX = 4
-"""Maximum number of lost CAs that remain trusted. Each deletion of the CA Secret adds one."""
+"""Maximum number of CAs that remain trusted after their key was lost. Each deletion of the CA Secret adds one."""
 
 Data = Mapping[str, str]
 """The decoded data of a Secret."""
@@ -63,11 +63,11 @@ class Due:
 
 
 NOW = Due(0, 0, covers_all=False)
-"""Marker for an unusable certificate, which must be renewed immediately."""
+"""Renewal times for an unusable certificate, which must be renewed immediately."""
 
 
 def authority_due(data: Data) -> Due:
-    """Return when the CA's Secret needs its next rotation step."""
+    """Return the time at which the CA's Secret is due for its next rotation step."""
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
         if not key_matches(data[CERTIFICATE], data.get(KEY, "")):
@@ -108,10 +108,10 @@ def trusted(authority: Data) -> str:
 
 
 def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
-    """Return when the members' Secret needs renewal.
+    """Return the time at which the members' Secret is due for renewal.
 
-    A changed bundle is due immediately. A certificate from a new CA is due once the members trust
-    that CA.
+    A change to the CA bundle is due immediately. A certificate from a new CA is due once the
+    members trust that CA.
     """
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
@@ -184,7 +184,7 @@ def _since(data: Data) -> int:
 
 
 def _next_since(data: Data) -> int:
-    """Return when the next CA was staged, or 0 if there is no usable one."""
+    """Return the time at which the next CA was staged, or 0 if no usable CA is staged."""
     try:
         usable = key_matches(data.get(NEXT_CERTIFICATE, ""), data.get(NEXT_KEY, ""))
     except BadCertificate:

@@ -29,11 +29,11 @@ class Write:
     number: int
     session: str
     servers: frozenset[str]
-    """Curator's connection string at the time."""
+    """Curator's connection string at the time of the write."""
 
 
 class Curator:
-    """The client's pod. Its methods raise AssertionError until the pod is running."""
+    """The pod that runs the Curator client. Its methods raise AssertionError until the pod is running."""
 
     def __init__(self, provider: Provider, api: Api, namespace: str) -> None:
         self._provider = provider
@@ -41,7 +41,7 @@ class Curator:
         self._namespace = namespace
 
     def start(self, servers: str = "") -> None:
-        """Create the pod. With `servers`, it keeps a session open and writes twice per second."""
+        """Create the pod. If `servers` is given, the client keeps a session open and writes twice per second."""
         self._provider.load_image(image())
         args = [*JAVA, "write", servers] if servers else ["sleep", "infinity"]
         pod = restricted_pod(POD, [restricted_container(POD, IMAGE, args, "384Mi")])

@@ -87,7 +87,7 @@ def image() -> Path:
 
 
 class HBase:
-    """The pod with HBase."""
+    """A pod that runs HBase."""
 
     def __init__(self, provider: Provider, api: Api, namespace: str) -> None:
         self._provider = provider
@@ -111,7 +111,7 @@ class HBase:
         self._api.create("pods", self._namespace, _pod(cluster, secure=kdc is not None))
 
     def acl(self, server: str, path: str) -> str:
-        """Return a znode's ACL as printed by ZooKeeper's shell, which logs in as HBase does."""
+        """Return a znode's ACL as printed by ZooKeeper's shell, which authenticates with HBase's credentials."""
         java = ["java", f"-Xmx{CLIENT_HEAP}", *QUICK, "-cp", _class_path()]
         shell = ["org.apache.zookeeper.ZooKeeperMain", "-server", server]
         return self._exec("client", *java, *shell, "getAcl", path)

@@ -23,7 +23,7 @@ USERS = {
 
 
 def make() -> None:
-    """Create the certificates and kubeconfigs unless they exist."""
+    """Create the certificates and kubeconfigs, unless they already exist."""
     directory = certificates()
     if (directory / "complete").exists():
         return

@@ -15,7 +15,7 @@ RETRY_S = 1.0
 
 
 class Changes:
-    """Watches resource types in all namespaces."""
+    """Watches resource types in all namespaces, and notifies a controller when an object changes."""
 
     def __init__(self, api: Api, kinds: Sequence[str]) -> None:
         self._api = api

@@ -41,7 +41,7 @@ IMPORT_TIMEOUT_S = 300
 
 
 class LocalCluster:
-    """Three nodes in three zones on this machine."""
+    """A Kubernetes cluster on this machine, with three nodes in three zones."""
 
     name = "local"
     storage_class = STORAGE_CLASS

@@ -23,7 +23,7 @@ CGROUPS = Path("/sys/fs/cgroup")
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """One of the three nodes."""
+    """One of the local cluster's three Kubernetes nodes."""
 
     number: int
 
@@ -63,7 +63,7 @@ class Node:
 
     @property
     def daemons_cgroup(self) -> Path:
-        """The cgroup of the node's daemons. It only tracks PIDs, so one hierarchy is enough."""
+        """The cgroup of the node's daemons. It is used only to track PIDs, so one cgroup hierarchy is enough."""
         return CGROUPS / "pids" / "raftkeeper-e2e" / f"{self.name}-daemons"
 
 

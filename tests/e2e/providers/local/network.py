@@ -120,7 +120,7 @@ def _ensure(table: str, chain: str, rule: list[str]) -> None:
 
 
 def _remove_pod_links() -> None:
-    """Delete the links of former pods. Their stale routes would break new pods with the same IP."""
+    """Delete the network interfaces of deleted pods. Their stale routes would break new pods with the same IP."""
     inside = ip_network(POD_NETWORK)
     for line in run("ip", "-o", "-4", "route", "show").splitlines():
         args = line.split()

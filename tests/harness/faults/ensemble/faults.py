@@ -1,7 +1,6 @@
 """The faults of the ensemble schedule.
 
-Each fault is a coroutine that breaks something, holds that state for a while, and repairs it. The
-run then checks that
+Each fault is a coroutine that breaks something, holds that state for a while, and repairs it. The run then checks that
 the ensemble recovers, and that writes continued if a majority remained.
 """
 

@@ -1,7 +1,6 @@
 """A workload that sets and reads registers through kazoo.
 
-It is slower than the pipelined clients and cannot see response zxids, but it pings and reconnects
-like a real
+It is slower than the pipelined clients and cannot see response zxids, but it pings and reconnects like a real
 application.
 """
 

@@ -1,8 +1,7 @@
 """Check the registers in a saved history with Porcupine. Needs Go.
 
-Porcupine searches for a valid linearization without using zxids, so it independently verifies what
-our checkers
-assume. The Go program is in `porcupine_checker/`.
+Porcupine searches for a valid linearization without using zxids, so it independently verifies what our checkers assume.
+The Go program is in `porcupine_checker/`.
 """
 
 from __future__ import annotations

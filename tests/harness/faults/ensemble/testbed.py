@@ -1,8 +1,7 @@
 """The network and disks of a run: a bridge, and a network namespace and disk image for each node.
 
-The testbed runs in its own network, mount and PID namespaces (see `enter`), so the kernel cleans up
-even after a
-crash. It needs root.
+The testbed runs in its own network, mount and PID namespaces (see `enter`), so the kernel cleans up even after a crash.
+It needs root.
 """
 
 from __future__ import annotations

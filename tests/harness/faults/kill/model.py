@@ -1,9 +1,7 @@
 """A model of one writer's part of the tree.
 
-Each znode belongs to one writer, and a session's requests are applied in order. After a crash, the
-writer's znodes must
-therefore reflect all acknowledged requests plus some prefix of the requests that were in flight.
-Any other state means
+Each znode belongs to one writer, and a session's requests are applied in order. After a crash, the writer's znodes must
+therefore reflect all acknowledged requests plus some prefix of the requests that were in flight. Any other state means
 that a write was lost, reordered or fabricated.
 """
 

@@ -1,7 +1,6 @@
 """Check watch events: for each znode, creates and deletes must alternate, and zxids must not decrease.
 
-This detects an ephemeral znode that is deleted twice, and reordered events. The state is reset in
-each round, because
+This detects an ephemeral znode that is deleted twice, and reordered events. The state is reset in each round, because
 events are missed during a restart.
 """
 

@@ -1,7 +1,6 @@
 """The checker base class, and the dispatcher that sends simulation events to the checkers.
 
-`Checker` defines a hook for each event. A checker overrides the hooks that it needs, keeps its own
-state, and reports
+`Checker` defines a hook for each event. A checker overrides the hooks that it needs, keeps its own state, and reports
 violations with `fail`.
 """
 

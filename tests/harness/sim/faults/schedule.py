@@ -1,7 +1,6 @@
 """The fault schedule: an independent series of randomly timed events for each kind of fault.
 
-Each fault ends automatically, and `stop` prevents new ones. The schedule never destroys a majority
-of disks, since no
+Each fault ends automatically, and `stop` prevents new ones. The schedule never destroys a majority of disks, since no
 ensemble could survive that.
 """
 

@@ -1,9 +1,7 @@
 """Silent state divergence, as from a memory fault, which the other members must detect.
 
-The fault changes only the digest that the member reports, and lasts across restarts until its state
-is replaced. Client
-reads stay correct, so the other checkers remain valid. Only one member diverges at a time, so the
-rest form a majority.
+The fault changes only the digest that the member reports, and lasts across restarts until its state is replaced. Client
+reads stay correct, so the other checkers remain valid. Only one member diverges at a time, so the rest form a majority.
 """
 
 from typing import TYPE_CHECKING

@@ -1,8 +1,7 @@
 """The checker for real-time order and session order, which apply to all znodes.
 
-A write gets a higher zxid than any response received before it was invoked. A read after a sync
-reflects at least
-every zxid seen before the sync. A session's operations take effect in the order they were sent.
+A write gets a higher zxid than any response received before it was invoked. A read after a sync reflects at least every
+zxid seen before the sync. A session's operations take effect in the order they were sent.
 """
 
 from __future__ import annotations
