@@ -2,6 +2,7 @@
 
 import re
 import secrets
+import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -207,8 +208,12 @@ def test_single_node_converts_its_volume(deployment: Deployment, tmp_path: Path)
     deployment.stop(node)
     assert deployment.describe_old_files(volumes) == original
 
+    export = f"raftkeeper data export {deployment.variant.data_dir}/raftkeeper --to /tmp/export"
+    deployment.shell(volumes, export)
+    shutil.rmtree(zookeeper.data_directory)
+    deployment.docker.call("cp", f"{volumes}:/tmp/export", zookeeper.data_directory)
     with zookeeper:
-        create(zookeeper.address, "/after-rollback")
+        create(zookeeper.address, "/new/after-rollback")
     deployment.copy_in(zookeeper, volumes)
     assert "ZooKeeper has written to this volume" in deployment.refusal(
         deployment.start(volumes, {})
