@@ -155,9 +155,11 @@ $(WHEELS_READY): $(VENV_READY) requirements/runtime.txt requirements/operator.tx
 
 # The default names match install.yaml and the charts. No images are published.
 .PHONY: images
-images: need-docker wheels ## Build the node and operator images with Docker
+images: need-docker wheels ## Build the node and operator images, and the ZooKeeper image variants
 	$(DOCKER) build $(IMAGE_ARGS) --target node --tag $(REGISTRY)/raftkeeper:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target operator --tag $(REGISTRY)/raftkeeper-operator:$(VERSION) .
+	$(DOCKER) build $(IMAGE_ARGS) --target zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-zookeeper .
+	$(DOCKER) build $(IMAGE_ARGS) --target bitnami-zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-bitnami .
 
 .PHONY: release
 release: $(NEEDS) $(VENV_READY) ## Build the release artifacts in dist (docs/internals/releasing.md)
