@@ -253,7 +253,7 @@ def test_broken_pods_are_replaced_one_at_a_time() -> None:
 
 
 def test_running_pods_are_kept_while_they_may_be_serving() -> None:
-    """The operator may see no leader although the pods are serving, if it cannot reach them or an election is running."""
+    """Seeing no leader does not prove an outage: the pods may be unreachable, or an election may be in progress."""
     assert decide(rolling(base=leaderless(healthy_cluster()))).name != "DeletePod"
     none_ready = rolling(base=leaderless(healthy_cluster(), NOW - 1_000))
     for name in ("x-0", "x-1", "x-2"):

@@ -4,9 +4,8 @@ A pod that starts with an empty disk cannot tell whether it is an initial member
 create the ensemble, or a member that lost its disk, which must wait to be re-added. If the latter
 created a second ensemble, clients would see an empty tree. The obvious signals are all unreliable:
 
--   A new StatefulSet. StatefulSets are also recreated for volume expansion, and when a cluster is
-  deleted and
-    reapplied on top of its old volumes.
+-   A new StatefulSet. StatefulSets are also recreated for volume expansion, and when a cluster is deleted and reapplied
+    on top of its old volumes.
 -   No other pod is a member. The existing members may just be down.
 -   No clusterId in the status. The operator may have crashed before writing it.
 

@@ -4,8 +4,7 @@ The hard question is whether the majority is permanently lost. A false positive 
 recovery that discards recoverable writes; a false negative leaves the cluster down. Without a
 leader there is no authoritative membership, and the available sources can disagree:
 
--   The status has the last membership that the operator saw a leader confirm. A later leader may
-  have changed it.
+-   The status has the last membership that the operator saw a leader confirm. A later leader may have changed it.
 -   Each log has a membership, but the newest one may be uncommitted.
 
 Instead of picking one, we ask whether any member that still has its data could win an election if

@@ -4,11 +4,9 @@ The main danger is an old disk that comes back later. If it forms a quorum with 
 two ensembles serve clients. The obvious approaches do not prevent this:
 
 -   Notifying every member through its admin API misses the members that are down.
--   Making the survivor the only voter of the old ensemble leaves old disks as trusted members of
-  that ensemble.
--   Recovering automatically is unsafe, because the operator cannot know whether a disk will be
-  repaired or what
-    the lost writes are worth.
+-   Making the survivor the only voter of the old ensemble leaves old disks as trusted members of that ensemble.
+-   Recovering automatically is unsafe, because the operator cannot know whether a disk will be repaired or what the
+    lost writes are worth.
 
 Instead, a recovery order, `<epoch>@<survivor address>`, is written to the bootstrap ConfigMap,
 which every container reads before it connects to a peer. The survivor starts a new ensemble with a

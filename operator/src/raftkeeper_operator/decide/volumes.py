@@ -10,8 +10,7 @@ The new pod cannot join on the old data, so the volume must be deleted first. Bu
 volume of a member that still votes destroys a copy of acknowledged writes. The obvious criteria are
 unsafe:
 
--   The StatefulSet policy `whenScaled: Delete` deletes a volume with its pod, even if the member
-  was not removed.
+-   The StatefulSet policy `whenScaled: Delete` deletes a volume with its pod, even if the member was not removed.
 -   The spec no longer includes x-2. Its member still votes until the removal commits.
 -   No pod is using the volume. The pod may just be down.
 
