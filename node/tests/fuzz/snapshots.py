@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.fuzz.frames import SEPARATOR, populated_node
 from tests.unit.migration.offline import clickhouse_writer, raftkeeper_cpp_writer, zookeeper_files
 from tests.unit.migration.offline.test_raftkeeper_cpp import ACL, HEAD, SESSIONS, ZNODES
-from tests.unit.migration.offline.test_zookeeper_source import write_some
+from tests.unit.migration.offline.test_zookeeper_source import random_transaction
 
 from raftkeeper._engine import (
     EngineError,
@@ -109,7 +109,7 @@ def zookeeper_seeds() -> Iterator[bytes]:
         server, randomness = zookeeper_files.Server(), random.Random(seed)
         empty = snapshot(server)
         for _ in range(12):
-            write_some(server, randomness)
+            random_transaction(server, randomness)
         yield SEPARATOR.join([empty, *server.transactions])
         yield SEPARATOR.join([snapshot(server), *server.transactions])
 
