@@ -10,7 +10,7 @@ FILL_TIMEOUT_S = 400
 SYSTEM_ERROR = -1
 
 
-def test_oom_kill_and_last_error_are_quoted(ensemble: Ensemble) -> None:
+def test_status_shows_an_oom_kill_and_the_last_error(ensemble: Ensemble) -> None:
     ensemble.apply(replicas=1, resources={"requests": {}, "limits": {"memory": "16Mi"}})
     ensemble.wait_for_message("MemoryHealthy", "exceeded its memory limit of 16Mi")
     ensemble.change(
@@ -22,7 +22,7 @@ def test_oom_kill_and_last_error_are_quoted(ensemble: Ensemble) -> None:
     ensemble.wait_settled(1)
 
 
-def test_growth_is_rejected_before_any_member_is_killed(ensemble: Ensemble) -> None:
+def test_writes_are_rejected_before_any_member_is_oom_killed(ensemble: Ensemble) -> None:
     limits = {"cpu": "500m", "memory": "256Mi"}
     ensemble.apply(resources={"requests": {"cpu": "20m", "memory": "64Mi"}, "limits": limits})
     ensemble.wait_settled(3)

@@ -87,7 +87,7 @@ PREREQUISITES: dict[str, Callable[[Site], None]] = {
 
 @pytest.mark.usefixtures("operator")
 @pytest.mark.parametrize("example", sorted(path.name for path in EXAMPLES.glob("*.yaml")))
-def test_example_works(
+def test_example_manifest_works_unmodified(
     example: str, provider: Provider, api: Api, namespace: str, tmp_path: Path
 ) -> None:
     site = Site(provider, api, namespace, tmp_path)

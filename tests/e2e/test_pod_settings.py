@@ -33,7 +33,7 @@ INJECT_SIDECAR = """[
 ]"""
 
 
-def test_quota_rejections_are_quoted_and_backups_run_where_members_do(
+def test_quota_rejections_are_reported_and_backups_fit_the_same_quota(
     ensemble: Ensemble, api: Api
 ) -> None:
     namespace = ensemble.namespace

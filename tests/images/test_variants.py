@@ -291,7 +291,7 @@ def test_member_with_a_lost_volume_is_replaced_as_documented(deployment: Deploym
     deployment.eventually(empty, "zkCli.sh get /a")
 
 
-def test_ensemble_with_old_volumes_refuses_and_then_migrates(
+def test_ensemble_with_old_volumes_refuses_to_start_until_migrated(
     deployment: Deployment, tmp_path: Path
 ) -> None:
     with Ensemble(tmp_path, server=ZooKeeper) as old:

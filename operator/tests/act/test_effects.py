@@ -293,7 +293,9 @@ async def test_recovery_is_not_started_from_a_stale_observation(env: Harness) ->
     assert env.get("configmaps", "zoo-bootstrap")["data"]["recovery"] == ""
 
 
-async def test_opening_bootstrap_requires_the_observed_version(env: Harness) -> None:
+async def test_enabling_bootstrap_fails_if_the_config_map_changed_concurrently(
+    env: Harness,
+) -> None:
     report = await env.act(plans.OpenBootstrap(((1, "a:1"),), "1"))
     assert report.result is STALE
     assert env.get("configmaps", "zoo-bootstrap")["data"]["bootstrap"] == "false"
@@ -302,7 +304,7 @@ async def test_opening_bootstrap_requires_the_observed_version(env: Harness) -> 
 # Actions on StatefulSets
 
 
-async def test_stateful_set_changes_require_the_observed_version(env: Harness) -> None:
+async def test_stateful_set_update_fails_if_it_changed_concurrently(env: Harness) -> None:
     revision = (await env.observe()).template.revision
     for action in (
         plans.ScaleStatefulSet("zoo", 5, "1"),
@@ -347,7 +349,9 @@ async def test_template_is_recorded_before_the_stateful_set_is_updated(env: Harn
     assert (await env.act(action, observed)).result is DONE
 
 
-async def test_unrecorded_template_is_rejected(env: Harness) -> None:
+async def test_stateful_set_is_not_updated_to_a_revision_without_a_stored_template(
+    env: Harness,
+) -> None:
     action = plans.SetPodTemplate("zoo", "lost", env.version("statefulsets", "zoo"))
     report = await env.act(action)
     assert (report.result, "was not recorded" in report.message) == (STALE, True)
@@ -397,7 +401,7 @@ async def test_deleted_revisions_config_map_is_recreated_with_its_template(env: 
     assert f"template-{revision}" in env.get("configmaps", "zoo-revisions")["data"]
 
 
-async def test_disruption_budget_update_requires_the_observed_version(env: Harness) -> None:
+async def test_disruption_budget_update_fails_if_it_changed_concurrently(env: Harness) -> None:
     """A PodDisruptionBudget computed from stale state could allow two voters to be evicted."""
     version = env.version("poddisruptionbudgets", "zoo")
     for requested in ((0, ""), (0, "1"), (None, "1")):
@@ -500,7 +504,7 @@ async def test_unused_volume_deletion_requires_a_matching_uid(env: Harness) -> N
     assert claim["metadata"]["deletionTimestamp"]
 
 
-async def test_retire_adopt_and_expand_are_idempotent(env: Harness) -> None:
+async def test_retiring_adopting_and_expanding_volumes_are_idempotent(env: Harness) -> None:
     uid = env.uid("persistentvolumeclaims", "data-zoo-2")
     for action in (
         plans.RetireVolume("data-zoo-2", uid),

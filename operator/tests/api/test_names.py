@@ -35,7 +35,7 @@ def test_longest_names_fit_in_a_dns_label() -> None:
     assert len(names.members_service) <= 63
 
 
-def test_member_patterns_match_only_this_clusters_certificate() -> None:
+def test_peer_name_patterns_match_only_this_clusters_certificate() -> None:
     names, other = Names("zoo", "ns"), Names("other", "ns")
     patterns = names.member_patterns()
 

@@ -31,7 +31,7 @@ def test_invalid_duration_is_rejected(text: str) -> None:
         ("1.0001", 2),
     ],
 )
-def test_quantity_is_bytes_rounded_up(text: str, size: int) -> None:
+def test_quantity_is_parsed_as_bytes_and_rounded_up(text: str, size: int) -> None:
     assert parse_quantity(text) == size
 
 

@@ -99,7 +99,7 @@ async def test_backup_status_is_read_from_the_job_termination_message(
     assert found["conditions"][0]["reason"] == "BackupSucceeded"
 
 
-async def test_backup_job_uses_the_last_good_template(api: FakeApi, kube: Kube) -> None:
+async def test_backup_job_uses_the_last_known_good_pod_template(api: FakeApi, kube: Kube) -> None:
     """After a rollback, the image in the spec may be broken, so the Job must not use the spec's template."""
     put_backup(api)
     overlay = {"spec": {"nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "dedicated"}]}}
@@ -148,7 +148,7 @@ async def start_job(api: FakeApi, kube: Kube, pod_status: Object | None = None) 
         ),
     ],
 )
-async def test_backup_ends_with_its_container_and_stops_the_sidecar(
+async def test_backup_finishes_when_its_container_exits_and_the_sidecar_is_stopped(
     api: FakeApi, kube: Kube, ended: Object, phase: str, message: str | None
 ) -> None:
     containers = [
@@ -163,7 +163,7 @@ async def test_backup_ends_with_its_container_and_stops_the_sidecar(
     assert await kube.list_objects(JOBS, "default") == []
 
 
-async def test_failed_attempt_is_quoted_while_the_job_retries(api: FakeApi, kube: Kube) -> None:
+async def test_status_shows_the_last_error_while_the_job_retries(api: FakeApi, kube: Kube) -> None:
     ended = {"exitCode": 1, "message": '{"error": "access denied"}'}
     containers = [{"name": "backup", "state": {"terminated": ended}}]
     await start_job(api, kube, {"phase": "Failed", "containerStatuses": containers})
@@ -172,7 +172,7 @@ async def test_failed_attempt_is_quoted_while_the_job_retries(api: FakeApi, kube
     assert (found["phase"], found["message"]) == ("Running", "exit code 1: access denied")
 
 
-async def test_admission_error_is_quoted_while_running_and_after_the_deadline(
+async def test_status_shows_an_admission_error_before_and_after_the_deadline(
     api: FakeApi, kube: Kube
 ) -> None:
     job = await start_job(api, kube)

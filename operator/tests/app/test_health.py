@@ -61,7 +61,7 @@ def test_hung_reconcile_is_unhealthy_until_it_ends(clock: Clock) -> None:
     assert progress.unhealthy_reason() == ""
 
 
-def test_cluster_without_a_task_is_unhealthy(clock: Clock) -> None:
+def test_operator_is_unhealthy_if_a_cluster_has_no_reconcile_task(clock: Clock) -> None:
     progress = Progress(clock)
     progress.clusters_listed({KEY})
     clock.now += WITHOUT_TASK_S / 2

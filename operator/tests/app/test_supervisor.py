@@ -31,7 +31,7 @@ async def unhealthy_reason(api: FakeApi, kube: Kube) -> str:
     return progress.unhealthy_reason()
 
 
-async def test_deleted_cluster_with_only_foreign_finalizers_needs_no_task(
+async def test_deleted_cluster_with_only_foreign_finalizers_needs_no_reconcile_task(
     api: FakeApi, kube: Kube
 ) -> None:
     deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
@@ -39,7 +39,7 @@ async def test_deleted_cluster_with_only_foreign_finalizers_needs_no_task(
     assert await unhealthy_reason(api, kube) == ""
 
 
-async def test_new_or_unfinalized_cluster_needs_a_task(api: FakeApi, kube: Kube) -> None:
+async def test_new_or_unfinalized_cluster_needs_a_reconcile_task(api: FakeApi, kube: Kube) -> None:
     deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
     put_cluster(api, "ours", finalizers=[labels.FINALIZER, "foregroundDeletion"], **deleting)
     assert "ns/ours" in await unhealthy_reason(api, kube)

@@ -59,7 +59,7 @@ async def test_status_update_does_not_trigger_a_reconcile() -> None:
     assert event.is_set()
 
 
-async def test_events_without_a_task_are_ignored() -> None:
+async def test_events_for_a_cluster_without_a_reconcile_task_are_ignored() -> None:
     wakeups = Wakeups(Metrics("1"))
     wakeups.wake(KEY, "pods")
     wakeups.event(KEY)

@@ -40,7 +40,7 @@ def forced(state: ObservedState, survivor: str = "") -> ObservedState:
     return want(state, force_quorum=ForceQuorum(1, survivor, acknowledged=True))
 
 
-def test_old_and_new_addresses_are_reported_without_acting() -> None:
+def test_address_mismatch_is_reported_and_no_action_is_taken() -> None:
     plan = decide(moved())
     assert (plan.action, plan.reason) == (None, "AddressChanged")
     for part in (f"x-0{SUFFIX}", f"x-1{NEW}", "{epoch: 1,", "3 of 3 voters", "keeps every write"):
@@ -64,13 +64,15 @@ def test_recovery_keeps_the_most_recent_log_at_its_new_address() -> None:
         (change_node(moved(), "x-1", cluster_id="other"), "different ensembles"),
     ],
 )
-def test_recovery_waits_until_it_is_safe(state: ObservedState, why: str) -> None:
+def test_recovery_after_an_address_change_waits_until_it_is_safe(
+    state: ObservedState, why: str
+) -> None:
     plan = decide(forced(state))
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
     assert why in plan.message
 
 
-def test_named_survivor_does_not_wait_for_other_pods() -> None:
+def test_recovery_with_an_explicit_survivor_does_not_wait_for_other_pods() -> None:
     action = decide(forced(change_pod(moved(), "x-1", node=None), "x-2")).action
     assert isinstance(action, StartRecovery)
     assert action.survivor == f"x-2{NEW}"
@@ -82,13 +84,13 @@ def test_epoch_of_an_earlier_recovery_is_not_reused() -> None:
     assert "{epoch: 2," in plan.message
 
 
-def test_sole_member_gets_its_new_address() -> None:
+def test_single_member_ensemble_is_updated_to_its_new_address() -> None:
     action = decide(want(healthy_cluster(replicas=1), address_suffix=NEW)).action
     assert isinstance(action, UpdateMember)
     assert action.address == f"x-0{NEW}"
 
 
-def test_serving_ensemble_is_left_alone_if_the_operator_has_another_domain() -> None:
+def test_cluster_domain_change_does_not_modify_a_serving_ensemble() -> None:
     plan = decide(want(healthy_cluster(), address_suffix=NEW, revision="v2"))
     assert (plan.action, plan.reason) == (None, "AddressChanged")
     assert "clusterDomain" in plan.message

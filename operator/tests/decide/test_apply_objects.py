@@ -64,7 +64,7 @@ def test_certificate_is_renewed_when_due_or_missing_a_name(renew_ms: int, covers
 
 
 @pytest.mark.parametrize(("voters", "stay"), [(1, 0), (2, 2), (3, 2), (5, 4), (9, 8)])
-def test_budget_allows_at_most_one_eviction(voters: int, stay: int) -> None:
+def test_disruption_budget_allows_at_most_one_eviction(voters: int, stay: int) -> None:
     state = replace(healthy_cluster(replicas=9), budget=None)
     for member_id in range(voters + 1, 10):
         state = drop_member(state, member_id)
@@ -73,30 +73,30 @@ def test_budget_allows_at_most_one_eviction(voters: int, stay: int) -> None:
     assert plan.action == SetDisruptionBudget(stay)
 
 
-def test_budget_blocks_drain_of_a_single_member_if_configured() -> None:
+def test_disruption_budget_can_block_the_eviction_of_a_single_member() -> None:
     state = want(healthy_cluster(replicas=1), allow_single_node_drain=False)
     assert decide(state).action == SetDisruptionBudget(1, "rv-budget")
 
 
-def test_learners_do_not_count_in_the_budget() -> None:
+def test_learners_do_not_count_in_the_disruption_budget() -> None:
     state = change_member(healthy_cluster(replicas=5), 3, role="learner")
     plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(3, "rv-budget")
 
 
-def test_budget_is_unchanged_without_a_leader() -> None:
+def test_disruption_budget_is_unchanged_without_a_leader() -> None:
     state = replace(leaderless(healthy_cluster()), budget=DisruptionBudget(1, 0))
     assert decide(state).action is None
 
 
-def test_budget_is_deleted_when_disabled() -> None:
+def test_disruption_budget_is_deleted_when_disabled() -> None:
     state = want(healthy_cluster(), pod_disruption_budget=False)
     assert decide(state).action == SetDisruptionBudget(None, "rv-budget")
     assert decide(replace(state, budget=None)).reason == "Reconciled"
 
 
-def test_budget_is_lowered_only_when_the_change_is_committed() -> None:
+def test_min_available_is_lowered_only_after_the_membership_change_commits() -> None:
     """The outgoing voters are needed to commit the membership change, so minAvailable must stay high until then."""
     state = replace(drop_member(healthy_cluster(), 3), budget=DisruptionBudget(3, 0, "1"))
     plan = reconcile_budget(Facts(state))

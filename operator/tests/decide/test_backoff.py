@@ -68,7 +68,7 @@ def test_object_in_backoff_does_not_block_other_actions() -> None:
     assert plan.blocked_by == (state.backed_off[0].message,)
 
 
-def test_waiting_plan_takes_precedence_over_backoff() -> None:
+def test_plan_reports_a_waiting_rule_rather_than_an_action_in_backoff() -> None:
     """The drain timeout counts from the last change of the plan's reason, so reporting the backoff would reset it."""
     state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
@@ -132,7 +132,7 @@ def test_first_pods_wait_for_network_policy_but_not_for_monitoring() -> None:
     assert decide(closed).name != "CreateStatefulSet"
 
 
-def test_exclusive_rules_ignore_backoff() -> None:
+def test_bootstrap_and_deletion_actions_ignore_backoff() -> None:
     bare = replace(healthy_cluster(), bootstrap=None)
     plan = decide(bare)
     assert isinstance(plan.action, CreateBootstrapConfig)

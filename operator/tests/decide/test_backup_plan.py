@@ -115,7 +115,7 @@ def test_only_the_latest_missed_backup_is_created() -> None:
     assert action.backup == "s-202605011200"
 
 
-def test_no_backup_is_created_unless_due_and_idle() -> None:
+def test_backup_is_skipped_if_not_due_suspended_or_already_running() -> None:
     running = backup("b", "Running", schedule="s", job=ObservedJob("j", "u", done=False))
     for found in (
         observed(schedules=(schedule(last_h=0.4),)),

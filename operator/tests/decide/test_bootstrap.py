@@ -66,7 +66,7 @@ def retained() -> ObservedState:
     )
 
 
-def test_new_cluster_starts_with_an_open_bootstrap() -> None:
+def test_bootstrap_is_enabled_for_a_new_cluster() -> None:
     assert decide(empty()).action == CreateBootstrapConfig(ALL)
 
 
@@ -81,17 +81,17 @@ def test_initial_members_are_spread_across_zones() -> None:
     assert pods == ["x-a-0", "x-b-0", "x-c-0", "x-a-1", "x-b-1"]
 
 
-def test_bootstrap_starts_closed_if_volumes_exist() -> None:
+def test_bootstrap_is_disabled_if_volumes_exist() -> None:
     state = replace(empty(), volumes=(make_volume("x-0", 0),))
     assert decide(state).action == CreateBootstrapConfig(())
 
 
-def test_bootstrap_starts_closed_if_members_exist() -> None:
+def test_bootstrap_is_disabled_if_members_exist() -> None:
     state = replace(empty(), pods=(make_pod("x-0", make_node(1)),))
     assert decide(state).action == CreateBootstrapConfig(())
 
 
-def test_deleted_bootstrap_config_is_recreated_closed() -> None:
+def test_deleted_bootstrap_config_is_recreated_with_bootstrap_disabled() -> None:
     state = replace(empty(), previous=PreviousStatus(CLUSTER_ID))
     assert decide(state).action == CreateBootstrapConfig(())
 
@@ -117,7 +117,7 @@ def test_stateful_set_for_a_new_zone_starts_empty_on_the_current_revision() -> N
     )
 
 
-def test_orphaned_pods_get_their_stateful_set_back() -> None:
+def test_stateful_set_is_recreated_for_orphaned_pods() -> None:
     """The StatefulSet is recreated even if the spec no longer has it, so that its members can be removed safely."""
     state = want(
         replace(healthy_cluster(), stateful_sets=(make_stateful_set("x-a", 0),)), zones=("a",)
@@ -134,7 +134,7 @@ def test_terminating_stateful_set_is_awaited() -> None:
     assert (plan.action, plan.reason) == (None, "StatefulSetTerminating")
 
 
-def test_bootstrap_closes_once_a_leader_is_elected() -> None:
+def test_bootstrap_is_disabled_once_a_leader_is_elected() -> None:
     plan = plan_of(bootstrap_ensemble(Facts(replace(healthy_cluster(), bootstrap=OPEN))))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv")
 
@@ -151,7 +151,7 @@ def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")
 
 
-def test_bootstrap_stays_open_without_a_leader() -> None:
+def test_bootstrap_stays_enabled_until_there_is_a_leader() -> None:
     assert bootstrap_ensemble(Facts(replace(leaderless(healthy_cluster()), bootstrap=OPEN))) is None
 
 
@@ -162,7 +162,7 @@ def test_retained_volume_is_adopted() -> None:
     assert plan.action == AdoptVolume("data-x-0", "uid-data-x-0")
 
 
-def test_bootstrap_stays_closed_until_every_disk_is_inspected() -> None:
+def test_bootstrap_stays_disabled_until_every_disk_is_inspected() -> None:
     state = retained()
     for name in ("x-0", "x-1"):
         state = change_pod(state, name, node=make_waiting(name))
@@ -170,7 +170,7 @@ def test_bootstrap_stays_closed_until_every_disk_is_inspected() -> None:
     assert (plan.action, plan.blocked_by) == (None, ("x-2 must report its disk state",))
 
 
-def test_volume_without_a_pod_keeps_bootstrap_closed() -> None:
+def test_volume_without_a_pod_keeps_bootstrap_disabled() -> None:
     state = retained()
     for name in ("x-0", "x-1", "x-2"):
         state = change_pod(state, name, node=make_waiting(name))
@@ -178,19 +178,19 @@ def test_volume_without_a_pod_keeps_bootstrap_closed() -> None:
     assert plan_of(adopt_volumes(Facts(state))).action is None
 
 
-def test_bootstrap_opens_when_all_disks_are_empty() -> None:
+def test_bootstrap_is_enabled_when_all_disks_are_empty() -> None:
     state = retained()
     for name in ("x-0", "x-1", "x-2"):
         state = change_pod(state, name, node=make_waiting(name))
     assert plan_of(adopt_volumes(Facts(state))).action == OpenBootstrap(ALL, "rv")
 
 
-def test_existing_member_keeps_bootstrap_closed() -> None:
+def test_existing_member_keeps_bootstrap_disabled() -> None:
     state = change_pod(retained(), "x-0", node=make_node(1))
     assert adopt_volumes(Facts(state)) is None
 
 
-def test_pods_created_before_the_bootstrap_opened_are_restarted() -> None:
+def test_pods_created_before_bootstrap_was_enabled_are_restarted() -> None:
     """A container reads the bootstrap ConfigMap only when it starts."""
     state = replace(retained(), bootstrap=replace(OPEN, opened_ms=NOW))
     assert plan_of(adopt_volumes(Facts(state))).action == DeletePod("x-0", "uid-x-0")

@@ -16,7 +16,7 @@ def plan_for(current: str, wanted: ClientAddress) -> Plan:
     return decide(replace(state, client_addresses=(wanted,)))
 
 
-def test_address_is_set_only_if_it_differs() -> None:
+def test_advertised_address_is_updated_only_if_it_changed() -> None:
     wanted = ClientAddress("x-1", "192.0.2.2:30001")
     assert plan_for("192.0.2.1:30001", wanted).action == SetClientAddress(2, wanted.address, 7)
     assert plan_for(wanted.address, wanted).idle
@@ -27,6 +27,6 @@ def test_external_address_is_kept_while_the_next_one_is_pending() -> None:
     assert (plan.action, plan.reason) == (None, "AddressPending")
 
 
-def test_pod_name_is_withdrawn_while_the_external_address_is_pending() -> None:
+def test_pod_name_is_not_advertised_while_the_external_address_is_pending() -> None:
     plan = plan_for("x-1.x-members.ns.svc.cluster.local:2181", PENDING)
     assert plan.action == SetClientAddress(2, "", 7)

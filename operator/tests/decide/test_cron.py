@@ -65,7 +65,7 @@ def test_invalid_expression_names_the_bad_field(expression: str, words: str) -> 
         parse_schedule(expression)
 
 
-def test_latest_picks_the_last_of_adjacent_times() -> None:
+def test_latest_returns_the_most_recent_of_consecutive_run_times() -> None:
     schedule = parse_schedule("0,1 * * * *")
     hour_ms = 3_600_000
     assert schedule.latest(0, 10 * hour_ms + 30 * 60_000) == 10 * hour_ms + 60_000

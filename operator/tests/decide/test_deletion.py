@@ -47,7 +47,7 @@ CASES = {
 }
 
 
-def test_deletion_needs_no_leader() -> None:
+def test_cluster_can_be_deleted_without_a_leader() -> None:
     assert decide(replace(leaderless(healthy_cluster()), deleting=True)).action == FinishDeletion()
 
 
@@ -100,7 +100,7 @@ def test_retain_policy_updates_stateful_set_then_removes_owners(state: ObservedS
     assert last.action == FinishDeletion()
 
 
-def test_owners_are_removed_only_after_the_new_policy_is_observed() -> None:
+def test_owner_references_are_removed_only_after_the_new_policy_is_observed() -> None:
     """Until the StatefulSet controller has observed the new policy, it may add the owner references again."""
     early = change_stateful_set(
         owned_for_deletion(healthy_cluster()),

@@ -82,7 +82,7 @@ def test_plan_names_the_missing_storage_class() -> None:
         {"restore": True},
     ],
 )
-def test_spec_correction_stops_the_pods_first(change: dict[str, Any]) -> None:
+def test_correcting_the_spec_before_bootstrap_stops_the_pods_first(change: dict[str, Any]) -> None:
     """The pods must stop first, because they could bootstrap with the old spec at any time."""
     assert decide(want(stuck_pending(), **change)).action == ScaleStatefulSet("x", 0, "rv-x")
 
@@ -108,7 +108,7 @@ def test_initial_members_are_updated_when_no_volumes_exist() -> None:
     assert decide(replace(stopped(state), volumes=())).action == OpenBootstrap(ALL, "rv")
 
 
-def test_bootstrap_closes_when_bound_volumes_differ_from_the_spec() -> None:
+def test_bootstrap_is_disabled_when_bound_volumes_differ_from_the_spec() -> None:
     """Bound volumes must be inspected, because the pods may have bootstrapped just before they were stopped."""
     state = want(stopped(stuck_pending()), data_class="fast")
     bound = tuple(make_volume(f"x-{at}", 0, storage_class="fst") for at in range(3))
@@ -143,7 +143,7 @@ def test_empty_volume_of_the_wrong_class_is_replaced() -> None:
         replace(stuck_pending(), previous=healthy_cluster().previous),
     ],
 )
-def test_nothing_is_recreated_after_any_sign_of_an_ensemble(bootstrapped: ObservedState) -> None:
+def test_nothing_is_recreated_if_an_ensemble_may_already_exist(bootstrapped: ObservedState) -> None:
     action = decide(want(bootstrapped, data_class="fast", storage_bytes=GIB // 2)).action
     assert not isinstance(action, ScaleStatefulSet | DeleteEmptyVolume | DeleteStatefulSet)
 

@@ -31,30 +31,30 @@ def test_requested_transfer_targets_the_named_pod() -> None:
     assert decide(with_request("x-2")).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_request_without_a_target_picks_the_longest_log() -> None:
+def test_transfer_without_a_target_picks_the_member_with_the_longest_log() -> None:
     state = change_member(healthy_cluster(), 3, match_index=101)
     assert decide(with_request("", state)).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_request_for_the_current_leader_is_acknowledged() -> None:
+def test_transfer_to_the_current_leader_completes_immediately() -> None:
     assert decide(with_request("x-0")).action == TransferLeadership(1, 1, 2, "t1")
 
 
-def test_request_for_a_member_that_is_down_waits() -> None:
+def test_transfer_waits_while_its_target_is_down() -> None:
     plan = decide(with_request("x-2", break_pod(healthy_cluster(), "x-2")))
     assert (plan.action, plan.reason) == (None, "NoEligibleLeader")
 
 
-def test_request_waits_for_a_change_in_progress() -> None:
+def test_transfer_waits_for_a_membership_change_in_progress() -> None:
     plan = decide(with_request("x-2", change_ensemble(healthy_cluster(), transferring=True)))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
 
-def test_request_without_a_leader_waits() -> None:
+def test_transfer_waits_while_there_is_no_leader() -> None:
     assert decide(with_request("x-2", leaderless(healthy_cluster()))).action is None
 
 
-def test_best_successor_prefers_zone_then_priority_then_log() -> None:
+def test_new_leader_is_chosen_by_zone_then_priority_then_log_length() -> None:
     state = change_member(healthy_cluster(zones=("a", "b", "c")), 3, match_index=200)
 
     def best(state: ObservedState) -> int:
@@ -72,7 +72,7 @@ def test_leader_moves_to_a_preferred_zone() -> None:
     assert decide(ZONED).action == TransferLeadership(1, 2, 2)
 
 
-def test_leader_is_not_moved_unless_safe_and_useful() -> None:
+def test_leader_moves_to_a_preferred_zone_only_if_safe_and_necessary() -> None:
     for state in (
         break_pod(ZONED, "x-c-0"),
         change_pod(ZONED, "x-c-0", terminating=True),

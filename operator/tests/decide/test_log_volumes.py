@@ -75,7 +75,7 @@ def test_losing_one_volume_replaces_the_member_immediately(new: str) -> None:
     assert decide(both).action == DeletePod("x-1", "uid-x-1")
 
 
-def test_corruption_on_matching_volumes_waits_for_replace_after() -> None:
+def test_corrupt_member_with_its_original_volumes_is_replaced_only_after_a_delay() -> None:
     state = change_volume(half_lost("log"), "log-x-1", member_id=2, cluster_id="c1")
     assert decide(state).reason == "VolumeUnavailable"
     unlabeled = change_volume(half_lost("log"), "data-x-1", member_id=0)
@@ -93,7 +93,7 @@ def test_corrupt_volume_without_a_member_is_deleted() -> None:
     assert decide(removed).action == DeleteVolume("data-x-1", "uid-data-x-1")
 
 
-def test_slot_reports_its_least_healthy_volume() -> None:
+def test_pod_with_two_volumes_reports_the_less_healthy_one() -> None:
     state = with_logs(healthy_cluster())
     volume = Facts(state).volume_at(SLOT)
     assert volume is not None
@@ -133,7 +133,7 @@ def test_both_volumes_of_a_removed_member_are_retired() -> None:
     assert decide(first).action == RetireVolume("log-x-3", "uid-log-x-3")
 
 
-def test_reusing_a_slot_deletes_both_old_volumes() -> None:
+def test_reusing_a_pod_ordinal_deletes_both_old_volumes() -> None:
     state = want(with_leftover_volumes(), replicas=5)
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
     state = drop_volume(state, "data-x-3")

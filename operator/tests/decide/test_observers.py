@@ -61,7 +61,7 @@ def test_manually_promoted_observer_is_removed_as_a_surplus_voter() -> None:
     assert decide(state).action == RemoveMember(4, 7)
 
 
-def test_observer_that_leads_gives_up_leadership_before_anything_else() -> None:
+def test_observer_that_is_leader_transfers_leadership_first() -> None:
     """An observer can briefly be the leader if no voter can win the election (see `may_campaign` in the Raft core)."""
     state = change_member(change_member(with_observer(), 1, role="voter"), 4, role="leader")
     action = decide(without_budget(change_ensemble(state, leader_id=4))).action
@@ -81,7 +81,7 @@ def test_observer_with_the_newest_log_does_not_count_as_a_candidate() -> None:
     assert majority_is_lost(Facts(leaderless(state)))
 
 
-def test_majority_is_not_lost_while_only_an_observer_responds() -> None:
+def test_quorum_loss_is_not_declared_permanent_if_only_an_observer_responds() -> None:
     state = with_observer()
     assert state.ensemble is not None
     state = change_node(state, POD, config=state.ensemble.members)

@@ -66,7 +66,9 @@ def test_prolonged_election_suggests_checking_the_peer_port() -> None:
         ),
     ],
 )
-def test_each_missing_voter_is_explained(state: ObservedState, line: str) -> None:
+def test_quorum_loss_message_explains_why_each_voter_is_unavailable(
+    state: ObservedState, line: str
+) -> None:
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "QuorumLost")
     assert plan.blocked_by == (f"x-1 (member 2): {line}",)
@@ -112,12 +114,12 @@ def test_bootstrap_plan_lists_what_each_pod_is_waiting_for() -> None:
     )
 
 
-def test_available_voter_is_not_listed_as_evidence() -> None:
+def test_quorum_loss_message_omits_available_voters() -> None:
     assert why_unavailable(Facts(healthy_cluster()), "x-0") == ""
     assert evidence(Facts(LEADERLESS)) == ()
 
 
-def test_unresolved_name_is_quoted() -> None:
+def test_dns_error_is_included_in_the_message() -> None:
     state = change_node(
         leaderless(healthy_cluster()), "x-0", peer_errors=("cannot resolve x-1.wrong",)
     )

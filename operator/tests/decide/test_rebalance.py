@@ -62,7 +62,9 @@ UNEVEN = with_clients(35, 0, 55)
         ((11, 11, 12, 11, 0), 3),
     ],
 )
-def test_busiest_member_sheds_a_bounded_number(counts: tuple[int, ...], expected: int) -> None:
+def test_busiest_member_disconnects_a_bounded_number_of_clients(
+    counts: tuple[int, ...], expected: int
+) -> None:
     assert decide(with_clients(*counts)).action == ShedClients("x-2", "uid-x-2", expected, 1)
 
 
@@ -71,14 +73,14 @@ def test_small_imbalance_is_ignored(counts: tuple[int, ...]) -> None:
     assert decide(with_clients(*counts)).reason == "Reconciled"
 
 
-def test_rebalancing_continues_below_the_threshold_at_which_it_starts() -> None:
+def test_started_rebalancing_continues_below_the_start_threshold() -> None:
     state = with_clients(30, 25, 35)
     assert decide(state).reason == "Reconciled"
     assert decide(after_rounds(state, 40)).action == ShedClients("x-2", "uid-x-2", 5, 2)
     assert decide(after_rounds(with_clients(30, 27, 33), 40)).reason == "Reconciled"
 
 
-def test_next_round_waits_without_blocking_the_cluster() -> None:
+def test_pause_between_rebalancing_rounds_does_not_block_the_cluster() -> None:
     plan = decide(after_rounds(with_clients(55, 5, 30), 60, age_ms=4_000))
     assert (plan.idle, plan.reason, plan.recheck_ms) == (True, "RebalancingClients", 6_000)
 
@@ -94,7 +96,7 @@ def test_waiting_for_the_next_round_does_not_hide_a_failing_action() -> None:
 
 
 @pytest.mark.parametrize("shed", [0, 5])
-def test_member_whose_clients_do_not_move_is_left_alone(shed: int) -> None:
+def test_member_is_skipped_if_its_clients_keep_reconnecting_to_it(shed: int) -> None:
     state = with_clients(0, 0, 55)
     assert decide(after_rounds(state, 37, 37, 37, shed=shed)).action is not None
     plan = decide(after_rounds(state, 37, 37, 37, 37, shed=shed))
@@ -102,15 +104,15 @@ def test_member_whose_clients_do_not_move_is_left_alone(shed: int) -> None:
     assert "clients of x-2 do not move" in plan.message
 
 
-def test_pinned_member_does_not_stop_the_others() -> None:
+def test_member_with_pinned_clients_does_not_stop_rebalancing_of_others() -> None:
     assert decide(after_rounds(UNEVEN, 30, 30, 30, 30)).target == "x-0"
 
 
-def test_member_that_makes_progress_continues() -> None:
+def test_rebalancing_continues_on_a_member_whose_clients_are_moving() -> None:
     assert decide(after_rounds(UNEVEN, 36, 35, 33, 32)).target == "x-2"
 
 
-def test_rounds_before_the_last_restart_are_ignored() -> None:
+def test_rebalancing_rounds_before_the_last_restart_are_ignored() -> None:
     state = after_rounds(UNEVEN, 30, 30, 30, 30, age_ms=READY_MS)
     assert decide(state).action == ShedClients("x-2", "uid-x-2", 5, 5)
 
@@ -131,7 +133,7 @@ def test_rounds_before_the_last_restart_are_ignored() -> None:
         pytest.param(change_pod(UNEVEN, "x-1", ready_since_ms=NOW - WINDOW_MS), id="too late"),
     ],
 )
-def test_no_client_is_disconnected(state: ObservedState) -> None:
+def test_no_client_is_disconnected_unless_the_cluster_is_settled(state: ObservedState) -> None:
     assert rebalance_clients(Facts(state)) is None
 
 
@@ -140,7 +142,7 @@ def test_paused_rollout_does_not_prevent_rebalancing() -> None:
 
 
 @pytest.mark.parametrize(("ready", "target"), [(True, "x-observer-0"), (False, "x-2")])
-def test_observer_takes_part_only_while_it_serves(*, ready: bool, target: str) -> None:
+def test_observer_is_rebalanced_only_while_it_is_serving(*, ready: bool, target: str) -> None:
     node = make_node(4, clients=90, shed_rounds=())
     state = add_pod(UNEVEN, make_pod("x-observer-0", node, ready=ready))
     plan = rebalance_clients(Facts(add_member(state, make_member(4, "x-observer-0", "learner"))))

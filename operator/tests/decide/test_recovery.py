@@ -104,7 +104,7 @@ def test_survivor_with_a_higher_term_beats_a_longer_log() -> None:
     ]
 
 
-def test_no_survivor_is_proposed_unless_majority_is_lost_and_a_voter_responds() -> None:
+def test_survivor_is_proposed_only_if_quorum_is_lost_and_a_voter_responds() -> None:
     assert propose_survivor(Facts(healthy_cluster())) == ""
     assert propose_survivor(Facts(leaderless(healthy_cluster()))) == ""
     alone = replace(lost(), pods=())
@@ -116,7 +116,7 @@ def test_recovery_is_rejected_while_a_majority_can_return() -> None:
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
 
 
-def test_recovery_is_rejected_while_a_logged_membership_has_a_majority() -> None:
+def test_recovery_is_rejected_while_a_membership_in_the_log_still_has_a_majority() -> None:
     """A leader that the operator never saw may have committed the membership that is in the log."""
     members = (make_member(4, "x-3"), make_member(5, "x-4"), make_member(6, "x-5"))
     state = with_request(change_node(lost(), "x-3", config=members, config_index=60))
@@ -127,7 +127,7 @@ def test_recovery_is_rejected_while_a_logged_membership_has_a_majority() -> None
     assert isinstance(decide(longer).action, StartRecovery)
 
 
-def test_membership_superseded_in_every_log_is_ignored() -> None:
+def test_recovery_ignores_a_membership_that_every_log_has_superseded() -> None:
     """Three of five voters still have their disks, but all three logs show that one of those voters was removed."""
     members = tuple(make_member(at, f"x-{at - 1}") for at in (1, 2, 3, 4))
     state = lost()
@@ -186,7 +186,7 @@ def test_each_epoch_triggers_at_most_one_recovery() -> None:
     )
 
 
-def test_epoch_set_while_there_is_a_leader_counts_as_completed() -> None:
+def test_recovery_requested_while_there_is_a_leader_is_marked_completed() -> None:
     facts = Facts(with_request(healthy_cluster(), epoch=3))
     assert facts.recovered_epoch == 3
     later = with_request(lost(), epoch=3)
@@ -234,7 +234,7 @@ def test_recovery_continues_after_the_request_is_withdrawn() -> None:
         "new epoch",
     ],
 )
-def test_pod_is_restarted_unless_it_has_applied_the_order(
+def test_pod_is_restarted_unless_it_has_applied_the_recovery(
     node: NodeStatus | None, uid: str, restarts: bool
 ) -> None:
     state = fenced(ordered(lost(), "x-1", "x-2", "x-3", "x-4"), "x-1", "x-2")
@@ -281,7 +281,7 @@ def test_recovered_ensemble_id_is_recorded() -> None:
     assert decide(without_budget(state)).reason == "AddingLearner"
 
 
-def test_ensemble_that_does_not_match_the_order_is_a_mismatch() -> None:
+def test_ensemble_that_does_not_match_the_recovery_is_reported_as_a_mismatch() -> None:
     state = recovered(fenced(ordered(lost()), "x-1", "x-2", "x-4"))
     for changed in (
         change_ensemble(state, recovery_epoch=2),
@@ -302,7 +302,7 @@ def test_stale_member_of_the_old_ensemble_is_restarted() -> None:
     )
 
 
-def test_waiting_pod_without_the_order_is_restarted_before_joining() -> None:
+def test_empty_pod_that_has_not_applied_the_recovery_is_restarted_before_joining() -> None:
     """Without the restart, the pod's next start would discard the data that it received from the new ensemble."""
     state = accepted(recovered(fenced(ordered(lost()), "x-1", "x-2", "x-4")))
     state = without_budget(state)
@@ -313,7 +313,7 @@ def test_waiting_pod_without_the_order_is_restarted_before_joining() -> None:
     assert plan.reason == "RestartingForRecovery"
 
 
-def test_order_survives_deletion_of_the_bootstrap_config() -> None:
+def test_recovery_in_progress_survives_deletion_of_the_bootstrap_config() -> None:
     state = recovered(lost())
     previous = replace(state.previous, cluster_id=NEW, order=ORDER, recovery_epoch=1)
     action = decide(replace(state, bootstrap=None, previous=previous)).action
@@ -321,7 +321,7 @@ def test_order_survives_deletion_of_the_bootstrap_config() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "1", "x@y:1", "1@"])
-def test_malformed_order_is_ignored(text: str) -> None:
+def test_malformed_recovery_setting_is_ignored(text: str) -> None:
     assert RecoveryOrder.parse(text) is None
     assert RecoveryOrder.parse(ORDER.text) == ORDER
     assert ORDER.pod == "x-3"

@@ -81,20 +81,20 @@ def test_starting_node_is_not_treated_as_lost() -> None:
     assert decide(state).action is None
 
 
-def test_member_with_an_unavailable_disk_is_removed_after_replace_after() -> None:
+def test_member_with_an_unavailable_disk_is_removed_after_the_replacement_delay() -> None:
     assert decide(unreachable()).action == RemoveMember(2, 7)
     soon = change_pod(unreachable(), "x-1", unready_since_ms=NOW - 60_000)
     plan = decide(soon)
     assert (plan.action, plan.reason, plan.recheck_ms) == (None, "VolumeUnavailable", 29 * 60_000)
 
 
-def test_replace_after_counts_from_the_loss_of_the_volume() -> None:
+def test_replacement_delay_counts_from_the_loss_of_the_volume() -> None:
     """The pod's pending time cannot be used, because it may have waited for hours before its node was deleted."""
     plan = decide(unreachable(lost_since_ms=NOW - 60_000))
     assert (plan.action, plan.reason, plan.recheck_ms) == (None, "VolumeUnavailable", 29 * 60_000)
 
 
-def test_replace_after_never_disables_removal() -> None:
+def test_member_is_not_removed_if_automatic_replacement_is_disabled() -> None:
     assert decide(want(unreachable(), replace_after_ms=None)).action is None
 
 
@@ -122,7 +122,7 @@ def test_member_with_a_corrupt_disk_is_removed() -> None:
     assert decide(corrupt).action == RemoveMember(2, 7)
 
 
-def test_member_is_kept_without_a_healthy_majority() -> None:
+def test_lost_member_is_not_removed_without_a_healthy_majority() -> None:
     plan = decide(break_pod(unreachable(), "x-2"))
     assert (plan.action, plan.reason) == (None, "MemberDown")
 
@@ -131,7 +131,7 @@ def test_member_with_a_ready_pod_is_never_removed() -> None:
     assert decide(change_volume(healthy_cluster(), "data-x-1", lost=True)).action is None
 
 
-def test_unknown_incarnation_is_not_treated_as_a_loss() -> None:
+def test_member_with_an_unknown_incarnation_is_not_treated_as_lost() -> None:
     unknown = change_node(lost(), "x-1", incarnation="")
     assert decide(unknown).action is None
     assert decide(change_member(lost(), 2, incarnation="")).action is None

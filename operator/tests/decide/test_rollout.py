@@ -120,7 +120,7 @@ def test_leadership_is_not_transferred_to_a_drained_member() -> None:
     assert "no other voter can take over" in plan.message
 
 
-def test_single_voter_is_restarted_despite_the_budget() -> None:
+def test_single_voter_is_restarted_despite_the_disruption_budget() -> None:
     base = replace(
         healthy_cluster(replicas=1, allow_single_node_drain=False), budget=DisruptionBudget(1, 0)
     )
@@ -169,7 +169,7 @@ def test_disruption_check_applies_to_the_leader() -> None:
     assert (decide(state).action, decide(state).reason) == (None, "DisruptionBlocked")
 
 
-def test_unhealthy_leader_is_kept_without_a_successor() -> None:
+def test_unhealthy_leader_is_not_restarted_if_no_voter_can_take_over() -> None:
     state = change_pod(rolling(), "x-0", ready=False, ready_since_ms=0)
     ensemble = state.ensemble
     assert ensemble is not None
@@ -181,7 +181,7 @@ def test_unhealthy_leader_is_kept_without_a_successor() -> None:
 # Rollouts with broken pods
 
 
-def test_crashed_pod_is_deleted_first_without_checks() -> None:
+def test_crashed_pod_is_deleted_first_without_a_disruption_check() -> None:
     state = break_pod(rolling(), "x-0", "ImagePullBackOff")
     assert decide(state).action == DeletePod("x-0", "uid-x-0")
     assert "ImagePullBackOff" in decide(state).message
@@ -203,7 +203,7 @@ def test_pod_in_contact_with_the_leader_is_not_treated_as_broken() -> None:
     assert decide(state).name != "DeletePod"
 
 
-def test_waiting_pod_is_deleted_without_checks() -> None:
+def test_pod_waiting_to_join_is_deleted_without_a_disruption_check() -> None:
     state = want(change_stateful_set(rolling(), "x", replicas=4), replicas=3)
     waiting = make_pod("x-3", make_waiting("life-4"), ready=False)
     state = change_stateful_set(add_pod(state, waiting), "x", deleting=True)

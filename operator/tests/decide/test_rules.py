@@ -79,11 +79,11 @@ def test_waiting_rule_does_not_block_later_rules() -> None:
     assert decide(state).name == "SetPodTemplate"
 
 
-def test_first_waiting_plan_is_reported() -> None:
+def test_first_waiting_rule_determines_the_reported_plan() -> None:
     state = want(leaderless(healthy_cluster()), revision="v1")
     assert decide(change_pod(state, "x-1", ready=False)).reason == "NoLeader"
 
 
-def test_hibernation_is_exclusive() -> None:
+def test_hibernation_suppresses_all_other_rules() -> None:
     plan = decide(want(healthy_cluster(), hibernate=True, replicas=5))
     assert plan.action == ScaleStatefulSet("x", 0, "rv-x")

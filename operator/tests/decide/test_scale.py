@@ -91,7 +91,7 @@ def test_smallest_zone_gets_the_next_member() -> None:
     assert decide(state).action == ScaleStatefulSet("x-c", 2, "rv-x-c")
 
 
-def test_old_volume_is_deleted_before_its_slot_is_reused() -> None:
+def test_old_volume_is_deleted_before_its_pod_ordinal_is_reused() -> None:
     volume = make_volume("x-3", 4, retired_ms=NOW - 1)
     state = add_volume(GROWING, volume)
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
@@ -122,7 +122,7 @@ def test_retained_volume_without_a_member_is_adopted() -> None:
     assert decide(in_use).action == ScaleStatefulSet("x", 4, "rv-x")
 
 
-def test_volume_labeled_with_a_current_member_blocks_the_slot() -> None:
+def test_volume_labeled_with_a_current_member_blocks_the_new_pod() -> None:
     state = add_volume(GROWING, make_volume("x-3", 2))
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "VolumeInUse")
@@ -134,7 +134,7 @@ def test_member_label_from_another_ensemble_does_not_protect_a_volume() -> None:
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
 
 
-def test_waiting_pod_becomes_a_learner() -> None:
+def test_empty_pod_is_added_as_a_learner() -> None:
     action = decide(newcomer()).action
     assert action == AddLearner("x-3", "x-3" + SUFFIX, "life-4", "", 7)
 
@@ -164,7 +164,7 @@ def test_learner_is_promoted_once_caught_up_and_ready() -> None:
     assert decide(stopping).reason == "LearnerCatchingUp"
 
 
-def test_budget_is_raised_before_promotion() -> None:
+def test_min_available_is_raised_before_a_learner_is_promoted() -> None:
     """With the old budget, a node drain could evict one of two voters and break quorum."""
     state = want(healthy_cluster(replicas=1), replicas=3)
     state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
@@ -216,7 +216,7 @@ def test_learner_with_a_corrupt_disk_is_removed() -> None:
     assert decide(state).action == RemoveMember(4, 7)
 
 
-def test_learner_on_a_deleted_node_is_removed_after_replace_after() -> None:
+def test_learner_on_a_deleted_node_is_removed_after_the_replacement_delay() -> None:
     gone = change_volume(learner(caught_up=False), "data-x-3", lost=True, lost_since_ms=LONG_AGO)
     gone = change_pod(gone, "x-3", node=None, running=False, unschedulable="no node")
     assert decide(gone).action == RemoveMember(4, 7)
@@ -237,7 +237,7 @@ def test_scale_down_does_not_start_while_there_is_a_learner() -> None:
 # Scaling down
 
 
-def test_highest_follower_is_drained_then_removed() -> None:
+def test_follower_with_the_highest_ordinal_is_drained_then_removed() -> None:
     assert decide(SHRINKING).action == DrainMember("x-4", "uid-x-4", 5)
     behind = change_member(SHRINKING, 5, caught_up=False)
     assert decide(behind).action == DrainMember("x-4", "uid-x-4", 5), (
@@ -256,7 +256,7 @@ def test_highest_follower_is_drained_then_removed() -> None:
     assert decide(removed).action == ScaleStatefulSet("x", 4, "rv-x")
 
 
-def test_draining_times_out() -> None:
+def test_member_is_removed_when_draining_times_out() -> None:
     drained = change_node(SHRINKING, "x-4", draining=True, clients=7)
     assert decide(drained).reason == "DrainingClients"
     since = PreviousStatus(CLUSTER_ID, plan_reason="DrainingClients", plan_since_ms=NOW - 30_000)
@@ -285,7 +285,7 @@ def test_leader_transfers_to_an_outgoing_member_if_none_remains() -> None:
     assert decide(state).action == TransferLeadership(5, 1, 2)
 
 
-def test_leader_without_a_successor_is_not_removed() -> None:
+def test_leader_is_not_removed_if_no_voter_can_take_over() -> None:
     state = want(healthy_cluster(), replicas=1)
     state = change_ensemble(state, leader_id=3)
     state = change_member(change_member(state, 3, role="leader"), 1, role="voter")

@@ -122,7 +122,7 @@ def test_rollback_holds_until_the_spec_changes() -> None:
     assert decide(forgotten).action == SetPodTemplate("x", "v3", "rv-x")
 
 
-def test_no_rollback_without_the_good_revisions_template() -> None:
+def test_rollback_is_skipped_if_the_previous_template_is_missing() -> None:
     state = replace(stalled(), revisions=Revisions("v1", "v2", ("v2",)))
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "UpgradeStalled")
@@ -140,7 +140,7 @@ def test_stalled_rollout_waits_if_rollback_is_disabled_or_impossible(state: Obse
     assert (plan.action, plan.reason) == (None, "UpgradeStalled")
 
 
-def test_joining_pod_does_not_count_against_the_deadline() -> None:
+def test_joining_pod_does_not_count_against_the_progress_deadline() -> None:
     age = {"created_ms": LONG_AGO, "unready_since_ms": LONG_AGO, "runnable_since_ms": LONG_AGO}
     waiting = change_pod(stalled(), "x-2", running=True, problem="", node=make_waiting("l"), **age)
     assert decide(waiting).name != "RejectRevision"
@@ -151,7 +151,7 @@ def test_joining_pod_does_not_count_against_the_deadline() -> None:
     assert decide(add_member(broken, learner)).action == RejectRevision("v2")
 
 
-def test_deadline_restarts_after_an_election() -> None:
+def test_progress_deadline_restarts_after_an_election() -> None:
     led = change_pod(stalled(), "x-2", running=True, problem="", node=make_node(3))
     assert decide(led).action == RejectRevision("v2")
     assert decide(change_ensemble(led, leader_since_ms=NOW - 1_000)).name != "RejectRevision"
@@ -183,14 +183,14 @@ def test_unschedulable_pod_does_not_trigger_a_rollback() -> None:
     assert "n3 is not ready" in plan.message
 
 
-def test_deadline_counts_from_when_the_pod_became_runnable() -> None:
+def test_progress_deadline_counts_from_when_the_pod_could_start() -> None:
     just_now = change_pod(stalled(), "x-2", runnable_since_ms=NOW - 1_000)
     assert decide(just_now).reason == "WaitingForPod"
     expired = change_pod(stalled(), "x-2", runnable_since_ms=LONG_AGO)
     assert decide(expired).action == RejectRevision("v2")
 
 
-def test_unschedulable_pod_with_new_requirements_triggers_a_rollback() -> None:
+def test_pod_made_unschedulable_by_the_new_revision_triggers_a_rollback() -> None:
     revisions = Revisions("v1", "", ("v1", "v2"), other_requirements=frozenset({"v2"}))
     plan = decide(replace(NO_NODE, revisions=revisions))
     assert plan.action == RejectRevision("v2")

@@ -28,7 +28,7 @@ def queued(*clusters: PendingUpgrade, concurrency: int = 1) -> ObservedState:
         pytest.param(want(queued(EARLIER), strategy=Strategy.ON_DELETE), id="restarts no pod"),
     ],
 )
-def test_cluster_starts(state: ObservedState) -> None:
+def test_upgrade_starts_if_the_queue_does_not_block_the_cluster(state: ObservedState) -> None:
     assert isinstance(decide(state).action, SetPodTemplate)
 
 
@@ -41,7 +41,9 @@ def test_cluster_starts(state: ObservedState) -> None:
         (queued(LATER), "ns/z"),
     ],
 )
-def test_cluster_waits_and_names_the_one_ahead(state: ObservedState, blocker: str) -> None:
+def test_queued_cluster_waits_and_reports_the_cluster_ahead_of_it(
+    state: ObservedState, blocker: str
+) -> None:
     plan = decide(state)
     assert (plan.reason, plan.blocked_by) == (
         "UpgradeQueued",
@@ -52,6 +54,6 @@ def test_cluster_waits_and_names_the_one_ahead(state: ObservedState, blocker: st
     assert ("Upgraded", "False", "UpgradeQueued") in [verdict[:3] for verdict in verdicts]
 
 
-def test_started_rollout_never_waits() -> None:
+def test_rollout_in_progress_is_not_paused_by_the_upgrade_queue() -> None:
     state = change_stateful_set(queued(replace(EARLIER, started=True), OWN), "x", revision="v2")
     assert isinstance(decide(state).action, EvictPod)

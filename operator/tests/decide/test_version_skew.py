@@ -115,7 +115,7 @@ def test_adjacent_feature_levels_are_compatible() -> None:
     assert decide(mixed).action == EvictPod("x-1", "uid-x-1")
 
 
-def test_active_level_is_the_highest_reported_or_remembered() -> None:
+def test_active_feature_level_is_the_highest_ever_reported() -> None:
     state = first_pod_updated(1, 2)
     assert level_in_use(Facts(state), excluding="x-2") == 2
     assert level_in_use(Facts(change_pod(state, "x-1", node=None)), excluding="x-2") == 2
@@ -127,14 +127,14 @@ def test_active_level_is_the_highest_reported_or_remembered() -> None:
     assert level_in_use(Facts(replace(unreachable, previous=previous)), excluding="x-2") == 2
 
 
-def test_downgrade_is_allowed_until_the_level_is_raised() -> None:
+def test_downgrade_is_allowed_until_the_feature_level_is_raised() -> None:
     state = first_pod_updated(1, 2)
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=1)
     assert decide(state).action == EvictPod("x-1", "uid-x-1")
 
 
-def test_no_rollback_to_a_revision_below_the_active_level() -> None:
+def test_no_rollback_to_a_revision_below_the_active_feature_level() -> None:
     state = first_pod_updated(2, 2)
     for pod in ("x-0", "x-1"):
         state = change_pod(state, pod, revision="v2")
@@ -145,7 +145,7 @@ def test_no_rollback_to_a_revision_below_the_active_level() -> None:
     assert "supports feature level 1 while level 2 is active" in plan.message
 
 
-def test_level_of_the_good_revision_is_recorded() -> None:
+def test_feature_level_of_the_known_good_revision_is_recorded() -> None:
     state = replace(want(running("1.1.0", 2), revision="v1"), revisions=Revisions("v1"))
     assert decide(state).action == RecordGoodRevision("v1", "", 2)
 
@@ -168,7 +168,7 @@ def test_incompatible_pod_is_not_added_as_a_learner() -> None:
     assert decide(change_node(state, "x-3", feature_level=2)).name == "AddLearner"
 
 
-def test_compatibility_uses_the_active_level_without_a_leader() -> None:
+def test_compatibility_is_checked_against_the_active_feature_level_without_a_leader() -> None:
     state = leaderless(first_pod_updated(4))
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=0)
@@ -179,7 +179,7 @@ def test_compatibility_uses_the_active_level_without_a_leader() -> None:
     assert "the active level is 1" in plan.message
 
 
-def test_incompatible_old_pod_does_not_reject_the_new_revision() -> None:
+def test_incompatible_outdated_pod_does_not_cause_a_rollback() -> None:
     state = change_pod(first_pod_updated(1, 1), "x-0", revision="v2")
     state = change_node(state, "x-1", feature_level=4, ensemble_feature_level=0)
     state = change_member(state, 2, active=False, caught_up=False)

@@ -108,7 +108,7 @@ def test_lost_or_corrupt_volume_is_deleted_despite_retain_policy() -> None:
     assert decide(retired).reason == "VolumeRetained"
 
 
-def test_uncommitted_removal_deletes_nothing() -> None:
+def test_volume_is_not_deleted_until_the_member_removal_commits() -> None:
     removed = change_ensemble(drop_member(healthy_cluster(), 2), config_index=101)
     assert decide(without_budget(removed)).action is None
 

@@ -27,7 +27,9 @@ async def test_only_the_first_pod_mounts_the_backup_and_then_releases_it(
     assert created[0]["metadata"]["name"] == created[-1]["metadata"]["name"]
 
 
-async def test_rejected_pods_are_quoted_at_bootstrap_and_when_scaling(world: World) -> None:
+async def test_status_shows_pod_admission_errors_at_bootstrap_and_when_scaling(
+    world: World,
+) -> None:
     for replicas, prefix in ((3, "zoo-0: its pod"), (5, "zoo-3")):
         world.want(replicas=replicas)
         world.controllers.admission_error = f"exceeded quota {replicas}"
@@ -36,7 +38,7 @@ async def test_rejected_pods_are_quoted_at_bootstrap_and_when_scaling(world: Wor
         await world.settle("")
 
 
-async def test_cluster_bootstraps_after_the_domain_is_corrected(world: World) -> None:
+async def test_cluster_bootstraps_after_the_cluster_domain_is_corrected(world: World) -> None:
     world.domain = "wrong.test"
     await world.run_until("zoo-2: waits")
     world.domain = "cluster.local"
@@ -44,7 +46,7 @@ async def test_cluster_bootstraps_after_the_domain_is_corrected(world: World) ->
     assert all(row.address.endswith(".cluster.local:2888") for row in world.keepers.rows)
 
 
-async def test_cluster_is_recovered_after_its_domain_has_changed(world: World) -> None:
+async def test_cluster_is_recovered_after_the_cluster_domain_changes(world: World) -> None:
     # Keep the simulated clock behind the real one, or OpenSSL would reject the renewed certificate.
     world.controllers.now_ms -= 3 * 3_600_000
     await world.settle("")

@@ -36,7 +36,9 @@ async def queue_behind_another_cluster(world: World) -> Object:
     return other
 
 
-async def test_cluster_restarts_after_the_one_ahead_has_left_the_queue(world: World) -> None:
+async def test_cluster_restarts_after_the_cluster_ahead_of_it_has_been_upgraded(
+    world: World,
+) -> None:
     other = await queue_behind_another_cluster(world)
     other["spec"]["paused"] = True
     await world.settle()
@@ -49,14 +51,14 @@ async def test_cluster_restarts_after_the_one_ahead_has_left_the_queue(world: Wo
     assert world.cluster()["status"]["operatorRevision"] != other["status"]["operatorRevision"]
 
 
-async def test_spec_change_skips_the_queue(world: World) -> None:
+async def test_spec_change_bypasses_the_upgrade_queue(world: World) -> None:
     await queue_behind_another_cluster(world)
     world.want(logging={"level": "debug"})
     await world.settle()
     assert versions(world) == {"1.0.1"}
 
 
-async def test_restart_request_skips_the_queue(world: World) -> None:
+async def test_restart_request_bypasses_the_upgrade_queue(world: World) -> None:
     await queue_behind_another_cluster(world)
     world.cluster()["metadata"]["annotations"][labels.RESTART] = "now"
     world.api.objects.touch(("raftkeeperclusters", *KEY))

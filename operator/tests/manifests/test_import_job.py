@@ -47,7 +47,7 @@ def test_every_file_in_the_arguments_is_mounted() -> None:
     assert [variable["name"] for variable in container["env"]] == ["RAFTKEEPER_AUTH"]
 
 
-def test_digest_ignores_the_cut_over_but_not_corrections() -> None:
+def test_job_digest_changes_with_the_source_but_not_with_the_cut_over() -> None:
     before = digest_of(importing({"ensemble": LIVE}))
     assert digest_of(importing({"ensemble": LIVE, "cutOver": True}, replicas=5)) == before
     assert digest_of(importing({"ensemble": {"servers": ["other:2181"]}})) != before
@@ -62,7 +62,7 @@ def test_only_the_importer_can_reach_the_client_port() -> None:
     assert rule["from"] == [{"podSelector": {"matchLabels": import_selector("zoo")}}]
 
 
-def test_no_client_service_selects_a_member() -> None:
+def test_client_services_select_no_pods_during_an_import() -> None:
     cluster = importing({"ensemble": LIVE}, services={"members": {}})
     pod = build_pod_template(cluster).template["metadata"]["labels"]
     pod |= {"statefulset.kubernetes.io/pod-name": "zoo-0"}

@@ -56,7 +56,7 @@ def names(items: list[Object]) -> list[str]:
     return [item["name"] for item in items]
 
 
-def test_job_inherits_what_admission_may_check() -> None:
+def test_job_inherits_the_pod_settings_that_admission_policies_check() -> None:
     resources = {"requests": {"cpu": "1"}, "limits": {"cpu": "2", "memory": "1Gi"}}
     pod = job_pod(podTemplate=POD_TEMPLATE, resources=resources)
     assert pod["metadata"]["labels"]["team"] == "data"
@@ -97,7 +97,7 @@ def test_job_template_overrides_inherited_settings() -> None:
     assert (container["name"], container["resources"]["limits"]) == ("backup", {"memory": "8Gi"})
 
 
-def test_job_template_does_not_restart_members() -> None:
+def test_changing_the_job_template_does_not_restart_members() -> None:
     changed = make_cluster({"jobPodTemplate": POD_TEMPLATE})
     assert build_pod_template(changed).revision == build_pod_template(make_cluster()).revision
 
@@ -110,7 +110,7 @@ def test_managed_job_fields_are_ignored_and_reported() -> None:
     assert ignored == ("spec.containers[raftkeeper].args",)
 
 
-def test_platform_user_ids_leave_ids_unset_and_secrets_readable() -> None:
+def test_platform_assigned_user_ids_omit_the_uid_and_keep_secrets_readable() -> None:
     for pod in (job_pod(userIds="Platform"), restoring_pod(userIds="Platform")):
         context = pod["spec"]["securityContext"]
         assert not {"runAsUser", "runAsGroup", "fsGroup"} & set(context)

@@ -61,7 +61,7 @@ def test_import_completes_with_a_crash_after_every_action(members: int) -> None:
 
 
 @SOURCES
-def test_recreated_cluster_starts_no_job(members: int) -> None:
+def test_recreated_cluster_does_not_repeat_a_completed_import(members: int) -> None:
     run = migrate(members)
     run.delete_and_apply_again()
     run.history.clear()
@@ -71,7 +71,7 @@ def test_recreated_cluster_starts_no_job(members: int) -> None:
 
 
 @SOURCES
-def test_service_stays_open_without_a_leader(members: int) -> None:
+def test_client_service_stays_enabled_without_a_leader_after_an_import(members: int) -> None:
     run = migrate(members)
     run.world.unreachable_ticks = 10
     for _ in range(5):

@@ -11,7 +11,7 @@ MUTATIONS = read_mutations()
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=[mutation.name for mutation in MUTATIONS])
-def test_bug_is_caught(mutation: Mutation) -> None:
+def test_injected_bug_is_detected_by_the_model(mutation: Mutation) -> None:
     """The recorded seed must fail with the bug injected and pass without it."""
     with_bug = load_decide(mutation)
     assert first_violation(with_bug, mutation.seed, losses=mutation.losses).startswith(

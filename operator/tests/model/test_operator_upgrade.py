@@ -64,7 +64,9 @@ class Fleet:
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize(("revision", "final"), [("v2", "v2"), ("bad", "v1")])
 @pytest.mark.parametrize("concurrency", [1, 2])
-def test_clusters_restart_in_turn(concurrency: int, revision: str, final: str, seed: int) -> None:
+def test_clusters_restart_one_after_another(
+    concurrency: int, revision: str, final: str, seed: int
+) -> None:
     fleet, generator = Fleet(concurrency), random.Random(seed)
     for namespace, run in fleet.runs.items():
         fleet.publish(namespace, run.world.observe(), run.step())

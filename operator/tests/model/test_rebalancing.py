@@ -105,7 +105,9 @@ def start(clients: list[Client], seed: int, zones: tuple[str, ...] = ()) -> Worl
 @pytest.mark.parametrize(
     "change", [{"revision": "v2"}, {"replicas": 5}], ids=["rollout", "scale-up"]
 )
-def test_connections_even_out_and_then_stay(change: dict[str, object], seed: int) -> None:
+def test_connections_become_balanced_and_stay_balanced(
+    change: dict[str, object], seed: int
+) -> None:
     world = start([Client("x") for _ in range(150)], seed)
     want(world, **change, rebalance_clients=False)
     run_for(world, TEN_MINUTES // 5)

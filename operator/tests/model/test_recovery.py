@@ -87,7 +87,7 @@ def test_recovery_never_starts_without_a_request() -> None:
     assert not run.world.replaced
 
 
-def test_node_that_has_seen_a_member_never_bootstraps() -> None:
+def test_node_that_has_contacted_an_existing_member_never_bootstraps() -> None:
     """One disk is lost while bootstrap is still open. The other two are lost after the first pod has restarted."""
     run = Run(World(first_desired(3, ())), decide)
     world = run.world

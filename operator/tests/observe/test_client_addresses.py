@@ -43,7 +43,9 @@ def address_of(spec: dict[str, Any], ingress: dict[str, str] | None = None) -> C
         ({"members": {"type": "NodePort"}}, "192.0.2.1:30001"),
     ],
 )
-def test_address_follows_the_spec(services: dict[str, Any], expected: str) -> None:
+def test_advertised_address_is_derived_from_the_spec(
+    services: dict[str, Any], expected: str
+) -> None:
     assert address_of({"services": services}) == ClientAddress("zoo-0", expected)
 
 

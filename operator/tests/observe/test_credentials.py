@@ -38,7 +38,7 @@ async def test_missing_secret_is_reported_for_each_field(kube: Kube) -> None:
         ("keytab", "hunter2", "keytab is not a keytab"),
     ],
 )
-async def test_invalid_value_is_reported_without_quoting_it(
+async def test_invalid_secret_value_is_reported_without_revealing_it(
     api: FakeApi, kube: Kube, key: str, value: str, message: str
 ) -> None:
     put_secret(api, "auth", **(VALID | {key: value}))

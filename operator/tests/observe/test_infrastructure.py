@@ -110,7 +110,9 @@ async def test_thousand_nodes_use_less_than_four_megabytes() -> None:
     assert peak < kept + page * (80 << 10), peak
 
 
-async def test_forbidden_nodes_are_unknown_rather_than_deleted(api: FakeApi, kube: Kube) -> None:
+async def test_nodes_are_unknown_rather_than_deleted_if_listing_them_is_forbidden(
+    api: FakeApi, kube: Kube
+) -> None:
     api.faults.append(
         lambda _method, path: ApiError(403, "Forbidden", "no") if path == NODES_PATH else None
     )

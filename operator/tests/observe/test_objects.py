@@ -22,7 +22,7 @@ def fail_requests(api: FakeApi, status: int, *words: str) -> None:
 
 
 @pytest.mark.parametrize("status", [403, 500, 503])
-async def test_failing_optional_kind_does_not_block_observation(
+async def test_failure_to_list_an_optional_kind_does_not_block_observation(
     api: FakeApi, kube: Kube, status: int
 ) -> None:
     fail_requests(api, status, "cert-manager.io", "servicemonitors")
@@ -42,7 +42,7 @@ async def test_uninstalled_kind_is_reported_as_absent(api: FakeApi, kube: Kube) 
     assert objects.unreadable == {}
 
 
-async def test_failing_required_kind_raises(api: FakeApi, kube: Kube) -> None:
+async def test_failure_to_list_a_required_kind_raises(api: FakeApi, kube: Kube) -> None:
     fail_requests(api, 503, "statefulsets")
     with pytest.raises(KubeError):
         await read_objects(kube, "default", "zoo", "0f0e0d0c")

@@ -19,7 +19,7 @@ STATUS = {"clusterId": "c", "observedGeneration": 4, "operatorRevision": "old"}
         ({"clusterId": ""}, False),
     ],
 )
-def test_only_unchanged_clusters_of_another_operator_are_pending(
+def test_upgrade_is_pending_only_for_unchanged_clusters_of_an_older_operator(
     status: dict[str, Any], expected: bool
 ) -> None:
     body = {"metadata": {"generation": 4}, "status": STATUS | status}

@@ -56,13 +56,13 @@ def test_unschedulable_message_falls_back_to_the_reason(found: dict[str, Any], w
         (pod(node_name="", phase="Failed"), UP, ""),
     ],
 )
-def test_start_blocker_names_what_is_missing(
+def test_pod_that_cannot_start_reports_what_it_is_waiting_for(
     body: dict[str, Any], hosts: dict[str, NodeReadiness] | None, words: str
 ) -> None:
     assert start_blocker_of(body, hosts) == words
 
 
-def test_pod_is_runnable_since_its_last_blocker_cleared() -> None:
+def test_pod_is_runnable_from_when_its_last_prerequisite_was_met() -> None:
     body = pod(
         condition("PodScheduled", "True", lastTransitionTime=T1),
         condition("PodReadyToStartContainers", "True", lastTransitionTime=T2),

@@ -28,7 +28,7 @@ def container(**states: Any) -> dict[str, Any]:
     return {"name": "raftkeeper", **states}
 
 
-def test_pod_slot_is_parsed_from_its_name() -> None:
+def test_stateful_set_and_ordinal_are_parsed_from_the_pod_name() -> None:
     parsed = read_pod(pod(), {"node1": "zone-1"}, None)
     assert (parsed.stateful_set, parsed.ordinal, parsed.zone) == ("zoo-a", 2, "zone-1")
     assert not parsed.ready

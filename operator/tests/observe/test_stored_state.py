@@ -36,7 +36,7 @@ def test_revisions_with_different_scheduling_requirements_are_flagged() -> None:
     assert found.other_requirements == {"v3", "v4"}
 
 
-def test_no_revision_is_flagged_without_a_good_template() -> None:
+def test_no_revision_is_flagged_without_a_known_good_template() -> None:
     assert read_revisions(record("", v2=template("2Gi"))).other_requirements == frozenset()
     assert read_revisions(record("v1", v2=template("2Gi"))).other_requirements == frozenset()
 
@@ -59,7 +59,7 @@ def test_client_ports_cover_current_pods_and_the_target_template() -> None:
     assert client_ports_of(PLAIN.template, {"zoo-0": {"spec": {}}}) == {2181}
 
 
-def test_target_is_the_good_template_after_a_rejection() -> None:
+def test_target_template_is_the_known_good_one_after_a_rollback() -> None:
     body = kept(PLAIN, TLS, good=PLAIN.revision, rejected=TLS.revision)
     revisions = read_revisions(body, TLS)
     assert target_template(TLS, revisions, body) == PLAIN.template

@@ -395,7 +395,7 @@ def test_transition_time_changes_only_with_the_status() -> None:
     assert second[0]["observedGeneration"] == 2
 
 
-def test_waking_from_hibernation_is_a_transition() -> None:
+def test_resuming_from_hibernation_updates_the_transition_time() -> None:
     asleep = merge_conditions([], [("Ready", "False", "Hibernated", "m")], 1, 0)
     woken = merge_conditions(asleep, [("Ready", "False", "NoLeader", "n")], 1, 60_000)
     assert woken[0]["lastTransitionTime"] == "1970-01-01T00:01:00Z"

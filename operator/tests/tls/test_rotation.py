@@ -143,7 +143,7 @@ def test_missing_or_corrupt_secret_is_regenerated(broken: dict[str, str] | str) 
     assert leaf_due(renew_leaf(invalid, ca, NAMES, NOW_MS), ca, NAMES).covers_all
 
 
-def test_consecutive_ca_rotation_steps_trust_each_other(tmp_path: Path) -> None:
+def test_certificates_from_consecutive_ca_rotation_steps_trust_each_other(tmp_path: Path) -> None:
     start = now_ms() - 2 * PROPAGATION_MS
     ca = renew_authority({}, {}, "c", start)
     leaf = renew_leaf({}, ca, NAMES, start)
