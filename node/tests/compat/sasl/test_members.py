@@ -67,7 +67,7 @@ def test_kerberos_ensemble_needs_no_secret_and_survives_kdc_outage(
         ensemble.nodes[leader].kill()
         ensemble.leader()
         ensemble.nodes[leader].start()
-        kdc.__exit__()
+        kdc.close()
         client = KazooClient(ensemble.hosts(leader))
         client.start()
         assert client.create("/a") == "/a"
