@@ -51,7 +51,7 @@ def test_hbase_with_kerberos_survives_a_key_rotation_and_a_rollout(
     server.start(ensemble.name, kdc)
     server.create("first")
     server.put("first", 0, 100)
-    assert "'sasl,'hbase" in server.acl(host, "/hbase/running")
+    assert "'sasl,'hbase" in server.acl("/hbase/running")
 
     # Each client process requests a new ticket, which only the new key can decrypt.
     pods = pod_uids(ensemble)

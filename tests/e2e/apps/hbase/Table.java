@@ -14,6 +14,7 @@ import org.apache.hadoop.hbase.client.Put;
 import org.apache.hadoop.hbase.client.Result;
 import org.apache.hadoop.hbase.client.TableDescriptorBuilder;
 import org.apache.hadoop.hbase.util.Bytes;
+import org.apache.hadoop.hbase.zookeeper.ZKWatcher;
 
 public final class Table {
   private static final byte[] FAMILY = Bytes.toBytes("f");
@@ -21,8 +22,14 @@ public final class Table {
 
   private Table() {}
 
-  /** create NAME | put NAME FROM TO | get NAME FROM TO. */
+  /** create NAME | put NAME FROM TO | get NAME FROM TO | acl ZNODE. */
   public static void main(String[] words) throws Exception {
+    if (words[0].equals("acl")) {
+      try (ZKWatcher watcher = new ZKWatcher(HBaseConfiguration.create(), "acl", null)) {
+        System.out.println(watcher.getRecoverableZooKeeper().getAcl(words[1], null));
+      }
+      return;
+    }
     TableName name = TableName.valueOf(words[1]);
     try (Connection connection = ConnectionFactory.createConnection(HBaseConfiguration.create())) {
       switch (words[0]) {

@@ -110,11 +110,10 @@ class HBase:
         self._api.create("configmaps", self._namespace, config)
         self._api.create("pods", self._namespace, _pod(cluster, secure=kdc is not None))
 
-    def acl(self, server: str, path: str) -> str:
-        """Return a znode's ACL as printed by ZooKeeper's shell, which authenticates with HBase's credentials."""
-        java = ["java", f"-Xmx{CLIENT_HEAP}", *QUICK, "-cp", _class_path()]
-        shell = ["org.apache.zookeeper.ZooKeeperMain", "-server", server]
-        return self._exec("client", *java, *shell, "getAcl", path)
+    def acl(self, path: str) -> str:
+        """Return a znode's ACL, as formatted by ZooKeeper's client."""
+        java = ["java", f"-Xmx{CLIENT_HEAP}", *QUICK, *OPENED, "-cp", _class_path()]
+        return self._exec("client", *java, "Table", "acl", path)
 
     def create(self, table: str) -> None:
         """Create a table, retrying until the master is available."""
