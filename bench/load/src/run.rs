@@ -162,7 +162,7 @@ mod tests {
     use super::longest_silence_ms;
 
     #[test]
-    fn silence_is_the_longest_run_of_empty_slots() {
+    fn longest_silence_is_the_longest_interval_without_responses() {
         assert_eq!(longest_silence_ms(&[1, 0, 0, 5, 0, 2, 0]), 20);
         assert_eq!(longest_silence_ms(&[1, 1, 0]), 0);
         assert_eq!(longest_silence_ms(&[0, 0, 0, 0]), 30);

@@ -30,28 +30,28 @@ def test_equal_transcripts_have_no_differences() -> None:
     assert check_divergences("scenario", [], []) == []
 
 
-def test_unlisted_difference_fails_with_both_responses() -> None:
+def test_unexpected_difference_fails_and_shows_both_responses() -> None:
     (problem,) = check_divergences("scenario", differences("scenario", ZOOKEEPER, NODE), [])
     assert "NONODE" in problem
     assert "data=x" in problem
 
 
-def test_listed_difference_passes() -> None:
+def test_known_difference_is_accepted() -> None:
     assert check_divergences("scenario", differences("scenario", ZOOKEEPER, NODE), [LISTED]) == []
 
 
-def test_listed_difference_that_no_longer_occurs_fails() -> None:
+def test_known_difference_that_no_longer_occurs_fails() -> None:
     (problem,) = check_divergences("scenario", [], [LISTED])
     assert "no longer differs" in problem
 
 
-def test_difference_other_than_the_listed_one_fails() -> None:
+def test_difference_other_than_the_known_one_fails() -> None:
     other = [NODE[0], Step(2, "a > get", ["a < SYSTEMERROR"])]
     (problem,) = check_divergences("scenario", differences("scenario", ZOOKEEPER, other), [LISTED])
     assert "does not match" in problem
 
 
-def test_listed_omission_does_not_allow_extra_output() -> None:
+def test_known_omission_does_not_allow_extra_output() -> None:
     zookeeper = [Step(1, "a > setWatches", ["a < event Created", "a < OK"])]
     less = Divergence("why", "scenario", (1,), zookeeper="event Created", node=None)
     for response, problem_count in ((["a < OK"], 0), (["a < event Deleted", "a < OK"], 1)):
@@ -59,11 +59,11 @@ def test_listed_omission_does_not_allow_extra_output() -> None:
         assert len(check_divergences("scenario", found, [less])) == problem_count
 
 
-def test_listed_difference_applies_only_to_its_scenario() -> None:
+def test_known_difference_applies_only_to_its_scenario() -> None:
     assert check_divergences("other", differences("other", ZOOKEEPER, NODE), [LISTED])
 
 
-def test_missing_step_is_a_difference() -> None:
+def test_missing_transcript_entry_is_reported_as_a_difference() -> None:
     (difference,) = differences("scenario", ZOOKEEPER, ZOOKEEPER[:1])
     assert difference.number == 2
 

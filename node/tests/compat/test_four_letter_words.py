@@ -85,7 +85,9 @@ def test_mntr_reports_each_standard_key_once(servers: tuple[Server, Server]) -> 
 
 
 @pytest.mark.parametrize("word", ["xxxx", "RUOK", "rou\n"])
-def test_unknown_word_closes_connection(servers: tuple[Server, Server], word: str) -> None:
+def test_unknown_four_letter_command_closes_the_connection(
+    servers: tuple[Server, Server], word: str
+) -> None:
     """Both servers parse an unknown four-letter word as an oversized frame length and disconnect without responding."""
     for server in servers:
         assert server.four_letter(word) == ""

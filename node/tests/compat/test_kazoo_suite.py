@@ -27,12 +27,12 @@ def test_equal_outcomes_are_accepted() -> None:
 
 
 @pytest.mark.parametrize("outcome", ["failed", "skipped"])
-def test_test_that_passes_only_on_zookeeper_is_reported(outcome: str) -> None:
+def test_case_that_passes_only_on_zookeeper_is_reported(outcome: str) -> None:
     (problem,) = compare({"test_a": "passed"}, {"test_a": outcome})
     assert "test_a" in problem
 
 
-def test_unlisted_skip_is_reported() -> None:
+def test_unexpected_skip_is_reported() -> None:
     (problem,) = compare({"test_a": "skipped"}, {"test_a": "skipped"})
     assert "without a reason" in problem
 
@@ -42,10 +42,10 @@ def test_failure_on_both_servers_is_reported() -> None:
     assert "fails on ZooKeeper" in problem
 
 
-def test_test_that_ran_on_one_server_is_reported() -> None:
+def test_case_executed_on_only_one_server_is_reported() -> None:
     (problem,) = compare({}, {"test_a": "passed"})
     assert "one server only" in problem
 
 
-def test_skips_match_by_test_class_or_file() -> None:
+def test_expected_skips_can_name_a_test_class_or_file() -> None:
     assert names("../x/test_a.py::C::t") == ["test_a.py::C::t", "test_a.py::C", "test_a.py"]

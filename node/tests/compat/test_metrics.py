@@ -52,16 +52,16 @@ def node() -> ScrapedMetrics:
     return ScrapedMetrics(RaftKeeper)
 
 
-def test_empty_panels_are_exactly_the_documented_ones(node: ScrapedMetrics) -> None:
+def test_only_documented_dashboard_panels_are_empty(node: ScrapedMetrics) -> None:
     empty = {title for title, names in panels().items() if not names & node.samples}
     assert empty == listed_as_empty()
 
 
-def test_alerts_have_data(node: ScrapedMetrics) -> None:
+def test_metrics_used_by_alerts_have_data(node: ScrapedMetrics) -> None:
     assert set(ALERTS) - node.samples == set()
 
 
-def test_shared_metrics_have_zookeeper_types(node: ScrapedMetrics) -> None:
+def test_metrics_shared_with_zookeeper_have_the_same_types(node: ScrapedMetrics) -> None:
     zookeeper = ScrapedMetrics(ZooKeeper)
     shared = node.types.keys() & zookeeper.types.keys()
     assert {name: node.types[name] for name in shared} == {

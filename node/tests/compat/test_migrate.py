@@ -29,7 +29,7 @@ def tree_of(peer: Server) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("release", ["3.9.7", "3.5.10", "3.4.14"])
-def test_migrates_while_clients_write(release: str) -> None:
+def test_migration_succeeds_while_clients_write(release: str) -> None:
     """Releases before 3.6 have no recursive watches, so the migration rescans all znodes repeatedly."""
     with OldZooKeeper(release, SETTINGS) as old, RaftKeeper(SETTINGS) as new:
         with closing(connect(old)) as client:

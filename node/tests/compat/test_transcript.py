@@ -108,14 +108,14 @@ def test_every_scenario_is_recorded_and_request_count_meets_minimum() -> None:
     assert sum(scenario["requests"] for scenario in coverage.values()) >= REQUESTS_MIN
 
 
-def test_every_listed_divergence_refers_to_existing_steps() -> None:
+def test_every_known_divergence_refers_to_existing_transcript_entries() -> None:
     for entry in load_divergences():
         numbers = {step.number for step in read_golden(entry.scenario)}
         assert entry.steps, entry.id
         assert set(entry.steps) <= numbers, entry.id
 
 
-def test_documented_and_listed_divergences_match() -> None:
+def test_documented_divergences_match_those_allowed_by_the_tests() -> None:
     headings = {
         line.removeprefix("### ").partition(".")[0]
         for line in DOCUMENT.read_text().splitlines()

@@ -89,7 +89,7 @@ def test_history_round_trips_through_a_file(builder: HistoryBuilder, tmp_path: P
     assert list(History.load(tmp_path / "history")) == builder.records
 
 
-def test_detects_lost_write_by_synced_read(builder: HistoryBuilder) -> None:
+def test_detects_lost_write_from_a_read_after_sync(builder: HistoryBuilder) -> None:
     lost = builder.register
     builder.set()
     builder.register = lost
@@ -98,7 +98,7 @@ def test_detects_lost_write_by_synced_read(builder: HistoryBuilder) -> None:
     assert_caught(builder, "a synced read returned the state at")
 
 
-def test_detects_lost_write_by_reused_version(builder: HistoryBuilder) -> None:
+def test_detects_lost_write_from_a_reused_version(builder: HistoryBuilder) -> None:
     lost = builder.register
     builder.set()
     builder.register = lost
@@ -149,7 +149,7 @@ def test_detects_write_applied_twice(builder: HistoryBuilder) -> None:
     assert_caught(builder, "was applied twice")
 
 
-def test_detects_writes_ordered_against_real_time(builder: HistoryBuilder) -> None:
+def test_detects_write_order_that_contradicts_real_time(builder: HistoryBuilder) -> None:
     first = builder.set(session=2)
     second = builder.set(session=3)
     builder.records[-2:] = [
@@ -225,7 +225,9 @@ def test_detects_skipped_version(builder: HistoryBuilder) -> None:
     assert_caught(builder, "no write explains the gap")
 
 
-def test_indeterminate_write_explains_only_one_version(builder: HistoryBuilder) -> None:
+def test_indeterminate_write_accounts_for_at_most_one_skipped_version(
+    builder: HistoryBuilder,
+) -> None:
     builder.lose(done=True, session=2)
     builder.set()
     assert violations(builder) == []
@@ -233,7 +235,9 @@ def test_indeterminate_write_explains_only_one_version(builder: HistoryBuilder) 
     assert_caught(builder, "no write explains the gap")
 
 
-def test_indeterminate_write_does_not_explain_an_earlier_gap(builder: HistoryBuilder) -> None:
+def test_indeterminate_write_cannot_account_for_an_earlier_version_gap(
+    builder: HistoryBuilder,
+) -> None:
     builder.set(version=3)
     builder.lose(done=False, session=2)
     assert_caught(builder, "no write explains the gap")
@@ -252,18 +256,20 @@ def test_detects_rejection_of_the_correct_version(builder: HistoryBuilder) -> No
     assert_caught(builder, "was current but was rejected")
 
 
-def test_detects_latch_that_disappears_without_a_delete(builder: HistoryBuilder) -> None:
+def test_detects_znode_that_disappears_without_a_delete(builder: HistoryBuilder) -> None:
     builder.latch(Kind.CREATE)
     builder.latch(Kind.GET, NO_NODE)
     assert_caught(builder, "disappeared without a delete")
 
 
-def test_detects_latch_that_appears_without_a_create(builder: HistoryBuilder) -> None:
+def test_detects_znode_that_appears_without_a_create(builder: HistoryBuilder) -> None:
     builder.latch(Kind.CREATE, NODE_EXISTS, czxid=0)
     assert_caught(builder, "appeared without a create")
 
 
-def test_indeterminate_delete_explains_only_one_disappearance(builder: HistoryBuilder) -> None:
+def test_indeterminate_delete_accounts_for_at_most_one_missing_znode(
+    builder: HistoryBuilder,
+) -> None:
     builder.latch(Kind.CREATE)
     builder.latch(Kind.DELETE, NO_RESPONSE, zxid=0, returned_us=FOREVER_US, session=2)
     builder.latch(Kind.GET, NO_NODE)
@@ -273,7 +279,7 @@ def test_indeterminate_delete_explains_only_one_disappearance(builder: HistoryBu
     assert_caught(builder, "disappeared without a delete")
 
 
-def test_detects_read_of_a_deleted_latch(builder: HistoryBuilder) -> None:
+def test_detects_read_of_a_deleted_znode(builder: HistoryBuilder) -> None:
     made = builder.latch(Kind.CREATE)
     builder.latch(Kind.DELETE)
     builder.latch(Kind.GET, czxid=made.czxid, mzxid=made.czxid, value=made.value)

@@ -25,7 +25,7 @@ def _seed() -> int:
     return seed
 
 
-def test_kill_loses_no_acknowledged_write(tmp_path: Path, seed: int) -> None:
+def test_acknowledged_writes_survive_sigkill(tmp_path: Path, seed: int) -> None:
     with RaftKeeper(checker.PROFILE, directory=tmp_path) as node:
         node.stop()
         run = asyncio.run(checker.check(node, ROUNDS, seed))

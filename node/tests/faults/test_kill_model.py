@@ -97,7 +97,7 @@ def test_detects_stat_that_differs_from_the_acknowledged_one() -> None:
     assert isinstance(reconcile(known, [], errors), str)
 
 
-def test_deleted_sequential_znode_still_uses_its_number() -> None:
+def test_sequence_number_of_a_deleted_znode_is_not_reused() -> None:
     made = Create("/k/seq/s-0000000000", b"1", sequential=True)
     gone = Delete(made.path, 0)
     reconciled = reconcile(Znodes(SESSION), [made, gone], Observed({}, 1))

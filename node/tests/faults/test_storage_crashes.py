@@ -45,7 +45,7 @@ def test_scenario_covers_log_purge_and_snapshot_deletion() -> None:
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_crash_at_any_step_loses_no_durable_data(survival: Survival) -> None:
+def test_durable_data_survives_a_crash_at_any_io_operation(survival: Survival) -> None:
     """After each crash, a second crash is injected during or soon after recovery, and a third run must complete."""
     for step in range(1, count_io_steps() + 1):
         rng = random.Random(step)
@@ -75,7 +75,9 @@ def test_install_scenario_covers_two_snapshot_installs() -> None:
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_crash_at_any_step_of_a_snapshot_install_loses_no_durable_data(survival: Survival) -> None:
+def test_durable_data_survives_a_crash_at_any_point_of_a_snapshot_install(
+    survival: Survival,
+) -> None:
     files = FaultyFiles()
     snapshot_install_scenario.run_to_end(files, Ledger())
     for step in range(1, files.steps + 1):
@@ -125,7 +127,7 @@ def test_recovery_fsyncs_both_copies_of_the_hard_state() -> None:
     assert open_directory(files).recover().term == 9
 
 
-def test_io_error_at_any_step_loses_no_durable_data() -> None:
+def test_durable_data_survives_an_error_in_any_io_operation() -> None:
     stopped: list[StorageError] = []
     for step in range(1, count_io_steps() + 1):
         ledger = Ledger()

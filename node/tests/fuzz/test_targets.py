@@ -7,7 +7,7 @@ from tests.fuzz.targets import TARGETS
 
 
 @pytest.mark.parametrize("name", TARGETS)
-def test_seeds_are_accepted(name: str) -> None:
+def test_fuzz_seed_inputs_are_accepted(name: str) -> None:
     """A rejected seed means that the target no longer gets past a header or a checksum."""
     seeds = list(TARGETS[name].seeds())
     assert seeds
@@ -35,7 +35,7 @@ def test_corrupt_seed_raises_only_expected_errors(name: str) -> None:
         ),
     ],
 )
-def test_past_findings_are_rejected_cleanly(name: str, data: bytes) -> None:
+def test_inputs_from_past_fuzzing_failures_are_rejected_cleanly(name: str, data: bytes) -> None:
     """Each of these inputs once raised an exception that no caller handles."""
     with pytest.raises(TARGETS[name].rejections):
         TARGETS[name].run(data)

@@ -179,7 +179,7 @@ def test_stale_config_index_changes_nothing(ensemble: AdminEnsemble) -> None:
     assert admin.members()["config_index"] == before["config_index"]
 
 
-def test_leadership_transfer_by_api_and_four_letter_commands(
+def test_leadership_can_be_transferred_by_api_and_four_letter_commands(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
     admin = ensemble.client()
@@ -228,7 +228,9 @@ def test_drained_member_has_no_clients_and_no_leadership(
     own.close()
 
 
-def test_shed_client_resumes_its_session_on_another_member(ensemble: AdminEnsemble) -> None:
+def test_client_disconnected_by_load_shedding_resumes_its_session_elsewhere(
+    ensemble: AdminEnsemble,
+) -> None:
     ensemble.leader()
     moved = KazooClient(
         f"{ensemble.hosts(1)},{ensemble.hosts(2)}", timeout=30, randomize_hosts=False

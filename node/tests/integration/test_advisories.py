@@ -55,7 +55,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         yield node
 
 
-def test_write_behind_a_revocation_is_rejected(node: Node) -> None:
+def test_write_pipelined_after_an_acl_revocation_is_rejected(node: Node) -> None:
     with connect(node) as client:
         client.create("/revoked", b"before")
         revoke = wire.request_frame(1, SET_ACL, set_acl_body("/revoked", acl(READ)))
@@ -108,7 +108,7 @@ def test_client_cannot_forge_audit_fields_or_lines(node: Node) -> None:
     assert all(line.count("\tresult=") == 1 for line in lines)
 
 
-def test_admin_api_trusts_no_address(node: Node) -> None:
+def test_admin_api_requires_authentication_even_from_loopback(node: Node) -> None:
     headers = {"X-Forwarded-For": "127.0.0.1", "Forwarded": "for=127.0.0.1"}
     url = f"http://{node.host}:{node.admin_port}/v1/snapshot"
     with pytest.raises(urllib.error.HTTPError) as caught:
@@ -126,7 +126,9 @@ def test_http_port_has_no_snapshot_or_restore_command(node: Node, command: str) 
 
 
 @pytest.mark.parametrize("form", ["json", "console"])
-def test_log_contains_no_forged_line_and_no_secret(tmp_path: Path, form: str) -> None:
+def test_clients_cannot_forge_log_lines_and_secrets_are_not_logged(
+    tmp_path: Path, form: str
+) -> None:
     settings = {"auth_ensemble_names": "ours", "auth_super_digest": SECRET}
     with Node(tmp_path, log_format=form, log_level="debug", **settings) as node:
         for scheme, credential in (("ensemble", "x\nforged"), ("x\nforged", ""), ("token", SECRET)):

@@ -87,7 +87,7 @@ def pairs_written(client: KazooClient) -> Iterator[None]:
         writer.join()
 
 
-def test_backup_under_load_is_consistent_and_restores_to_an_ensemble_that_can_grow(
+def test_backup_under_load_is_consistent_and_restores_to_a_working_ensemble(
     tmp_path: Path, client_of: Any
 ) -> None:
     backups, target = tmp_path / "backups", tmp_path / "restored"
@@ -278,7 +278,7 @@ def test_s3_backups_are_created_listed_restored_and_pruned(
 
 
 @pytest.mark.slow
-def test_bootstrap_only_restores_once_and_only_on_the_first_member(
+def test_bootstrap_only_flag_restores_once_and_only_on_the_first_member(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
     """In Kubernetes, every pod's init container runs the restore command each time the pod starts."""
@@ -309,7 +309,7 @@ def test_bootstrap_only_restores_once_and_only_on_the_first_member(
 
 
 @pytest.mark.slow
-def test_corrupt_backup_is_rejected_with_or_without_its_record(
+def test_corrupt_backup_is_rejected_with_or_without_its_metadata_file(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
     _, endpoint = single

@@ -63,7 +63,7 @@ def test_clickhouse_writes_are_replicated(ports: list[int]) -> None:
         assert other.exists("/t").error == wire.NO_NODE
 
 
-def test_multi_read_uses_clickhouse_errors_after_the_client_reads_the_flags(
+def test_multi_read_uses_clickhouse_errors_after_the_client_reads_feature_flags(
     ports: list[int],
 ) -> None:
     absent = _part(wire.GET_DATA, wire.read_body("/absent")) + END
@@ -77,7 +77,7 @@ def test_multi_read_uses_clickhouse_errors_after_the_client_reads_the_flags(
             assert client.call(MULTI_READ, absent).body == error + END
 
 
-def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> None:
+def test_filtered_list_works_without_reading_the_feature_flags(ports: list[int]) -> None:
     """Clients of RaftKeeper 2.x send a filtered list request without first reading the feature flags."""
     with RawClient(ports[0]) as client:
         client.handshake()
@@ -87,7 +87,7 @@ def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> 
         assert (reply.error, wire.parse_names(reply.body)) == (wire.OK, ["ephemeral"])
 
 
-def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) -> None:
+def test_multi_read_may_exceed_the_frame_limit_and_the_memory_budget(tmp_path: Path) -> None:
     """A ClickHouse replica loads its whole queue with one multiRead.
 
     Here the request is 3 MiB and the response 22 MiB.
@@ -127,7 +127,7 @@ def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> N
                 assert (data == value, stat.version) == (True, 2)
 
 
-def test_apiv_and_ftfl_match_the_keeper_znodes(ports: list[int]) -> None:
+def test_apiv_and_ftfl_commands_match_the_keeper_znodes(ports: list[int]) -> None:
     for port in ports:
         with RawClient(port) as client:
             client.handshake()

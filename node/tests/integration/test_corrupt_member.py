@@ -170,7 +170,7 @@ def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruptio
     assert "had acknowledged entry" in inspected.stderr
 
 
-def test_ensemble_recovers_after_corrupt_markers_are_removed(
+def test_ensemble_recovers_after_corruption_markers_are_removed(
     ensemble: AdminEnsemble,
 ) -> None:
     marks = [node.directory / "data" / CORRUPT_MARKER for node in ensemble.nodes.values()]

@@ -44,7 +44,7 @@ def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
-def test_deletes_its_own_data_and_leaves_a_configured_directory_alone(
+def test_dev_mode_deletes_temporary_data_but_keeps_a_configured_directory(
     tmp_path: Path, temporary: Path, stop: signal.Signals
 ) -> None:
     configured, log = tmp_path / "configured", tmp_path / "log"
@@ -80,7 +80,7 @@ def test_invalid_flags_leave_no_directory(temporary: Path, flag: str, message: s
     assert list(temporary.iterdir()) == []
 
 
-def test_failed_start_reports_the_log() -> None:
+def test_startup_failure_includes_the_server_log() -> None:
     with (
         pytest.raises(DevServerError, match="flag --no-such-flag is unknown"),
         DevServer("--no-such-flag=1"),

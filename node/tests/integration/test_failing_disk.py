@@ -10,7 +10,7 @@ from harness.raw_client import RawClient
 MIB = 1024 * 1024
 
 
-def test_failed_write_of_the_log_stops_the_node(tmp_path: Path) -> None:
+def test_log_write_failure_stops_the_node(tmp_path: Path) -> None:
     """Lowering the file size limit of the running node makes its next write fail."""
     with Node(tmp_path) as node:
         acknowledged = 0

@@ -130,7 +130,9 @@ def check_load(load: Load, client: KazooClient, known_zxid: int) -> int:
     return len(expected)
 
 
-def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsemble) -> None:
+def test_forced_recovery_restores_the_survivor_and_fences_the_old_disks(
+    ensemble: AdminEnsemble,
+) -> None:
     survivor, *others = (2, 1, 3)
     with Load(ensemble.hosts()) as load:
         load.wait_for(WRITES)

@@ -70,7 +70,7 @@ def test_full_disk_rejects_writes_until_space_is_freed(
             assert client.get("/a").data() == b"after"
 
 
-def test_node_without_file_descriptors_rejects_writes_until_they_are_available(
+def test_writes_are_rejected_while_file_descriptors_are_exhausted(
     tmp_path: Path,
 ) -> None:
     with (

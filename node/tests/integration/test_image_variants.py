@@ -132,7 +132,9 @@ def assert_alive_but_not_serving(member: Container) -> None:
     assert member.run("zkServer.sh", "status")[0] == 1
 
 
-def test_single_node_converts_once_and_detects_later_zookeeper_writes(make: Make) -> None:
+def test_single_node_converts_zookeeper_data_once_and_detects_later_writes_to_it(
+    make: Make,
+) -> None:
     node = make("official")
     node.write_zookeeper_data("/a")
     original = node.zookeeper_files()
@@ -150,7 +152,9 @@ def test_single_node_converts_once_and_detects_later_zookeeper_writes(make: Make
     assert node.start().cli("ls", "/") == (0, "[a, b, zookeeper]\n")
 
 
-def test_conversion_responds_to_ruok_and_is_repeated_after_a_crash(make: Make) -> None:
+def test_node_responds_to_ruok_while_converting_and_converts_again_after_a_crash(
+    make: Make,
+) -> None:
     node = make("official")
     node.write_zookeeper_data("/a")
     blocker = node.data_directory / "version-2/currentEpoch"
@@ -173,7 +177,7 @@ def test_snapshots_without_their_log_volume_are_not_converted(make: Make) -> Non
     assert not (node.data_directory / "raftkeeper").exists()
 
 
-def test_node_on_an_unused_volume_detects_later_zookeeper_writes(make: Make) -> None:
+def test_bitnami_node_detects_later_zookeeper_writes_to_its_volume(make: Make) -> None:
     metrics_port = free_port()
     node = make(
         "bitnami",
@@ -221,7 +225,9 @@ def test_zkcli_uses_zookeepers_syntax_and_output(make: Make) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 3])
-def test_authentication_protects_the_root_of_a_new_tree(make: Make, size: int) -> None:
+def test_enabling_authentication_restricts_the_root_acl_of_a_new_ensemble(
+    make: Make, size: int
+) -> None:
     auth = {"ZOO_ENABLE_AUTH": "yes", "ZOO_SERVER_USERS": "ann", "ZOO_SERVER_PASSWORDS": "secret"}
     digest = make_digest_acl_credential("super", "user")
     auth["JVMFLAGS"] = f"-Dzookeeper.DigestAuthenticationProvider.superDigest={digest}"

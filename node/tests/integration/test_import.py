@@ -79,7 +79,7 @@ def source() -> Iterator[tuple[str, KazooClient]]:
         yield f"127.0.0.1:{node.port}", client
 
 
-def test_killed_import_resumes_and_a_complete_one_is_never_repeated(
+def test_killed_import_resumes_and_completed_import_is_not_repeated(
     source: tuple[str, KazooClient], target: Target
 ) -> None:
     address, old = source
@@ -107,7 +107,7 @@ def test_target_with_data_is_not_overwritten(
     assert not target.record()
 
 
-def test_unverified_cutover_leaves_the_import_incomplete(
+def test_import_stays_incomplete_if_the_cutover_is_not_verified(
     source: tuple[str, KazooClient], target: Target
 ) -> None:
     address, old = source

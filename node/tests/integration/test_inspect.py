@@ -143,7 +143,7 @@ def test_snapshot_option_lists_znodes(directory: Path) -> None:
     assert f"{snapshot['index']}-{snapshot['term']}" in missing.stderr
 
 
-def test_does_not_modify_files_that_startup_would_repair(directory: Path) -> None:
+def test_inspect_does_not_modify_files_that_startup_would_repair(directory: Path) -> None:
     segment, block = last_block(directory)
     clear_durability_mark(directory)
     (directory / "log" / "x.tmp").write_bytes(b"left")
@@ -157,7 +157,7 @@ def test_does_not_modify_files_that_startup_would_repair(directory: Path) -> Non
     assert fingerprint(directory) == before
 
 
-def test_bit_flip_in_a_durable_last_block_is_corruption(directory: Path) -> None:
+def test_bit_flip_in_a_durable_last_block_is_reported_as_corruption(directory: Path) -> None:
     segment, block = last_block(directory)
     assert run_inspect(directory).returncode == 0
     flip(segment, block + 40)
@@ -167,7 +167,7 @@ def test_bit_flip_in_a_durable_last_block_is_corruption(directory: Path) -> None
     assert "the original log files" in result.stderr
 
 
-def test_torn_tail_is_reported_as_a_repair(directory: Path) -> None:
+def test_torn_log_tail_is_reported_as_repairable(directory: Path) -> None:
     clear_durability_mark(directory)
     intact = report(directory)
     segment, block = last_block(directory)

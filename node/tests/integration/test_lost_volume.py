@@ -106,7 +106,7 @@ def test_wiped_member_replaces_itself_at_the_same_address(
     assert client.get("/kept")[0] == b"with its vote"
 
 
-def test_disk_wiped_twice_is_added_under_a_third_id(
+def test_member_wiped_twice_rejoins_with_a_third_id(
     ensemble: AdminEnsemble, client: KazooClient
 ) -> None:
     client.create("/kept", b"before")

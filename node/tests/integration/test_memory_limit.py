@@ -31,7 +31,9 @@ def fill(client: KazooClient) -> None:
 
 
 @pytest.mark.slow
-def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path) -> None:
+def test_ensemble_at_its_memory_limit_rejects_growth_and_recovers_after_deletes(
+    tmp_path: Path,
+) -> None:
     with Ensemble(
         tmp_path, memory_limit_bytes=LIMIT_BYTES, ensemble_election_ticks=100
     ) as ensemble:

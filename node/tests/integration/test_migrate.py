@@ -54,7 +54,7 @@ def client_of(address: str) -> Iterator[KazooClient]:
         client.close()
 
 
-def test_changes_are_followed_until_the_cutover(both: tuple[str, str]) -> None:
+def test_source_changes_are_copied_until_the_cutover(both: tuple[str, str]) -> None:
     source, target = both
     with client_of(source) as old, client_of(target) as new:
         populate(old)
@@ -282,7 +282,7 @@ def test_subtree_is_migrated_with_its_missing_parents(
 
 
 @pytest.mark.slow
-async def test_cut_over_fails_while_the_source_is_written(
+async def test_cutover_fails_while_clients_write_to_the_source(
     standalone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A proxy writes to the source before it forwards each of the migration's requests, so the source is never idle."""
@@ -302,7 +302,7 @@ async def test_cut_over_fails_while_the_source_is_written(
 
 
 @pytest.mark.slow
-async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
+async def test_write_to_the_source_after_the_cutover_fails_the_migration(
     standalone: tuple[Node, Node],
 ) -> None:
     source, target = standalone
@@ -320,7 +320,7 @@ async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
 
 
 @pytest.mark.slow
-def test_source_and_target_use_separate_cas(tmp_path: Path) -> None:
+def test_source_and_target_can_use_different_certificate_authorities(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     with Node(tmp_path / "a", tls=True) as source, Node(tmp_path / "b", tls=True) as target:

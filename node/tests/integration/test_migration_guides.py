@@ -228,7 +228,7 @@ def client_config(machines: Machines) -> str:
     return str(text)
 
 
-def test_mntr_table_names_existing_keys(tmp_path: Path) -> None:
+def test_mntr_keys_listed_in_the_guide_exist(tmp_path: Path) -> None:
     """Every key that the RaftKeeper 2.x guide recommends is in our mntr output."""
     table = (DOCUMENTS / "migrating/from-raftkeeper-2.md").read_text().partition("## Monitoring")[2]
     rows = re.findall(

@@ -53,7 +53,7 @@ def test_cons_uses_zookeepers_format(node: Node, client: RawClient) -> None:
     assert re.fullmatch(pattern, four_letter(node.port, "cons"))
 
 
-def test_dump_and_watches_show_the_session(node: Node, client: RawClient) -> None:
+def test_dump_and_watch_commands_list_the_client_session(node: Node, client: RawClient) -> None:
     name = f"0x{client.session:x}"
     assert f"{name}:\n\t/mine\n" in four_letter(node.port, "dump")
     assert four_letter(node.port, "wchc") == f"{name}\n\t/mine\n\n"
@@ -74,7 +74,7 @@ def test_metrics_are_valid_prometheus_text(node: Node) -> None:
 
 
 @pytest.mark.usefixtures("client")
-def test_admin_server_commands_are_json(node: Node) -> None:
+def test_admin_server_commands_return_json(node: Node) -> None:
     body = json.loads(node.http_get("/commands/srvr"))
     assert (body["command"], body["error"]) == ("server_stats", None)
     assert body["server_stats"]["server_state"] == "standalone"

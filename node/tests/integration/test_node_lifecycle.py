@@ -86,7 +86,7 @@ class WriteLoad:
             return
 
 
-def test_sigkill_loses_no_acknowledged_write(node: Node) -> None:
+def test_acknowledged_writes_survive_sigkill(node: Node) -> None:
     load = WriteLoad(node.port)
     node.kill()
     assert load.missing_after_restart(node) == []

@@ -145,7 +145,7 @@ async def test_removed_member_is_disconnected() -> None:
 
 
 @on_uvloop
-async def test_unknown_peer_is_disconnected_when_the_membership_names_another_incarnation() -> None:
+async def test_peer_is_disconnected_when_the_membership_lists_a_different_incarnation() -> None:
     one, guest = await PeerNode(1).serve(), await PeerNode(4).serve(incarnation=b"x" * 16)
     guest.set_peers(one)
     await async_wait_until(lambda: one.is_up(guest))
@@ -183,7 +183,7 @@ async def test_wrong_cluster_or_incarnation_is_rejected(
 
 
 @on_uvloop
-async def test_waiting_node_is_adopted_by_a_leader_that_knows_its_incarnation() -> None:
+async def test_unjoined_node_accepts_a_leader_that_knows_its_incarnation() -> None:
     leader, fresh = await PeerNode(1).serve(), PeerNode(4)
     await fresh.transport.start(fresh.socket)
     adopted = []
@@ -207,7 +207,7 @@ async def test_waiting_node_is_adopted_by_a_leader_that_knows_its_incarnation() 
 
 
 @on_uvloop
-async def test_waiting_node_rejects_a_handshake_for_another_incarnation() -> None:
+async def test_unjoined_node_rejects_a_handshake_for_another_incarnation() -> None:
     leader, fresh = await PeerNode(1).serve(), PeerNode(4)
     await fresh.transport.start(fresh.socket)
     fresh.transport.wait(b"z" * 16, lambda *_: pytest.fail("adopted"))
@@ -217,7 +217,7 @@ async def test_waiting_node_rejects_a_handshake_for_another_incarnation() -> Non
 
 
 @on_uvloop
-async def test_waiting_node_reports_names_that_do_not_resolve() -> None:
+async def test_unjoined_node_reports_host_names_that_do_not_resolve() -> None:
     node = PeerNode(1)
     await node.transport.start(node.socket)
     assert await node.transport.discover("a..invalid:2888", 30.0) is None
@@ -302,7 +302,7 @@ async def test_link_recovers_after_a_network_failure() -> None:
 
 
 @on_uvloop
-async def test_stalled_direction_delays_messages_without_loss() -> None:
+async def test_one_way_network_stall_delays_messages_without_losing_them() -> None:
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.set_peers(two, m2=proxy.address)

@@ -24,7 +24,7 @@ sys.addaudithook(hide_proc)
 """
 
 
-def test_ensemble_runs_without_linux_interfaces(
+def test_ensemble_works_without_linux_specific_system_calls(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "sitecustomize.py").write_text(WITHOUT_LINUX)

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn largest_address_yields_slots_and_cannot_take_them_back() {
+    fn address_with_most_connections_is_evicted_and_cannot_evict_in_return() {
         let mut limits = ConnectionLimits::new(9, 0);
         for ticket in 1..=12 {
             let (address, victim) = if ticket <= 9 { (A, None) } else { (B, Some(ticket - 9)) };
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn connection_without_session_yields_after_the_grace_period() {
+    fn connection_without_a_session_can_be_evicted_after_the_grace_period() {
         for mut limits in [ConnectionLimits::new(2, 0), ConnectionLimits::new(9, 2)] {
             assert!(limits.admit(A, 0, 0).is_ok() && limits.admit(A, 0, 0).is_ok());
             limits.establish(1);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn total_limit_rejects_until_a_connection_closes() {
+    fn total_limit_rejects_new_connections_until_one_closes() {
         let mut limits = ConnectionLimits::new(1, 0);
         assert_eq!(evicted(&mut limits, A, 0), Ok(None));
         assert!(

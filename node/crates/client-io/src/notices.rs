@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn full_queue_drops_log_notices_but_not_command_notices() {
+    fn full_queue_drops_log_messages_but_keeps_four_letter_commands() {
         let notices = Notices::default();
         let rejected = Notice::Rejected { address: "a".into(), reason: "b".into() };
         assert!(notices.push(rejected.clone()));

@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn format_byte_encodes_the_rules() {
+    fn entry_format_byte_records_whether_quotas_are_enforced() {
         let mut formats = Vec::new();
         for enforces_quotas in [false, true] {
             let rules = Rules { enforces_quotas };
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn check_rejects_truncated_padded_or_inconsistent_batch() {
+    fn validation_rejects_truncated_padded_or_inconsistent_batch() {
         let whole = batch(5);
         assert_eq!(Batch::check(&whole).map(|id| id.sequence), Ok(5));
         for length in 0..whole.len() {

@@ -65,7 +65,7 @@ def engine(node: Node, tmp_path: Path) -> Iterator[Engine]:
         assert running.keeper_errors() == []
 
 
-def test_table_with_many_parts(engine: Engine, node: Node) -> None:
+def test_table_with_many_parts_can_be_attached_and_dropped(engine: Engine, node: Node) -> None:
     """The test creates the table's data parts by cloning them on disk, because inserting this many takes minutes."""
     engine.query(CREATE_TABLE)
     engine.query("INSERT INTO d.t VALUES (0), (1)")
@@ -87,7 +87,9 @@ def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: Nod
     drop(engine, node)
 
 
-def test_replica_with_a_long_queue(engine: Engine, node: Node) -> None:
+def test_replica_with_a_long_replication_queue_can_be_attached_and_dropped(
+    engine: Engine, node: Node
+) -> None:
     """Simulate a lagging replica by writing another replica's log entries directly."""
     engine.query(CREATE_TABLE)
     engine.query("SYSTEM STOP REPLICATION QUEUES d.t")
@@ -100,7 +102,9 @@ def test_replica_with_a_long_queue(engine: Engine, node: Node) -> None:
     drop(engine, node)
 
 
-def test_table_with_many_mutations(engine: Engine, node: Node) -> None:
+def test_table_with_many_mutations_can_be_attached_and_cleaned_up(
+    engine: Engine, node: Node
+) -> None:
     engine.query(CREATE_TABLE)
     engine.query("DETACH TABLE d.t SYNC")
     append(node, "mutations/", map(MUTATION.format, range(COUNT)))

@@ -30,7 +30,7 @@ def test_missing_command_output_is_an_error() -> None:
         shell.parse(PRINTED, ["create /a one", "get -w /a", "ls /"])
 
 
-def test_difference_names_the_command() -> None:
+def test_output_mismatch_error_names_the_command() -> None:
     theirs = shell.parse(PRINTED, ["create /a one", "get -w /a"])
     ours = shell.parse(PRINTED.replace("\none", "\ntwo"), ["create /a one", "get -w /a"])
     (found,) = shell.differences(theirs, ours)

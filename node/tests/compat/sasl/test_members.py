@@ -133,7 +133,7 @@ async def test_intercepted_ticket_is_rejected(kdc: Kdc) -> None:
     await stop(one)
 
 
-def test_proof_and_signature_are_bound_to_one_connection(kdc: Kdc) -> None:
+def test_authentication_proof_and_signature_are_bound_to_one_connection(kdc: Kdc) -> None:
     one, two = tickets(kdc, "keeper/a"), tickets(kdc, "keeper/b")
     ticket, sign = asyncio.run(one.get_ticket(two.principal))
     proof, verify = two.accept(ticket)

@@ -356,7 +356,7 @@ mod tests {
     /// The bound is needed because a thread that serves only four-letter commands never returns its buffers to the
     /// engine.
     #[test]
-    fn spent_buffers_are_bounded() {
+    fn recycled_output_buffers_use_bounded_memory() {
         let mut spent = Vec::new();
         for _ in 0..3000 {
             recycle(&mut spent, Vec::with_capacity(12_000));

@@ -84,7 +84,7 @@ fn certificate_without_a_subject_gives_no_identity() {
 
 /// A CA that is restricted to one organization must not be able to issue the superuser's certificate.
 #[test]
-fn constraints_apply_to_every_certificate_version() {
+fn ca_constraints_are_enforced_for_every_x509_version() {
     let root = TestCertificate::root("/CN=root");
     let names = "nameConstraints=critical,permitted;dirName:only\n[only]\nO=Tenant\n";
     let tenant = root.sign("/CN=tenant", Some(&format!("{AUTHORITY}{names}")));

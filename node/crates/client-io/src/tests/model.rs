@@ -132,7 +132,7 @@ fn responses_are_delivered_in_engine_order() {
 
 #[test]
 #[should_panic(expected = "out of order")]
-fn model_check_detects_delivery_after_unlock() {
+fn model_check_detects_responses_delivered_after_the_lock_is_released() {
     check_response_order(Some(Bug::LateDelivery));
 }
 
@@ -143,7 +143,7 @@ fn model_check_detects_late_mailbox_read() {
 }
 
 #[test]
-fn loop_is_woken_for_every_write() {
+fn event_loop_is_woken_for_every_write() {
     check(|| {
         let (engine, mut loop_key) = SharedEngine::new(Counter::default());
         let engine = Arc::new(engine);

@@ -184,12 +184,12 @@ fn run(bug: Option<Bug>, rounds: usize) -> Result<(), String> {
 
 /// Checks FIFO responses, read-your-writes, monotonic zxids, and that watch events precede the changed data.
 #[test]
-fn pipelined_sessions_see_everything_in_order() {
+fn pipelined_sessions_receive_responses_and_events_in_order() {
     assert_eq!(run(None, ROUNDS), Ok(()));
 }
 
 #[test]
-fn workload_detects_delivery_after_unlock() {
+fn workload_detects_responses_delivered_after_the_lock_is_released() {
     assert!(run(Some(Bug::LateDelivery), ROUNDS_MAX).is_err());
 }
 

@@ -17,7 +17,7 @@ fn client(node: &Node) -> Client {
 }
 
 #[test]
-fn reads_do_not_wake_the_loop_and_a_write_batch_wakes_it_once() {
+fn event_loop_is_woken_once_per_write_batch_and_never_for_reads() {
     let node = Node::start(1, None, settings());
     let mut client = client(&node);
     assert!(client.send(&request(0, CREATE, "/a", b"", false)).is_ok());
@@ -80,7 +80,7 @@ fn eof_arriving_with_the_last_bytes_is_detected() {
 }
 
 #[test]
-fn abort_disconnects_clients_and_rejects_new_ones_until_readmitted() {
+fn abort_disconnects_clients_and_rejects_new_ones_until_admission_resumes() {
     let node = Node::start(2, None, settings());
     let mut clients: Vec<Client> = (0..5).map(|_| client(&node)).collect();
     node.with(|routed| routed.is_admitting = false);
@@ -98,7 +98,7 @@ fn abort_disconnects_clients_and_rejects_new_ones_until_readmitted() {
 /// Here the unsent output consists of watch events caused by another client. These must also count toward the unsent
 /// output limit.
 #[test]
-fn client_that_never_reads_is_closed_at_the_unsent_limit() {
+fn client_that_never_reads_is_disconnected_at_the_output_buffer_limit() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 * 1024, ..settings() });
     let path = format!("/{}", "x".repeat(5000));
     let (mut silent, mut writer) = (client(&node), client(&node));
@@ -135,7 +135,7 @@ fn stalled_client_is_closed_after_the_stall_timeout() {
 }
 
 #[test]
-fn unread_responses_are_charged_until_they_are_read() {
+fn unread_responses_count_toward_the_memory_budget() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 << 20, ..settings() });
     let mut client = client(&node);
     let charged = || {
@@ -167,7 +167,7 @@ fn command(notice: &Notice) -> Option<(CommandId, [u8; 4])> {
 
 /// The client half-closes its socket after the command, as `nc` does.
 #[test]
-fn command_sent_byte_by_byte_gets_chunked_output() {
+fn four_letter_command_sent_byte_by_byte_gets_chunked_output() {
     let node = Node::start(2, None, settings());
     let mut socket = node.raw_connection();
     for byte in b"dump" {
@@ -192,7 +192,7 @@ fn command_sent_byte_by_byte_gets_chunked_output() {
 }
 
 #[test]
-fn next_command_chunk_is_requested_only_after_the_client_reads() {
+fn four_letter_command_output_waits_for_a_slow_reader() {
     let node = Node::start(1, None, settings());
     let mut socket = node.raw_connection();
     assert!(socket.write_all(b"dump").is_ok());

@@ -21,7 +21,7 @@ const SUBJECTS: [(&str, &str); 9] = [
 ];
 
 #[test]
-fn subject_format_matches_java() {
+fn certificate_subject_is_formatted_as_in_java() {
     for (subject, expected) in SUBJECTS {
         let encoded = TestCertificate::root(subject).read();
         assert_eq!(subject_of(&encoded), Ok(Some(expected.into())));

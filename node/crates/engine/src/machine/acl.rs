@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn permission_needs_a_matching_entry_with_the_bit() {
+    fn permission_requires_an_acl_entry_with_matching_id_and_permission_bit() {
         let mut table = AclTable::new();
         let list =
             [(READ, "world", "anyone"), (WRITE, "digest", "u:h"), (CREATE, "ip", "10.0.0.0/8")];
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn digests_are_masked_without_admin() {
+    fn digests_are_masked_without_admin_permission() {
         let mut table = AclTable::new();
         let list = encode(&[(31, "digest", "u:secret"), (1, "ip", "::1")]);
         let id = table.intern(&list).unwrap_or(OPEN);
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn unused_acl_is_removed_by_next_sweep() {
+    fn unused_acl_is_removed_by_the_next_garbage_collection() {
         let mut table = AclTable::new();
         let bytes = encode(&[(1, "world", "anyone")]);
         let id = table.intern(&bytes).unwrap_or(OPEN);
@@ -450,7 +450,7 @@ mod tests {
     /// Each `auth` entry with different permissions expands to all of the client's identities, so a small ACL could
     /// otherwise become very large.
     #[test]
-    fn auth_expansion_is_bounded() {
+    fn expansion_of_auth_acl_entries_is_bounded() {
         let auth = [identity("digest", &"u".repeat(4_000))];
         let list: Vec<_> = (1..=20).map(|perms| (perms, "auth", "")).collect();
         assert!(normalized(&list[..15], &auth).is_ok_and(|normalized| normalized.len() < 1 << 16));
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn acl_count_and_restored_ids_share_one_limit() {
+    fn acl_count_limit_applies_to_new_and_restored_acls() {
         let list = |perms| encode(&[(perms, "world", "anyone")]);
         let bounded = || AclTable { lists_max: 4, ..AclTable::new() };
         let mut table = bounded();

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_acl_grants_nothing() {
+    fn truncated_acl_denies_all_access() {
         let encoded = encode(&[(31, "digest", "a:b"), (31, "digest", "a:c")]);
         let identity = [AuthId { scheme: "digest".into(), id: "a:c".into() }];
         for length in 0..encoded.len() {

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn each_batch_of_a_run_is_applied_once_and_in_order() {
+    fn batches_from_one_process_are_applied_once_and_in_order() {
         let mut members = AppliedBatches::default();
         assert_eq!(members.admit(id(1, 9, 2)), Verdict::Gap);
         assert_eq!(members.admit(id(1, 9, 1)), Verdict::Apply);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn later_run_supersedes_earlier_runs() {
+    fn restarted_process_supersedes_earlier_processes_of_the_same_member() {
         let mut members = AppliedBatches::default();
         assert_eq!(members.admit(id(1, 9, 1)), Verdict::Apply);
         assert_eq!(members.admit(id(2, 4, 2)), Verdict::Gap, "a run must start with batch 1");

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn summary_omits_data() {
+    fn request_summary_omits_znode_data() {
         assert_eq!(describe(ops::CREATE, &create("/a", 0)), "create /a, 3 bytes");
         let lock = describe(ops::CREATE2, &create("/lock-", 3));
         assert_eq!(lock, "create /lock-, 3 bytes, ephemeral sequential");
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn bootstrap_shows_no_secret() {
+    fn bootstrap_summary_omits_the_secret() {
         let mut body = Vec::new();
         body.put_buf(Some(&[0xAB; CLUSTER_ID_BYTES]));
         body.put_buf(Some(&[0xCD; 32]));

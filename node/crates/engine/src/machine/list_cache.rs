@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalidated_list_is_removed() {
+    fn invalidated_child_list_is_removed_from_the_cache() {
         let mut cache = ListCache::default();
         cache.insert(NodeId(1), b"one");
         cache.insert(NodeId(2), b"two");

@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statistics_are_read_leniently() {
+    fn quota_statistics_are_parsed_leniently() {
         assert_eq!(parse(b"count=3,bytes=17"), (3, 17));
         assert_eq!(parse(b"count=3,bytes=17=;byteHardLimit=1;countHardLimit=2"), (3, 17));
         assert_eq!(parse(b"count=,bytes=x"), (-1, -1));

@@ -105,7 +105,7 @@ mod tests {
     use crate::jute::Reader;
 
     #[test]
-    fn kind_round_trips_through_owner_field() {
+    fn znode_type_round_trips_through_the_ephemeral_owner_field() {
         for kind in [
             Kind::Persistent,
             Kind::Container,

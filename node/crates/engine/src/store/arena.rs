@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn small_blocks_are_stored_as_large_when_pages_run_out() {
+    fn small_blocks_fall_back_to_large_allocations_when_pages_are_exhausted() {
         let mut arena = Arena::with_pages_max(2);
         let handles: Vec<u32> =
             (0..2000_u16).map(|n| arena.store(NIL, &n.to_le_bytes().repeat(50), 0)).collect();

@@ -82,7 +82,7 @@ mod tests {
     const MARK: Mark = Mark { end: (2, 4096), last: (3, 7), lost_tail: (3, 9), closed: true };
 
     #[test]
-    fn mark_round_trips() {
+    fn end_of_log_marker_round_trips() {
         for mark in [MARK, Mark::default()] {
             assert_eq!(Mark::decode(&mark.encode()), Some(mark));
         }
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_tail_is_cleared_when_the_log_catches_up() {
+    fn record_of_lost_entries_is_cleared_when_the_log_catches_up() {
         let mut mark = MARK;
         mark.advance((2, 8192), (3, 8));
         assert_eq!(mark, Mark { end: (2, 8192), last: (3, 8), lost_tail: (3, 9), closed: false });

@@ -328,7 +328,8 @@ mod tests {
     }
 
     #[test]
-    fn writes_during_a_round_are_grouped_into_the_next() -> Result<(), Malformed> {
+    fn writes_queued_during_a_disk_write_are_grouped_into_the_next_block() -> Result<(), Malformed>
+    {
         let mut log = writer();
         assert!(log.add(1, Vec::new(), vec![entry(1, 1, 9)]).is_ok());
         let jobs = log.take_jobs()?;

@@ -23,7 +23,7 @@ fn read(name: &str, chunks: &[&[u8]]) -> Result<u64, Corrupt> {
 }
 
 #[test]
-fn export_reads_back_when_split_at_any_byte() {
+fn exported_data_is_readable_when_split_at_any_byte() {
     let (machine, mut out) = (Machine::new(1), Vec::new());
     let mut export = ZookeeperExport::default();
     let mut before = usize::MAX;

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn total_identity_size_is_limited_and_duplicates_do_not_count() {
+    fn identity_size_limit_counts_each_distinct_identity_once() {
         let long = |user: char| {
             let credentials = format!("{}:p", user.to_string().repeat(1_500));
             packet("digest", credentials.as_bytes())
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_lists_share_a_handle_until_released() {
+    fn equal_identity_lists_share_a_handle_until_released() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let first = sets.acquire(vec![ip()]);
         assert_eq!(sets.acquire(vec![ip()]), first);

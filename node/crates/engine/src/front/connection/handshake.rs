@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn response_has_read_only_field_only_if_request_did() {
+    fn connect_response_has_read_only_field_only_if_the_request_has_it() {
         for (has_read_only, length) in [(false, 36), (true, 37)] {
             let mut out = Vec::new();
             ConnectResponse::EXPIRED.encode(has_read_only, &mut out);

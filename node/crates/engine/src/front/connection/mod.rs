@@ -454,7 +454,7 @@ mod tests {
     use crate::front::auth::sets::NO_IDENTITIES;
 
     #[test]
-    fn slot_is_reused_with_a_new_id() {
+    fn reused_connection_slot_gets_a_new_connection_id() {
         let mut connections = Connections::default();
         let first = connections.insert("a", NO_IDENTITIES, 0).id;
         assert!(connections.remove(first).is_some());

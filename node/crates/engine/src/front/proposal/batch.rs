@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn full_batch_does_not_wait_for_prompt_clients() {
+    fn full_batch_is_complete_without_waiting_for_more_client_writes() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let mut batches = Batches::new(1000, false);
         for response_round in &mut [0; 10] {

@@ -72,12 +72,12 @@ mod tests {
     }
 
     #[test]
-    fn follows_a_correct_wall_clock() {
+    fn entry_time_follows_a_correct_wall_clock() {
         assert_eq!(times(0, &[(0, 0), (1, 1), (700, 700)]), [0, 1, 700]);
     }
 
     #[test]
-    fn advances_at_half_speed_until_wall_clock_catches_up() {
+    fn entry_time_advances_at_half_speed_until_the_wall_clock_catches_up() {
         let put_back = [(50, 0), (0, 0), (10, 10), (20, 20), (99, 99), (101, 101), (102, 102)];
         assert_eq!(times(0, &put_back), [50, 50, 55, 60, 99, 101, 102]);
         let mut time = EntryTime::default();
@@ -89,12 +89,12 @@ mod tests {
     }
 
     #[test]
-    fn continues_from_previous_leaders_timestamp() {
+    fn entry_time_continues_from_the_previous_leaders_timestamp() {
         assert_eq!(times(START_MS + 30 * MINUTE_MS, &[(0, 500), (2, 502)]), [30, 31]);
     }
 
     #[test]
-    fn ignores_timestamp_more_than_an_hour_ahead() {
+    fn entry_time_ignores_a_timestamp_more_than_an_hour_ahead() {
         assert_eq!(times(START_MS + 61 * MINUTE_MS, &[(0, 0), (1, 1)]), [0, 1]);
     }
 }

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_is_complete_when_seven_eighths_have_written_again() {
+    fn batch_is_complete_when_seven_eighths_of_the_clients_have_written_again() {
         let (mut clients, mut connections) = after(20, 16, 100);
         assert!(clients.are_prompt() && clients.have_returned());
         for connection in &mut connections {
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clients_with_a_response_in_this_round_count_as_returned() {
+    fn batch_counts_only_writes_from_clients_that_just_received_a_response() {
         let (mut clients, mut connections) = after(20, 2, 100);
         clients.note_response(&mut connections[0]);
         clients.note_write(&mut connections[1], 100, 0);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_pause_between_writes_are_not_prompt() {
+    fn batching_does_not_wait_for_clients_that_pause_between_writes() {
         assert!(!after(0, 1, 0).0.are_prompt());
         assert!(!after(200, 4, PROMPT_US + 1).0.are_prompt());
         let (mut clients, mut connections) = after(200, 4, PROMPT_US);

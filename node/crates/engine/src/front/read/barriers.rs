@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn concurrent_requests_share_a_token_and_wake_each_connection_once() {
+    fn concurrent_requests_share_a_read_barrier_and_wake_each_connection_once() {
         let mut barriers = Barriers::default();
         assert_eq!(barriers.take(), None);
         assert_eq!([7, 7, 8].map(|conn| barriers.join(conn)), [1, 1, 1]);
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn later_grant_covers_earlier_tokens() {
+    fn completing_a_read_barrier_also_completes_earlier_ones() {
         let mut barriers = Barriers::default();
         for conn in 1..=3 {
             barriers.join(conn);

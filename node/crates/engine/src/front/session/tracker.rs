@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn timeout_counts_from_disconnect() {
+    fn session_timeout_is_measured_from_the_disconnect() {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.attach(7, 1);
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_expiry_is_retried() {
+    fn session_expiry_is_retried_if_its_proposal_is_lost() {
         let mut clock = clock();
         clock.open(7, 400);
         assert_eq!(tick(&mut clock, 1_500_000, None), [7]);
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn extend_all_restarts_every_timeout() {
+    fn extend_all_restarts_every_session_timeout() {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.open(8, 2000);

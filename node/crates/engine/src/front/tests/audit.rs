@@ -78,7 +78,7 @@ fn logs_successful_and_failed_writes_but_not_reads() {
 }
 
 #[test]
-fn logs_each_change_of_a_multi_but_a_failed_multi_once() {
+fn successful_multi_is_logged_per_operation_and_failed_multi_once() {
     let mut node = audited();
     let client = node.client();
     let identity = "user=127.0.0.1 ip=127.0.0.1 operation";

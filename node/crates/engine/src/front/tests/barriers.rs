@@ -11,7 +11,7 @@ fn strict() -> Node {
 }
 
 #[test]
-fn sync_waits_until_the_granted_index_is_applied() {
+fn sync_waits_until_the_read_index_is_applied() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
     assert_eq!(node.feed(client.conn, &[sync(1), get(2, "/a")].concat()), []);
@@ -30,7 +30,7 @@ fn sync_waits_until_the_granted_index_is_applied() {
 }
 
 #[test]
-fn empty_entry_passes_a_barrier() {
+fn applying_an_empty_entry_completes_a_pending_sync() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &sync(1));
@@ -65,7 +65,7 @@ fn sync_behind_a_write_waits_for_both_write_and_barrier() {
 
 /// The read must see everything before the session's next write, but not that write.
 #[test]
-fn own_later_write_does_not_overtake_a_waiting_read() {
+fn write_does_not_overtake_an_earlier_read_of_the_same_connection() {
     let mut node = strict();
     let (client, other) = (node.client(), node.client());
     node.call(client, &create(1, "/a", b"old"));

@@ -93,12 +93,12 @@ const WIDE: Shape = Shape {
 };
 
 #[test]
-fn every_opcode_is_bounded_on_a_wide_tree() {
+fn work_per_request_is_bounded_on_a_wide_tree() {
     WIDE.check_every_opcode();
 }
 
 #[test]
-fn every_opcode_is_bounded_on_a_deep_tree() {
+fn work_per_request_is_bounded_on_a_deep_tree() {
     let build = |bench: &mut Bench| {
         bench.fill((1..400).map(|depth| "/t".repeat(depth)), Arguments::at(""));
         bench.fill_children(&"/t".repeat(400), 400, EPHEMERAL);
@@ -108,7 +108,7 @@ fn every_opcode_is_bounded_on_a_deep_tree() {
 }
 
 #[test]
-fn every_opcode_is_bounded_on_large_values() {
+fn work_per_request_is_bounded_with_large_values() {
     let build = |bench: &mut Bench| {
         bench.fill_children("/t", 80, Arguments { data: &vec![7; 100_000], ..EPHEMERAL });
         "/t/0".into()
@@ -117,7 +117,7 @@ fn every_opcode_is_bounded_on_large_values() {
 }
 
 #[test]
-fn every_opcode_is_bounded_on_long_paths() {
+fn work_per_request_is_bounded_with_long_paths() {
     let build = |bench: &mut Bench| {
         let parent = format!("/t/{}", "n".repeat(10_000));
         bench.fill(["/t".into()], Arguments::at(""));
@@ -128,7 +128,7 @@ fn every_opcode_is_bounded_on_long_paths() {
 }
 
 #[test]
-fn requests_with_many_parts_are_bounded() {
+fn work_is_bounded_for_requests_with_many_parts() {
     let mut bench = Bench::new(Config { apply_steps_max: STEPS_MAX as usize, ..config() });
     bench.fill_children("/t", 500, Arguments::at(""));
     let empty_list = bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/t") });
@@ -148,7 +148,7 @@ fn requests_with_many_parts_are_bounded() {
 }
 
 #[test]
-fn shared_feeds_split_the_work_of_one_turn() {
+fn connections_served_together_share_one_work_limit() {
     let mut bench = Bench::new(config());
     bench.fill_children("/t", 2000, Arguments::at(""));
     let count = request(1, ops::GET_ALL_CHILDREN_NUMBER, &text("/t"));
@@ -166,7 +166,7 @@ fn shared_feeds_split_the_work_of_one_turn() {
 
 /// The thread that applies writes also runs consensus, so it must leave large responses to the I/O threads.
 #[test]
-fn large_reads_postponed_by_a_write_are_deferred_to_their_next_feed() {
+fn large_read_blocked_by_a_write_resumes_when_its_connection_is_next_served() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
     bench.fill_children("/t", 1000, Arguments::at(""));
     bench.fill(["/large".into()], Arguments { data: &vec![7; 900_000], ..Arguments::at("") });
@@ -198,7 +198,7 @@ fn large_reads_postponed_by_a_write_are_deferred_to_their_next_feed() {
 }
 
 #[test]
-fn excessive_fan_out_closes_only_connections_with_many_events() {
+fn excessive_watch_fan_out_closes_only_connections_with_many_events() {
     for (sent_before, is_closed) in [(WRITE_EVENTS_MAX - 501, false), (WRITE_EVENTS_MAX, true)] {
         let mut bench = Bench::new(config());
         bench.fill_children("/t", 400, Arguments::at(""));
@@ -256,7 +256,7 @@ fn snapshot_encodes_large_acls_incrementally() {
 
 /// Searching the watch table takes time even if it finds few or no watchers, so it must count toward the work limit.
 #[test]
-fn searching_watches_is_counted_as_work() {
+fn watch_lookup_counts_toward_the_work_limit() {
     let mut bench = Bench::new(config());
     let (depth, leaf) = (200, "/t".repeat(200));
     bench.fill((1..=depth).map(|level| "/t".repeat(level)), Arguments::at(""));

@@ -60,7 +60,7 @@ fn set_watches(client: Client, numbers: core::ops::Range<usize>) -> Vec<u8> {
 }
 
 #[test]
-fn watch_hog_is_rejected_and_others_are_served() {
+fn client_with_too_many_watches_is_rejected_and_others_are_served() {
     let mut node = small();
     let [hog, other, returning] = [(); 3].map(|()| node.client());
     let count = node.watch(hog, 1000);
@@ -83,7 +83,7 @@ fn watch_hog_is_rejected_and_others_are_served() {
 
 /// The connection must be closed when its watches are rejected, because clients ignore the response to setWatches.
 #[test]
-fn evicted_watch_hog_cannot_displace_others_by_reconnecting() {
+fn client_evicted_for_its_watches_cannot_displace_others_by_reconnecting() {
     let mut node = small();
     let [hog, other, again] = [(); 3].map(|()| node.client());
     let count = node.watch(hog, 1000);
@@ -97,7 +97,7 @@ fn evicted_watch_hog_cannot_displace_others_by_reconnecting() {
 }
 
 #[test]
-fn watch_hog_gains_nothing_from_many_connections() {
+fn watch_memory_limit_cannot_be_bypassed_with_many_connections() {
     let mut node = small();
     let other = node.client_at("10.0.0.1");
     for _ in 0..100 {
@@ -111,7 +111,7 @@ fn watch_hog_gains_nothing_from_many_connections() {
 }
 
 #[test]
-fn identities_are_charged() {
+fn auth_identities_count_toward_the_memory_budget() {
     let mut node = small();
     let other = node.client();
     for number in 0..20 {
@@ -123,7 +123,7 @@ fn identities_are_charged() {
 }
 
 #[test]
-fn closing_connection_is_evicted_for_its_socket_buffers() {
+fn closing_connection_can_be_evicted_to_free_its_socket_buffers() {
     let mut node = small();
     let client = node.client();
     node.call(client, &request(1, ops::CLOSE_SESSION, &[]));
@@ -153,7 +153,7 @@ fn input_split_at_any_offset_gives_same_responses_and_frees_its_buffer() {
 }
 
 #[test]
-fn requests_beyond_their_memory_share_wait_until_the_log_advances() {
+fn requests_above_the_memory_limit_wait_until_earlier_writes_commit() {
     let mut node = small();
     let light = node.client();
     let clients = [(); 6].map(|()| node.client());

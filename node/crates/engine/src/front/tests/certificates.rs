@@ -23,7 +23,7 @@ fn x509_acl_admits_only_its_subject() {
 }
 
 #[test]
-fn subject_survives_auth_packet_and_is_included_in_auth_acl() {
+fn certificate_subject_survives_add_auth_and_is_included_in_auth_acl() {
     let mut node = Node::new();
     let client = certified(&mut node, false);
     assert_eq!(node.call(client, &auth("digest", b"a:b")).error, OK);

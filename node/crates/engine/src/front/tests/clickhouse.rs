@@ -92,7 +92,7 @@ fn multi_read_format_depends_on_the_client_type() {
 
 /// Clients of RaftKeeper 2.x use the extensions without reading the feature flags first.
 #[test]
-fn extensions_are_served_without_reading_the_flags() {
+fn extensions_work_for_clients_that_have_not_read_the_feature_flags() {
     let bench = || {
         let mut bench = Bench::new(config());
         bench.fill_children("/t", 3, Arguments::at(""));

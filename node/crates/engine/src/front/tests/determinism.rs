@@ -169,12 +169,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn snapshot_and_restore_changes_no_later_result(history in histories()) {
+    fn restoring_from_a_snapshot_does_not_change_later_results(history in histories()) {
         check_restores(&history);
     }
 
     #[test]
-    fn pinned_versions_never_change(history in histories()) {
+    fn reads_of_a_pinned_state_version_ignore_later_writes(history in histories()) {
         let (mut bench, mut pins) = (populated(500), Vec::new());
         for step in &history {
             let (machine, session) = (&mut bench.node.front.machine, bench.client.session);

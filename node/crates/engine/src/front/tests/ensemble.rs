@@ -46,7 +46,7 @@ fn run(seed: u64, steps: usize, chaos: bool) -> World {
 }
 
 #[test]
-fn leader_changes_close_no_connection_and_keep_responses_in_order() {
+fn leader_changes_keep_connections_open_and_responses_in_order() {
     let mut responded = 0;
     for seed in 1..=40 {
         let world = run(seed, 1500, false);

@@ -117,7 +117,7 @@ fn reads_between_writes(count: usize) -> Vec<u8> {
 }
 
 #[test]
-fn clients_that_read_get_backpressure_and_stay_connected() {
+fn clients_that_read_responses_are_throttled_but_stay_connected() {
     let large_write = set(1, "/big", &vec![8; BIG]);
     for (input, count) in
         [(reads_between_writes(5), 7), (get(1, "/big").repeat(5), 5), (large_write, 1)]
@@ -132,7 +132,7 @@ fn clients_that_read_get_backpressure_and_stay_connected() {
 }
 
 #[test]
-fn large_writes_wait_in_their_sockets_while_the_log_is_slow() {
+fn large_writes_stay_in_socket_buffers_while_commits_are_slow() {
     let mut world = World { rounds_per_commit: 20, ..World::new() };
     let conns = world.add(60, BIG, &set(1, "/big", &vec![8; BIG]));
     world.run(60);
@@ -140,7 +140,7 @@ fn large_writes_wait_in_their_sockets_while_the_log_is_slow() {
 }
 
 #[test]
-fn slow_uploads_do_not_count_as_stalled() {
+fn slowly_sending_client_is_not_treated_as_stalled() {
     let mut world = World { rounds_per_tick: 1, ..World::new() };
     let conns = world.add(22, BIG, &set(1, "/big", &vec![8; BIG]));
     world.run(60);
@@ -165,7 +165,7 @@ fn stalled_clients_are_evicted_and_small_requests_never_wait() {
 }
 
 #[test]
-fn wait_for_memory_ends_before_the_client_times_out() {
+fn request_waiting_for_memory_is_served_before_the_client_times_out() {
     let mut world = World::new();
     world.add(12, 1, &get(1, "/big"));
     let late = world.add(1, 2 * BIG, &get(1, "/big"));
@@ -179,7 +179,7 @@ fn wait_for_memory_ends_before_the_client_times_out() {
 }
 
 #[test]
-fn every_watcher_gets_a_long_event_or_is_disconnected() {
+fn every_watcher_receives_a_large_event_or_is_disconnected() {
     let mut world = World::new();
     let mut recursive = text("/");
     recursive.put_i32(1);
@@ -193,7 +193,7 @@ fn every_watcher_gets_a_long_event_or_is_disconnected() {
 }
 
 #[test]
-fn one_response_may_use_most_of_the_budget() {
+fn one_response_may_use_most_of_the_memory_budget() {
     let mut world = World::new();
     let names = (0..17).flat_map(|at| create(1, &format!("/{at}{}", "x".repeat(BIG)), b""));
     let input: Vec<u8> = names.chain(read(2, ops::GET_CHILDREN, "/", false)).collect();
@@ -246,7 +246,7 @@ fn writes_in_flight_are_limited_only_under_contention() {
 }
 
 #[test]
-fn pipelined_scans_do_not_all_precede_another_write() {
+fn pipeline_of_expensive_writes_does_not_starve_another_client() {
     let mut bench = Bench::new(config());
     bench.fill_children("/t", 5000, Arguments::at(""));
     bench.fill(["/zookeeper/quota/t".into()], Arguments::at(""));
@@ -273,7 +273,7 @@ fn pipelined_scans_do_not_all_precede_another_write() {
 }
 
 #[test]
-fn client_that_abandons_sessions_cannot_exhaust_the_limit() {
+fn client_that_abandons_sessions_cannot_exhaust_the_session_limit() {
     let mut bench = Bench::new(config());
     let small = Arguments { limit: 1, ..Arguments::at("") };
     bench.run(ops::SET_CAPACITIES, &bench.body(ops::SET_CAPACITIES, small));

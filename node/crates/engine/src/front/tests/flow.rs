@@ -87,7 +87,7 @@ fn large_reads_behind_a_barrier_are_served_incrementally() {
 }
 
 #[test]
-fn paused_connection_resumes_only_on_its_own_feed() {
+fn paused_connection_is_not_resumed_by_other_connections() {
     for behind_a_write in [false, true] {
         let (mut node, client) = with_big(config());
         let other = node.client();
@@ -135,14 +135,14 @@ fn large_reads_delay_a_later_write() {
 }
 
 #[test]
-fn response_above_the_unsent_limit_aborts_the_connection() {
+fn response_above_the_output_buffer_limit_aborts_the_connection() {
     let (mut node, client) = with_big(Config { unsent_bytes_max: BIG, ..config() });
     assert_eq!(node.feed(client.conn, &gets(1..=2)), []);
     assert_eq!(node.actions(), [(client.conn, Action::Abort)]);
 }
 
 #[test]
-fn write_responses_count_toward_the_unsent_limit() {
+fn write_responses_count_toward_the_output_buffer_limit() {
     let mut node = Node::with(Config { unsent_bytes_max: 200, ..config() });
     let client = node.client();
     node.feed(client.conn, &delete(1, "/none").repeat(20));
@@ -177,7 +177,7 @@ fn paused_connection_can_be_disconnected_aborted_or_drained() {
 }
 
 #[test]
-fn idle_connection_is_still_read_while_the_log_is_slow() {
+fn idle_connection_is_still_read_while_commits_are_slow() {
     let slow = Config { outstanding_max: 3, batch_bytes_max: 50, ..config() };
     let mut node = Node::with(slow);
     let [early, many, pinging] = [(); 3].map(|()| node.client());
@@ -198,7 +198,7 @@ fn idle_connection_is_still_read_while_the_log_is_slow() {
 }
 
 #[test]
-fn session_does_not_expire_while_blocked_by_a_slow_log() {
+fn session_does_not_expire_while_blocked_by_slow_commits() {
     let mut node = Node::with(Config { connection_outstanding_max: 2, ..config() });
     let client = node.client();
     node.feed(client.conn, &[create(1, "/a", b""), create(2, "/b", b"")].concat());
@@ -235,7 +235,7 @@ fn reading_responses_keeps_the_session_alive() {
 }
 
 #[test]
-fn expensive_small_requests_are_spread_over_turns() {
+fn expensive_small_requests_are_spread_over_several_time_slices() {
     let mut node = Node::new();
     let client = node.client();
     node.call(client, &create(1, "/a", b""));
@@ -316,7 +316,7 @@ fn only_large_multi_reads_delay_a_later_write() {
 }
 
 #[test]
-fn empty_entry_resumes_a_stopped_connection() {
+fn empty_entry_that_completes_a_sync_resumes_a_paused_connection() {
     let mut node = Node::with(Config { connection_outstanding_max: 2, ..config() });
     let client = node.client();
     let syncs: Vec<u8> = (1..=3).flat_map(|xid| request(xid, ops::SYNC, &text("/a"))).collect();

@@ -182,7 +182,7 @@ pub fn copy_state(from: &mut Node, to: &mut Node) {
 }
 
 #[test]
-fn installed_snapshot_completes_the_batches_it_contains() {
+fn installing_a_snapshot_completes_the_pending_batches_that_it_includes() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     for xid in 1..=3 {
@@ -205,7 +205,7 @@ fn installed_snapshot_completes_the_batches_it_contains() {
 }
 
 #[test]
-fn decisions_are_never_forwarded_and_are_dropped_on_step_down() {
+fn leader_generated_requests_are_not_forwarded_and_are_dropped_on_step_down() {
     let mut leader = Node::member(1);
     leader.tick(1);
     let client = leader.client();
@@ -228,7 +228,7 @@ fn decisions_are_never_forwarded_and_are_dropped_on_step_down() {
 }
 
 #[test]
-fn decisions_that_do_not_fit_wait_for_the_next_entry() {
+fn leader_generated_requests_that_do_not_fit_wait_for_the_next_entry() {
     let mut leader = Node::with(Config { batch_bytes_max: 2000, ..config() });
     leader.tick(1);
     let clients: Vec<Client> = (0..30).map(|_| leader.client()).collect();
@@ -254,7 +254,7 @@ fn decisions_that_do_not_fit_wait_for_the_next_entry() {
 }
 
 #[test]
-fn pending_decisions_are_limited_and_the_rest_follow_later() {
+fn leader_generated_requests_above_the_pending_limit_are_proposed_later() {
     let mut leader = Node::with(Config { outstanding_max: 100_000, ..config() });
     leader.tick(1);
     let count = 4 * EXPIRIES_PER_TICK_MAX;
@@ -319,7 +319,7 @@ fn member_id_cannot_change_after_the_first_batch() {
 
 /// The abandoned batch has sequence number 1, so the log has no record yet of its batch numbering (its run).
 #[test]
-fn abandoned_batch_that_commits_anyway_does_not_shadow_the_next_one() {
+fn abandoned_batch_that_commits_late_is_not_mistaken_for_the_next_batch() {
     let mut node = Node::new();
     let conn = node.front.connect("::1", 1);
     node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));

@@ -43,7 +43,7 @@ fn wrong_tokens_fail_authentication() {
 }
 
 #[test]
-fn only_the_token_is_exempt_from_required_schemes() {
+fn only_the_import_token_is_exempt_from_required_auth_schemes() {
     let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
     let required_schemes = vec!["sasl".into()];
     let mut node =

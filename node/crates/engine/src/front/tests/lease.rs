@@ -33,7 +33,7 @@ fn renew(follower: &mut Node, grant: &[u8]) {
 
 /// The follower never ticks, as if its loop were stalled, and its clock is 1% slow.
 #[test]
-fn last_response_precedes_expiry_for_every_timeout_and_tick_phase() {
+fn follower_stops_responding_before_the_leader_expires_the_session() {
     for timeout_ms in [100, 130, 1000, 4000, 40_000] {
         for muted_ms in (300..550).step_by(10) {
             let (mut leader, mut follower, client) = leased(timeout_ms);
@@ -60,7 +60,7 @@ fn last_response_precedes_expiry_for_every_timeout_and_tick_phase() {
 }
 
 #[test]
-fn late_grant_counts_from_the_activity() {
+fn delayed_lease_renewal_is_measured_from_the_last_client_activity() {
     let (mut leader, mut follower, client) = leased(10_000);
     follower.now_us += 1_000_000;
     assert!(responds(&mut follower, client));
@@ -75,7 +75,7 @@ fn late_grant_counts_from_the_activity() {
 }
 
 #[test]
-fn session_whose_expiry_is_queued_proposed_or_applied_is_not_renewed() {
+fn lease_is_not_renewed_once_session_expiry_has_started() {
     for stage in 0..3 {
         let (mut leader, mut follower, client) = leased(10_000);
         follower.now_us += 9_000_000;
@@ -93,7 +93,7 @@ fn session_whose_expiry_is_queued_proposed_or_applied_is_not_renewed() {
 }
 
 #[test]
-fn lost_report_is_repeated() {
+fn lost_session_activity_report_is_resent() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     pair.tick(50, true);
@@ -104,7 +104,7 @@ fn lost_report_is_repeated() {
 }
 
 #[test]
-fn nearly_silent_client_is_reported_urgently() {
+fn activity_of_a_session_close_to_its_timeout_is_reported_urgently() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     for (silent_ticks, is_urgent) in [(33, false), (96, true), (96, true), (33, false)] {
@@ -125,7 +125,7 @@ fn client_under_backpressure_keeps_its_lease() {
 }
 
 #[test]
-fn no_events_or_responses_after_pause_longer_than_lease() {
+fn process_paused_beyond_its_lease_sends_no_events_or_responses() {
     let mut pair = Pair::new();
     let [watcher, writer] = [(); 2].map(|()| pair.client(1, 0, [0; 16]));
     pair.0[1].feed(watcher.conn, &request(1, ops::EXISTS, &[text("/a"), vec![1]].concat()));
@@ -136,7 +136,7 @@ fn no_events_or_responses_after_pause_longer_than_lease() {
 }
 
 #[test]
-fn shorter_timeout_does_not_cut_the_former_connections_lease_short() {
+fn reconnect_with_a_shorter_timeout_honors_the_previous_connections_lease() {
     let (mut leader, mut follower, client) = leased(10_000);
     let conn = leader.front.connect("::1", 1);
     leader.feed_raw(conn, &connect_request(client.session, client.password, 2000));
@@ -158,7 +158,7 @@ fn shorter_timeout_does_not_cut_the_former_connections_lease_short() {
 }
 
 #[test]
-fn leader_restored_from_a_snapshot_honors_the_former_connections_lease() {
+fn leader_restored_from_a_snapshot_honors_the_previous_connections_lease() {
     let (mut leader, mut follower, client) = leased(10_000);
     for timeout_ms in [5000, 2000] {
         let conn = leader.front.connect("::1", 1);
@@ -179,7 +179,7 @@ fn leader_restored_from_a_snapshot_honors_the_former_connections_lease() {
 }
 
 #[test]
-fn suspended_member_disconnects_everyone_until_it_resumes() {
+fn suspended_member_disconnects_all_clients_until_it_resumes() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     pair.0[1].front.suspend_leases(true);

@@ -4,7 +4,7 @@ use super::super::limits::{BATCHES_WAITING_MAX, SMALL_BYTES};
 use super::*;
 
 #[test]
-fn per_connection_outstanding_limit_stops_reading() {
+fn connection_is_paused_at_its_outstanding_request_limit() {
     let mut node = Node::with(Config { connection_outstanding_max: 4, ..config() });
     let client = node.client();
     let other = node.client();
@@ -42,7 +42,7 @@ fn input_beyond_the_outstanding_limit_is_buffered_and_served_in_order() {
 }
 
 #[test]
-fn node_wide_outstanding_limit_stops_connections_that_add_requests() {
+fn node_wide_outstanding_limit_pauses_connections_that_send_more_requests() {
     let mut node = Node::with(Config { outstanding_max: 3, ..config() });
     let clients = [node.client(), node.client()];
     node.feed(clients[0].conn, &create(1, "/a", b""));
@@ -58,7 +58,7 @@ fn node_wide_outstanding_limit_stops_connections_that_add_requests() {
 }
 
 #[test]
-fn batch_backlog_limit_stops_reading_until_a_batch_is_taken() {
+fn batch_backlog_limit_pauses_reading_until_a_batch_is_dequeued() {
     let mut node = Node::with(Config { batch_bytes_max: 10_000, ..config() });
     let client = node.client();
     let mut sent = 0;
@@ -78,7 +78,7 @@ fn batch_backlog_limit_stops_reading_until_a_batch_is_taken() {
 }
 
 #[test]
-fn oversized_frame_closes_with_a_reason() {
+fn oversized_frame_closes_the_connection_with_a_reason() {
     let mut node = Node::with(Config { frame_bytes_max: 100, ..config() });
     let client = node.client();
     let fitting = request(1, 4711, &[0; 92]);
@@ -156,7 +156,7 @@ fn rejected_writes_get_errors_in_request_order() {
 }
 
 #[test]
-fn no_session_opens_or_expires_while_writes_are_rejected() {
+fn sessions_neither_open_nor_expire_while_writes_are_rejected() {
     let mut node = Node::new();
     let client = node.client();
     let opening = node.front.connect("::1", 1);

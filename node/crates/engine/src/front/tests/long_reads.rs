@@ -34,7 +34,7 @@ pub fn events(replies: &[Reply]) -> Vec<(i32, &str)> {
 }
 
 #[test]
-fn long_read_returns_the_state_at_its_start_and_then_its_event() {
+fn long_read_returns_the_state_at_its_start_followed_by_the_watch_event() {
     let (mut bench, other) = with_tree(config());
     let read = list(&bench);
     let expected = replies(&bench.run(read.0, &read.1));
@@ -93,7 +93,7 @@ fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
 }
 
 #[test]
-fn history_limit_finishes_the_read_before_more_is_deleted() {
+fn long_read_finishes_early_to_bound_the_memory_of_old_znode_versions() {
     let (mut bench, other) =
         with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     let (read, reader) = (list(&bench), bench.client);
@@ -120,7 +120,7 @@ fn read_that_delays_writes_for_too_long_is_aborted() {
 }
 
 #[test]
-fn suspended_reads_share_one_allowance_for_delaying_writes() {
+fn suspended_reads_share_one_limit_on_delaying_writes() {
     let (mut bench, other) =
         with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     bench.fill_children("/wide", 2000, Arguments::at(""));
@@ -140,7 +140,7 @@ fn suspended_reads_share_one_allowance_for_delaying_writes() {
 }
 
 #[test]
-fn disconnect_releases_the_version() {
+fn disconnect_during_a_long_read_unpins_the_state_version() {
     let (mut bench, _) = with_tree(config());
     let read = list(&bench);
     start(&mut bench, &read);

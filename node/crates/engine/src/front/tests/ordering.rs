@@ -84,7 +84,7 @@ fn all_request_types_wait_behind_a_write() {
 }
 
 #[test]
-fn failed_write_consumes_a_zxid_and_keeps_its_order() {
+fn failed_write_consumes_a_zxid_and_its_response_stays_in_order() {
     let mut node = Node::new();
     let client = node.client();
     let before = node.front.machine().last_zxid();

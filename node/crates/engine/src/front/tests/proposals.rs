@@ -126,7 +126,7 @@ fn new_leader_proposes_its_own_pending_batches_first() {
 }
 
 #[test]
-fn leader_waits_only_for_members_with_prompt_clients() {
+fn leader_delays_an_entry_only_for_members_whose_clients_write_back_to_back() {
     let mut trio = Trio::new(10_000);
     trio.forward(2, 2, 0, true);
     trio.forward(3, 2, 0, false);
@@ -139,7 +139,7 @@ fn leader_waits_only_for_members_with_prompt_clients() {
 
 /// Writes from other clients do not substitute for the ones that the leader is waiting for.
 #[test]
-fn leader_waits_for_its_own_prompt_clients() {
+fn leader_delays_an_entry_for_local_clients_that_write_back_to_back() {
     let mut trio = Trio::new(10_000);
     for _ in 0..200 {
         trio.leader().proposals.prompt_clients_mut().note_write(&mut 0, 0, 0);
@@ -155,7 +155,7 @@ fn leader_waits_for_its_own_prompt_clients() {
 }
 
 #[test]
-fn full_batches_delay_a_decision_by_one_entry_at_most() {
+fn full_batches_delay_a_leader_generated_request_by_at_most_one_entry() {
     let mut trio = Trio::new(1_000);
     trio.forward(2, 2, 2_000, false);
     trio.forward(2, 3, 2_000, false);

@@ -180,7 +180,7 @@ fn drain_finishes_requests_closes_gradually_and_rejects_new_clients() {
 }
 
 #[test]
-fn shedding_closes_the_oldest_connections_after_their_responses() {
+fn load_shedding_closes_the_oldest_connections_after_sending_their_responses() {
     let mut node = Node::new();
     let gone = node.client();
     let (busy, idle) = (node.client(), node.client());

@@ -70,7 +70,7 @@ fn reconfig_result_for_a_closed_connection_is_discarded() {
 }
 
 #[test]
-fn only_the_driver_completes_a_reconfig() {
+fn reconfig_stays_pending_until_its_result_is_supplied() {
     let mut node = open();
     let client = node.client();
     let sync = request(1, ops::SYNC, &text("/"));

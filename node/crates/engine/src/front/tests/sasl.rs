@@ -23,7 +23,7 @@ fn done(name: &str, is_super: bool) -> SaslStep {
 }
 
 #[test]
-fn requests_after_a_sasl_token_run_with_the_new_identity() {
+fn requests_after_sasl_authentication_use_the_new_identity() {
     let mut node = open();
     let client = node.client();
     let mine = create_with(2, "/mine", b"x", 0, (31, "auth", ""));
@@ -40,7 +40,7 @@ fn requests_after_a_sasl_token_run_with_the_new_identity() {
 }
 
 #[test]
-fn multi_step_exchange_authenticates_on_the_last_step() {
+fn sasl_exchange_authenticates_only_after_the_last_token() {
     let mut node = Node::with(Config {
         sasl_enabled: true,
         required_schemes: vec!["sasl".into()],
@@ -144,7 +144,7 @@ fn oversized_token_is_never_queued() {
 
 /// The driver is notified, whichever side closes the connection.
 #[test]
-fn closing_a_connection_frees_its_token() {
+fn closing_a_connection_frees_its_queued_sasl_token() {
     let mut node = open();
     let (left, evicted) = (node.client().conn, node.client().conn);
     for conn in [left, evicted] {

@@ -10,7 +10,7 @@ fn connect(node: &mut Node, request: &[u8]) -> (u64, Vec<u8>) {
 }
 
 #[test]
-fn timeout_is_clamped() {
+fn session_timeout_is_clamped_to_the_configured_range() {
     let mut node = Node::new();
     for (requested, granted) in [(0, 2000), (-5, 2000), (10_000, 10_000), (i32::MAX, 40_000)] {
         let (_, response) = connect(&mut node, &connect_request(0, [0; 16], requested));
@@ -32,7 +32,7 @@ fn timeout_is_negotiated_at_every_connect() {
 }
 
 #[test]
-fn connect_response_has_read_only_field_only_if_request_did() {
+fn connect_response_has_read_only_field_only_if_the_request_has_it() {
     let mut node = Node::new();
     let long = connect_request(0, [0; 16], 5000);
     assert_eq!(connect(&mut node, &long).1.len(), 4 + 37);
@@ -63,7 +63,7 @@ fn wrong_password_or_unknown_session_is_reported_as_expired() {
 
 /// A client can be ahead if the ensemble was restored from an older backup. It can still open a new session.
 #[test]
-fn client_ahead_of_the_ensemble_is_reported_as_expired() {
+fn session_with_a_zxid_ahead_of_the_ensemble_is_reported_as_expired() {
     let mut node = Node::new();
     let ahead = |client: Client| {
         let mut request = connect_request(client.session, client.password, 5000);
@@ -115,7 +115,7 @@ fn first_frame_must_be_a_connect_request() {
 }
 
 #[test]
-fn no_session_before_bootstrap() {
+fn sessions_cannot_be_created_before_bootstrap() {
     let mut node = Node { front: Front::new(config()), index: 0, now_us: 1 };
     let (conn, response) = connect(&mut node, &connect_request(0, [0; 16], 5000));
     assert_eq!(response, []);
@@ -178,7 +178,7 @@ fn close_session_responds_deletes_ephemerals_and_closes_the_connection() {
 }
 
 #[test]
-fn idle_sessions_expire_in_one_request() {
+fn idle_sessions_are_expired_together_by_one_request() {
     let mut node = Node::new();
     node.tick(1);
     let clients = [node.client(), node.client(), node.client()];

@@ -93,7 +93,7 @@ fn client_that_stops_reading_a_stream_holds_little_memory() {
 }
 
 #[test]
-fn stream_that_the_client_does_not_read_cannot_block_writes() {
+fn unread_streamed_response_does_not_block_writes() {
     let (mut bench, other) = with_tree(Config { apply_steps_max: 1000, ..small() });
     let (read, conn) = (mixed_reads(&bench), bench.client.conn);
     start(&mut bench, &read);
@@ -106,7 +106,7 @@ fn stream_that_the_client_does_not_read_cannot_block_writes() {
 }
 
 #[test]
-fn response_that_cannot_be_streamed_fails_without_an_eviction() {
+fn response_that_cannot_be_streamed_fails_without_evicting_clients() {
     let (mut bench, _) = with_tree(Config { unsent_bytes_max: 1 << 20, ..small() });
     let names = (0..20).map(|number| format!("/t/0/{number}{}", "n".repeat(100_000)));
     bench.fill(names, Arguments::at(""));
@@ -126,7 +126,7 @@ fn response_that_cannot_be_streamed_fails_without_an_eviction() {
 /// Simulates ClickHouse replicas that restart together. Their requests total twice the budget, and every other one
 /// follows a write.
 #[test]
-fn concurrent_oversized_reads_take_turns_without_an_eviction() {
+fn concurrent_oversized_reads_all_complete_without_evicting_clients() {
     const MEMORY_BYTES: usize = 16 << 20;
     for (clients, request_bytes) in [(8, MEMORY_BYTES / 4 - 100), (24, MEMORY_BYTES / 12)] {
         let mut bench = Bench::new(Config { memory_bytes_max: MEMORY_BYTES, ..config() });

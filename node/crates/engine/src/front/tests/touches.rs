@@ -66,7 +66,7 @@ impl Pair {
 }
 
 #[test]
-fn follower_session_stays_alive_only_while_reports_reach_the_leader() {
+fn follower_session_stays_alive_only_while_its_activity_reaches_the_leader() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     for _ in 0..8 {
@@ -85,7 +85,7 @@ fn follower_session_stays_alive_only_while_reports_reach_the_leader() {
 }
 
 #[test]
-fn reports_carry_the_age_of_the_activity() {
+fn activity_reports_include_the_time_since_the_last_request() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     let [_, follower] = &mut pair.0;
@@ -147,7 +147,7 @@ fn session_moves_between_nodes() {
 }
 
 #[test]
-fn lagging_node_lets_the_log_decide_whether_a_session_exists() {
+fn lagging_node_validates_an_unknown_session_through_the_log() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let first = leader.front.connect("::1", 1);
     leader.feed_raw(first, &connect_request(0, [0; 16], 10_000));
@@ -168,7 +168,7 @@ fn lagging_node_lets_the_log_decide_whether_a_session_exists() {
 }
 
 #[test]
-fn reconnecting_session_is_reported_before_it_is_attached() {
+fn activity_of_a_reconnecting_session_is_reported_before_the_reconnect_commits() {
     let mut pair = Pair::new();
     let before = pair.client(0, 0, [0; 16]);
     pair.0[0].front.disconnect(before.conn);

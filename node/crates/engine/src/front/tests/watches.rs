@@ -91,7 +91,7 @@ fn buffered_event_is_sent_before_a_later_read_response() {
 }
 
 #[test]
-fn failed_read_sets_no_watch_except_exists() {
+fn only_exists_sets_a_watch_when_the_read_fails() {
     let mut node = Node::new();
     let client = node.client();
     let frames = [
@@ -203,7 +203,7 @@ fn set_watches_does_not_leak_changes_without_read_permission() {
 }
 
 #[test]
-fn set_watches_reports_missed_changes_and_sets_the_rest() {
+fn set_watches_fires_missed_events_and_restores_the_other_watches() {
     let mut node = Node::new();
     let (client, writer) = (node.client(), node.client());
     for path in ["/old", "/changed", "/parent"] {

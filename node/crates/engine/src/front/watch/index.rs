@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn insertion_relinks_a_bounded_number_of_entries() {
+    fn insertion_rehashes_a_bounded_number_of_entries() {
         let mut index = WatchIndex::new();
         for number in 0..1100_u32 {
             let before = index.links.clone();

@@ -39,7 +39,7 @@ fn child_watch_fires_on_child_change_and_deletion() {
 }
 
 #[test]
-fn deletion_fires_once_for_both_kinds() {
+fn deletion_fires_one_event_for_data_and_child_watches() {
     let mut watches = watches();
     watches.add(1, "/a", DATA);
     watches.add(1, "/a", CHILD);
@@ -82,7 +82,7 @@ fn recursive_watch_covers_descendants() {
 }
 
 #[test]
-fn remove_affects_only_the_given_kinds() {
+fn remove_affects_only_the_given_watch_types() {
     let mut watches = watches();
     watches.add(1, "/a", DATA | CHILD);
     assert!(!watches.remove(2, "/a", DATA));
@@ -152,7 +152,7 @@ fn watches_of_closed_connections_do_not_accumulate() {
 }
 
 #[test]
-fn listings_show_only_the_data_table() {
+fn watch_listings_omit_child_only_watches() {
     let mut watches = watches();
     watches.add(1, "/b", DATA);
     watches.add(1, "/a", RECURSIVE);

@@ -28,7 +28,7 @@ fn full() -> World {
 }
 
 #[test]
-fn alarm_rejects_every_kind_of_growth_alone_and_in_a_multi() {
+fn memory_alarm_rejects_every_write_that_grows_the_state_even_in_a_multi() {
     let mut world = full();
     let before = (world.machine.state_bytes(), world.machine.tree.digest);
     for (op, body) in [
@@ -49,7 +49,7 @@ fn alarm_rejects_every_kind_of_growth_alone_and_in_a_multi() {
 }
 
 #[test]
-fn cleanup_works_far_above_the_limit_and_under_pressure() {
+fn writes_that_free_memory_succeed_during_a_memory_alarm() {
     for (bytes, under_pressure) in [(1, false), (1 << 30, true)] {
         let mut world = full();
         limit(&mut world, bytes, under_pressure);
@@ -64,7 +64,7 @@ fn cleanup_works_far_above_the_limit_and_under_pressure() {
 }
 
 #[test]
-fn deleting_data_or_raising_the_limit_ends_the_alarm() {
+fn deleting_data_or_raising_the_limit_clears_the_memory_alarm() {
     let mut world = full();
     assert_eq!(world.delete("/a"), OK);
     assert!(!world.machine.has_memory_alarm());
@@ -93,7 +93,7 @@ fn restored_member_has_the_same_state_size_and_alarm() {
 }
 
 #[test]
-fn sessions_are_bounded_separately() {
+fn session_count_has_its_own_limit_during_a_memory_alarm() {
     let mut world = full();
     let view = SessionView { timeout_ms: 5000, former_timeout_ms: 0, owner: (1, 1) };
     for session in 1..SESSIONS_MIN {

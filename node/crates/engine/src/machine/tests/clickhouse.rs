@@ -129,7 +129,7 @@ fn remove_recursive_needs_delete_permission_on_every_parent() {
 }
 
 #[test]
-fn failed_multi_rolls_back_recursive_delete_across_turns() {
+fn failed_multi_rolls_back_a_recursive_delete_that_spans_time_slices() {
     for steps in [1, 150, usize::MAX] {
         let mut world = World::new();
         tree(&mut world);

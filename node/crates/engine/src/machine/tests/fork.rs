@@ -60,7 +60,7 @@ fn forks_of_the_same_state_get_distinct_epochs() {
 }
 
 #[test]
-fn fork_clears_applied_batches() {
+fn fork_clears_the_record_of_applied_batches() {
     let mut world = populated();
     assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_eq!(world.machine.progress(1), LastApplied::default());

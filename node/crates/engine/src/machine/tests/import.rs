@@ -95,7 +95,7 @@ fn meta_of(world: &World, path: &str) -> Option<Meta> {
 }
 
 #[test]
-fn every_field_is_stored_and_covered_by_the_checksum() {
+fn every_imported_field_is_stored_and_covered_by_the_checksum() {
     let mut world = superuser();
     world.apply_steps_max = 1;
     let root = meta_of(&world, "/");
@@ -122,7 +122,7 @@ fn every_field_is_stored_and_covered_by_the_checksum() {
 }
 
 #[test]
-fn events_match_those_of_ordinary_writes() {
+fn import_fires_the_same_watch_events_as_ordinary_writes() {
     use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
     let mut world = superuser();
     import(&mut world, &[put("/a", &META)]);
@@ -224,7 +224,7 @@ fn rejected_requests_change_neither_tree_nor_epoch() {
 }
 
 #[test]
-fn flags_protect_the_writes_of_running_clients() {
+fn conditional_import_does_not_overwrite_concurrent_client_writes() {
     let mut world = superuser();
     let stamp = import(&mut world, &[conditional(0, &put("/a", &META))])[0].stamp;
     world.create_as("/a/n-", 2);

@@ -150,7 +150,7 @@ fn create_flags_determine_the_operation_in_a_multi() {
 }
 
 #[test]
-fn multi_from_stale_connection_fails_with_session_moved() {
+fn multi_from_a_stale_connection_fails_with_session_moved() {
     let mut world = World::new();
     world.conn = 2;
     assert_eq!(

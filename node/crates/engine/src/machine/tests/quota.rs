@@ -72,7 +72,7 @@ fn multi_exceeding_quota_is_rolled_back() {
 }
 
 #[test]
-fn soft_or_invalid_limits_reject_nothing() {
+fn soft_or_invalid_quota_limits_do_not_reject_writes() {
     for limits in ["count=1,bytes=1", "", "countHardLimit=", "countHardLimit=x", "nonsense"] {
         let mut world = limited(limits.as_bytes());
         assert_eq!(create_with(&mut world, "/a/b", b"12"), ErrorCode::OK, "{limits}");

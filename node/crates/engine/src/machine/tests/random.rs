@@ -132,7 +132,7 @@ fn index_seed_does_not_affect_results() {
 
 /// Also checks that a snapshot in progress includes none of the request's changes.
 #[test]
-fn request_split_across_turns_has_the_same_outcome() {
+fn request_split_across_time_slices_has_the_same_outcome() {
     let mut turns = 0;
     for seed in 1..=12_u64 {
         let mut rng = Rng::seeded(seed);

@@ -130,7 +130,7 @@ fn session_creation_fails_before_bootstrap() {
 }
 
 #[test]
-fn session_that_reconnected_after_the_decision_does_not_expire() {
+fn session_that_reconnects_after_its_expiry_is_proposed_does_not_expire() {
     let mut world = World::new();
     let noticed = expire(&[(FIRST_SESSION, 1)]);
     world.conn = 2;

@@ -254,7 +254,7 @@ fn new_snapshot_can_start_after_an_abort() {
 
 /// Recursion over 3,000 levels would overflow the thread's stack.
 #[test]
-fn snapshot_of_a_deep_tree_needs_no_deep_stack() {
+fn snapshot_of_a_deep_tree_does_not_overflow_the_stack() {
     let check = || {
         let mut world = World::new();
         for depth in 1..=3_000 {

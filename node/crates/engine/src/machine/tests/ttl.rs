@@ -79,7 +79,7 @@ fn ttl_znode_is_collected_when_childless_and_unmodified_for_its_ttl() {
 
 /// Znodes written while the clock was wrong keep their timestamps.
 #[test]
-fn time_recovers_after_a_clock_far_in_the_future() {
+fn znode_timestamps_recover_after_a_clock_jump_far_into_the_future() {
     let mut world = World::new();
     let (hour, year) = (3_600_000, 365 * 86_400_000);
     let now = 50 * year;

@@ -14,7 +14,7 @@ fn failure(world: &mut World, operations: &[(i32, Vec<u8>)]) -> Option<ErrorCode
 }
 
 #[test]
-fn removal_limit_applies_to_the_whole_multi() {
+fn recursive_delete_limit_applies_to_the_whole_multi() {
     let mut world = World::new();
     for top in ["a", "b"] {
         // A 1 MiB path counts as 256 znodes toward the size limit. Insert the znodes directly, because create requests
@@ -36,7 +36,7 @@ fn removal_limit_applies_to_the_whole_multi() {
 }
 
 #[test]
-fn expanded_acls_are_limited() {
+fn size_of_expanded_acls_is_limited() {
     let mut world = World::new();
     world.auth.push(id("digest", &"u".repeat(4000)));
     let creates: Vec<_> = (0..2000)

@@ -237,7 +237,7 @@ fn out_of_order_entry_is_rejected() {
 }
 
 #[test]
-fn quota_statistics_follow_the_subtree() {
+fn quota_statistics_track_changes_in_the_subtree() {
     let mut world = World::new();
     for path in ["/a", "/a/b", "/zookeeper/quota/a"] {
         assert_eq!(world.create(path), ErrorCode::OK);

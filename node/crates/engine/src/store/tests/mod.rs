@@ -194,7 +194,7 @@ impl ModelPair {
 }
 
 #[test]
-fn random_changes_agree_with_a_map() {
+fn store_matches_a_map_model_under_random_changes() {
     for seed in 1..=3 {
         let mut pair = ModelPair::new(seed);
         for round in 0..30 {
@@ -207,7 +207,7 @@ fn random_changes_agree_with_a_map() {
 }
 
 #[test]
-fn walk_returns_the_initial_state_despite_concurrent_changes() {
+fn snapshot_traversal_returns_the_initial_state_despite_concurrent_changes() {
     for seed in 100..106 {
         let mut pair = ModelPair::new(seed);
         for round in 0..8 {
@@ -258,7 +258,7 @@ fn restored_store_reuses_free_slots_and_accepts_changes() {
 }
 
 #[test]
-fn aborted_walk_does_not_affect_the_next_one() {
+fn aborted_snapshot_traversal_does_not_affect_the_next_one() {
     let mut pair = ModelPair::new(8);
     (0..2000).for_each(|_| pair.change(6));
     pair.store.walk_begin();
@@ -272,7 +272,7 @@ fn aborted_walk_does_not_affect_the_next_one() {
 }
 
 #[test]
-fn walk_step_is_bounded_even_with_a_copy_on_write_backlog() {
+fn snapshot_chunk_size_is_bounded_even_with_a_copy_on_write_backlog() {
     let mut store = Store::new(1);
     for n in 0..5000 {
         assert!(store.insert(ROOT, &format!("n{n}"), Some(&[1; 100]), &Meta::default()).is_ok());
@@ -343,7 +343,7 @@ fn index_stays_correct_through_growth_and_removals() {
 }
 
 #[test]
-fn names_collide_under_one_seed_only() {
+fn names_that_collide_under_one_hash_seed_do_not_collide_under_another() {
     let [mut guessed, mut other] = [1, 2].map(Store::new);
     for name in names_of_one_chain(&guessed, 50) {
         for store in [&mut guessed, &mut other] {
