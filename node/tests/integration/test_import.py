@@ -134,7 +134,7 @@ def test_directory_is_imported_only_at_the_expected_position(
     position = ",".join(map(str, json.loads(printed)["position"]))
 
     stale = target.start("directory", data, "--expect-position", "0,1")
-    assert "its server has run since" in target.result(stale, 1)["error"]
+    assert "its server has run again" in target.result(stale, 1)["error"]
     assert not target.record()
 
     target.result(target.start("directory", data, "--expect-position", position), 0)

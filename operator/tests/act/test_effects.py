@@ -548,7 +548,7 @@ async def test_membership_actions_fail_without_a_leader(env: Harness) -> None:
         assert (await env.act(action)).result is STALE, action
 
 
-async def test_repeated_transfer_in_a_later_term_is_not_deduplicated(env: Harness) -> None:
+async def test_leadership_transfer_is_sent_again_in_a_later_term(env: Harness) -> None:
     """The two transfers get different operation IDs because the ID includes the term."""
     for leaving, to in ((1, 2), (2, 1), (1, 2)):
         observed = await env.observe()

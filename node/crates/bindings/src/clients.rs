@@ -203,6 +203,6 @@ fn to_row(notice: Notice) -> NoticeRow {
 #[pyfunction]
 pub fn certificate_dates(certificate: &[u8]) -> PyResult<(i64, i64)> {
     let read = Certificate::parse(certificate);
-    let read = read.map_err(|_| PyValueError::new_err("cannot parse the certificate"))?;
+    let read = read.map_err(|_| PyValueError::new_err("not a valid X.509 certificate"))?;
     Ok(read.validity)
 }

@@ -104,7 +104,7 @@ impl DiskThread {
     pub fn add(&self, job: Job) -> PyResult<u64> {
         let mut state = self.shared.lock();
         if state.closing {
-            return Err(PyOSError::new_err("the disk thread is closed"));
+            return Err(PyOSError::new_err("cannot submit the write: the disk thread has stopped"));
         }
         state.issued += 1;
         let number = state.issued;

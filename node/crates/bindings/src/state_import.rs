@@ -142,7 +142,9 @@ impl StateImport {
         };
         let forked = self.state.machine().fork_cluster(identity, now_ms);
         forked.map_err(|_| {
-            EngineError::new_err("cannot start a new zxid epoch: the last epoch is in use")
+            EngineError::new_err(
+                "cannot start a new zxid epoch: the epoch counter is at its maximum",
+            )
         })?;
         self.state.keep_sessions();
         Ok(())

@@ -143,7 +143,7 @@ def restore(
         bool,
         typer.Option(
             "--bootstrap-only",
-            help="Do nothing if the directory already has data, or if this node is not the bootstrap member of "
+            help="Skip the restore if the directory already has data, or if this node is not the bootstrap member of "
             "ensemble.members. Intended for an init container that runs in every pod.",
         ),
     ] = False,

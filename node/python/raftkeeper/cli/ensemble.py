@@ -62,7 +62,8 @@ ForceOption = Annotated[
 ConfigIndexOption = Annotated[
     int | None,
     typer.Option(
-        help="Fail unless the membership still has this index, as shown by `member list`.", min=0
+        help="Fail if the membership has changed since this config index, which `member list` shows.",
+        min=0,
     ),
 ]
 ZoneOption = Annotated[str | None, typer.Option(help="Availability zone of the member.")]
@@ -98,7 +99,10 @@ def add(
     address: Annotated[str, typer.Argument(help="Peer address (host:port) of the new node.")],
     *,
     incarnation: Annotated[
-        str | None, typer.Option(help="Incarnation ID of the new node's data directory.")
+        str | None,
+        typer.Option(
+            help="Unique ID of the new node's data directory, as shown by its /v1/status."
+        ),
     ] = None,
     zone: ZoneOption = None,
     priority: PriorityOption = None,

@@ -39,7 +39,12 @@ EXIT_CUTOVER_FAILED = 4
 
 PathOption = Annotated[str, typer.Option(help="Import only the subtree at this path.")]
 DirectoryArgument = Annotated[Path, typer.Argument(help="Data directory of a stopped member.")]
-LogDirOption = Annotated[Path | None, typer.Option(help="The member's separate log directory.")]
+LogDirOption = Annotated[
+    Path | None,
+    typer.Option(
+        help="Directory of the member's transaction log, if it is not in the data directory."
+    ),
+]
 IgnoreDigestOption = Annotated[
     bool,
     typer.Option(
@@ -157,7 +162,8 @@ def directory(
     expect_position: Annotated[
         str,
         typer.Option(
-            metavar="N,N", help="Fail unless the data is at this position from `import position`."
+            metavar="N,N",
+            help="Fail unless the data is still at this log position, as printed by `import position`.",
         ),
     ] = "",
     path: PathOption = "/",
@@ -176,7 +182,7 @@ def directory(
     found = ",".join(map(str, loaded.position.order))
     if expect_position not in {"", found}:
         raise ConversionError(
-            f"{source} is at position {found}, not {expect_position}, so its server has run since;"
+            f"{source} is at position {found}, not {expect_position}, so its server has run again;"
             " stop all members and compare their positions again"
         )
     report = Report.of(server, loaded)

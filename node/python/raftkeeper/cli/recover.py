@@ -25,7 +25,7 @@ from raftkeeper.server.state.forced_recovery import (
 from raftkeeper.storage.layout import LOCK
 
 UNACKNOWLEDGED = (
-    "recovery discards every write that was committed without this member; bring back the lost "
+    "recovery discards every write that was committed without this member; restore the lost "
     "members' disks if possible, or add --acknowledge-data-loss to proceed"
 )
 
@@ -38,7 +38,7 @@ def recover(
     epoch: Annotated[
         int,
         typer.Option(
-            help="Recovery number: 1 for the first recovery, and higher for each later one."
+            help="Recovery epoch: use 1 for the first forced recovery, and a higher number for each later one."
         ),
     ],
     address: AddressOption = "",

@@ -86,7 +86,7 @@ def _parse_result(message: str) -> Mapping[str, Any]:
 def _finished_ms(job: Object, pod: Object) -> int:
     """Return the time at which the Job's container ended, falling back to the Job's failure or creation time."""
     statuses = get_field(pod, "status", "containerStatuses") or []
-    main = next((item for item in statuses if item.get("name") == CONTAINER), {})
+    main: Object = next((item for item in statuses if item.get("name") == CONTAINER), {})
     return (
         milliseconds(get_field(main, "state", "terminated", "finishedAt"))
         or milliseconds(condition(job, "Failed").get("lastTransitionTime"))

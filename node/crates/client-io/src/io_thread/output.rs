@@ -17,7 +17,7 @@ use crate::routed::{Broadcast, Reason, Request};
 use crate::stream::Stream;
 
 pub const LOST_CONNECTION_SLOT: &str =
-    "evicted for another client because a connection limit was reached";
+    "closed to admit another client because a connection limit was reached";
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {

@@ -373,11 +373,7 @@ impl Front {
             // A client interprets a failed connect response as "session expired". Close the connection instead, so that
             // it retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
-                self.close(
-                    id,
-                    Action::Close,
-                    "session limit reached for the ensemble's memory limit",
-                );
+                self.close(id, Action::Close, "too many sessions for the ensemble's memory limit");
             }
             ops::CREATE_SESSION | ops::ATTACH_SESSION => {
                 self.open_session(id, effects, now_us);
@@ -470,7 +466,7 @@ impl Front {
             self.close(
                 id,
                 Action::Abort,
-                "read delayed writes for too long; send smaller reads or raise client.memory_bytes_max",
+                "a large read blocked writes for too long; send smaller reads or raise client.memory_bytes_max",
             );
         }
         false

@@ -46,7 +46,7 @@ impl Front {
         if self.read_only() {
             if !self.serve_read_only(id, &request) {
                 self.metrics.handshakes_rejected += 1;
-                self.close(id, Action::Close, "this member has no lease from a leader");
+                self.close(id, Action::Close, "this member has lost contact with the leader");
             }
             return;
         }
@@ -142,7 +142,7 @@ impl Front {
         }
         // Without a leader, this node cannot catch up to the zxid that the client has seen.
         (self.read_only() && request.last_zxid_seen > self.machine.last_zxid())
-            .then(|| "client has seen a later zxid than this member, which has no lease".into())
+            .then(|| "client has seen a later zxid than this member, which has lost contact with the leader".into())
     }
 
     fn propose_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {

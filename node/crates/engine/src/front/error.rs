@@ -26,9 +26,12 @@ impl From<ForkError> for FatalError {
     fn from(error: ForkError) -> Self {
         match error {
             ForkError::NotBootstrapped => {
-                Self("cannot fork a cluster that is not bootstrapped".into())
+                Self("cannot create a new cluster from a state that was never bootstrapped".into())
             }
-            ForkError::LastEpoch => Self("cannot fork the cluster: no zxid epoch is left".into()),
+            ForkError::LastEpoch => Self(
+                "cannot create a new cluster from this state: the zxid epoch is at its maximum"
+                    .into(),
+            ),
         }
     }
 }

@@ -25,8 +25,8 @@ const ENTRY_HEADER_BYTES: usize = 8 + 4;
 const END_OF_ENTRY: u8 = b'B';
 const NOT_THE_LAST: &str = "corrupt entry before the end of the log";
 const TORN: &str = "the last entry is incomplete and was ignored";
-const OPEN_EPOCH: &str = "a new epoch starts in this log, and without digests it cannot be verified that the previous \
- epoch is complete";
+const OPEN_EPOCH: &str = "this log crosses a leader change and has no digests, so missing transactions at the end of \
+ the previous epoch cannot be detected";
 /// Limit on the bytes checksummed while searching for valid entries after a corrupt one. Real files need a few
 /// thousand.
 const SEARCH_BYTES_MAX: usize = 1 << 30;
@@ -135,7 +135,7 @@ fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, Par
         return Ok(false);
     }
     if !follows(header.zxid, state.zxid) {
-        return Err(ParseError::Corrupt("transactions before this one are missing"));
+        return Err(ParseError::Corrupt("gap in the log: earlier transactions are missing"));
     }
     let begins_epoch = state.zxid != 0 && header.zxid != state.zxid + 1;
     let digest = transaction::apply(&header, &mut reader, state)?;

@@ -33,9 +33,8 @@ class Client(Section):
     )
     advertise: bool = Field(
         True,
-        description="Advertise client.address in /zookeeper/config. If false, the member has no client "
-        "address there until one is set through the admin API (`PATCH /v1/members/{id}`), and "
-        "an address that is already recorded is kept.",
+        description="Advertise client.address in /zookeeper/config. If false, the recorded address, if "
+        "any, is left unchanged; set it through the admin API (`PATCH /v1/members/{id}`).",
     )
     plaintext: bool = Field(
         True,
@@ -85,8 +84,7 @@ class Client(Section):
         le=256 * MIB,
         description="Maximum request size. Equivalent to ZooKeeper's jute.maxbuffer, with the same "
         "default. Clients need a matching limit to read large znodes. ClickHouse clients may "
-        "send larger multiReads and writes, within limits derived from client.memory_bytes_max "
-        "and storage.segment_bytes.",
+        "send larger multiReads and writes, up to the limits in docs/reference/clickhouse.md.",
     )
     connection_outstanding_max: int = Field(
         1_000,

@@ -223,7 +223,9 @@ def test_epoch_change_without_digests_produces_warning(tmp_path: Path) -> None:
             server.record(*server.create(f"/{zxid}", None))
         (tmp_path / "log.1").write_bytes(log(server.transactions))
         warnings = load(tmp_path).warnings
-        assert any("a new epoch starts" in warning for warning in warnings) is not writes_digest
+        assert (
+            any("crosses a leader change" in warning for warning in warnings) is not writes_digest
+        )
 
 
 def test_incomplete_snapshot_falls_back_only_if_log_covers_it(tmp_path: Path) -> None:
@@ -246,7 +248,7 @@ def test_missing_log_file_is_detected(tmp_path: Path) -> None:
         (tmp_path / f"log.{first}").write_bytes(log(server.transactions[first - 1 : first + 2]))
     assert content(load(tmp_path))[0] == server.tree
     (tmp_path / "log.4").unlink()
-    with pytest.raises(ConversionError, match="transactions before this one are missing"):
+    with pytest.raises(ConversionError, match="earlier transactions are missing"):
         load(tmp_path)
     (tmp_path / "log.1").unlink()
     with pytest.raises(ConversionError, match="do not start at the first transaction"):

@@ -183,7 +183,7 @@ def test_log_without_bootstrap_entry_is_rejected() -> None:
     files = FaultyFiles()
     write(files, OLD, entries()[:1])
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)
-    with pytest.raises(RecoveryRejected, match="not bootstrapped"):
+    with pytest.raises(RecoveryRejected, match="never bootstrapped"):
         recover(directory)
     assert directory.identity == OLD
     directory.close()

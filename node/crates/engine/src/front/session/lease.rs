@@ -218,7 +218,7 @@ impl Sessions {
         // This disconnect is not client activity, so it must not extend the session.
         self.tracker.detach(connection.session, connection.id, connection.touched_us);
         if self.lease.suspended {
-            "this member cannot apply committed entries"
+            "this member is unable to keep up with the committed log"
         } else {
             "the session's lease was not renewed in time"
         }
