@@ -22,5 +22,5 @@ def test_scenario_matches_transcript(path: Path) -> None:
     assert actual == expected
 
 
-def test_scenarios_are_found() -> None:
+def test_scenario_files_are_discovered() -> None:
     assert len(SCENARIOS) >= 5

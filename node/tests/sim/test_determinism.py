@@ -42,7 +42,7 @@ def test_seed_is_deterministic_across_hash_seeds(level: str) -> None:
     assert len(digests) == 1
 
 
-def test_different_seeds_produce_different_runs() -> None:
+def test_different_seeds_produce_different_simulations() -> None:
     first, second = draw_options(1), draw_options(2)
     assert first.network != second.network or first.intervals != second.intervals
     assert run_seed(1, keep="all").digest != run_seed(2, keep="all").digest

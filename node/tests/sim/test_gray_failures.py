@@ -86,7 +86,7 @@ def driver_of(machine: Machine) -> Driver:
         # covers that case.
     ],
 )
-def test_holder_is_disconnected_before_its_lock_is_free(
+def test_lock_holder_is_disconnected_before_another_client_acquires_the_lock(
     role: str, outbound: bool, limit: int, timeout_ms: int
 ) -> None:
     contest = LockContest(role, timeout_ms)
@@ -115,7 +115,7 @@ def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
     assert (contest.holder.disconnects, bool(contest.holder.session)) == (1, True)
 
 
-def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
+def test_checker_detects_a_member_that_renews_its_own_lease() -> None:
     with injected(MUTATIONS["lease_renewed_without_a_grant"]):
         contest = LockContest("follower", 400)
         contest.faults.restrict(contest.faulty, 0, 3 * SECOND_US, outbound=True)
@@ -124,7 +124,7 @@ def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_stopped_process_does_not_respond_when_it_resumes(role: str) -> None:
+def test_paused_process_sends_no_stale_responses_when_it_resumes(role: str) -> None:
     """The lock holder's pings are already queued in the socket when the stopped process resumes."""
     contest = LockContest(role, 800)
     contest.faulty.stall(4 * SECOND_US)
@@ -157,7 +157,7 @@ def test_leader_with_hung_disk_is_replaced_by_slow_follower() -> None:
     assert contest.world.leader() not in (None, contest.faulty)
 
 
-def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> None:
+def test_shared_storage_stall_causes_no_restarts_or_session_expiries() -> None:
     """A client that cannot reconnect during the stall gets a full session timeout after it ends."""
     contest = LockContest("follower")
     for machine in contest.world.machines:
@@ -175,7 +175,7 @@ def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> Non
         ) is is_alive
 
 
-def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dead_session_expires_even_when_commits_are_slow(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every commit takes longer than the stall threshold, but the log advances, so sessions must still expire."""
     monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
     contest = LockContest("follower")
@@ -190,7 +190,9 @@ def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.mark.parametrize("fault", ["crash", "freeze", "slow disks", "long distance"])
-def test_working_quorum_keeps_its_clients(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_stay_connected_during_faults_that_leave_a_quorum(
+    fault: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
     contest = LockContest("follower")
     contest.run(0.1)

@@ -12,12 +12,12 @@ from harness.sim.run import run_seed
 CAUGHT = tomllib.loads((Path(__file__).parent / "mutations.toml").read_text(encoding="utf-8"))
 
 
-def test_every_mutation_has_a_seed() -> None:
+def test_every_mutation_has_a_seed_that_detects_it() -> None:
     assert sorted(CAUGHT) == sorted(MUTATIONS)
     assert len(MUTATIONS) >= 10
 
 
-def test_every_checker_catches_a_mutation() -> None:
+def test_every_checker_detects_at_least_one_mutation() -> None:
     """A checker that never reports a failure could be broken without anyone noticing."""
     caught = {entry["checker"] for entry in CAUGHT.values()}
     assert [checker.__name__ for checker in CHECKERS if checker.__name__ not in caught] == []
@@ -25,7 +25,7 @@ def test_every_checker_catches_a_mutation() -> None:
 
 @pytest.mark.parametrize("name", sorted(CAUGHT))
 @pytest.mark.slow
-def test_mutation_is_caught_and_seed_passes_without_it(name: str) -> None:
+def test_seed_fails_with_its_mutation_and_passes_without_it(name: str) -> None:
     caught = CAUGHT[name]
     level = MUTATIONS[name].level
     outcome = run_seed(caught["seed"], level=level, mutation=name)

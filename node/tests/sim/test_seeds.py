@@ -27,7 +27,7 @@ SEEDS = [
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("level", LEVELS)
-def test_seed_violates_no_invariant(level: str, seed: int) -> None:
+def test_simulation_preserves_all_invariants(level: str, seed: int) -> None:
     outcome = run_seed(seed, level=level)
     assert outcome.failure is None, outcome.summary
 
@@ -54,5 +54,5 @@ def test_finished_simulation_is_freed(level: str) -> None:
     assert count_worlds() <= before
 
 
-def test_every_regression_is_documented() -> None:
+def test_every_regression_seed_is_documented() -> None:
     assert all(len(one["description"]) > 40 and one["owner"] for one in REGRESSIONS)

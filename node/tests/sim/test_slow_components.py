@@ -84,7 +84,7 @@ class Cluster(World):
 
 @pytest.mark.parametrize("fsync_ms", [500, 3_000])
 @pytest.mark.parametrize("slow", [slice(None), slice(1), slice(1, None)], ids=str)
-def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> None:
+def test_members_with_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> None:
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.followers()[slow], fsync_ms * 1000)
     term = cluster.term
@@ -97,7 +97,7 @@ def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> No
 @pytest.mark.parametrize(
     ("voters", "round_trip_ms", "fsync_ms"), [(3, 600, 0), (3, 2_000, 500), (5, 1_000, 0)]
 )
-def test_distant_members_elect_a_lasting_leader(
+def test_members_with_high_network_latency_elect_a_stable_leader(
     voters: int, round_trip_ms: int, fsync_ms: int
 ) -> None:
     """The round-trip time between the members is several times the election timeout."""
@@ -111,7 +111,7 @@ def test_distant_members_elect_a_lasting_leader(
     assert cluster.term == term
 
 
-def test_distant_follower_serves_after_a_restart() -> None:
+def test_follower_with_high_network_latency_serves_clients_after_a_restart() -> None:
     """The follower's latency is so high that its first read barrier takes longer than two election timeouts."""
     cluster = Cluster()
     cluster.set_round_trip(300)
@@ -130,7 +130,7 @@ def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
 
 
 @pytest.mark.parametrize("all_members", [False, True])
-def test_cpu_quota_of_a_quarter_causes_no_election(all_members: bool) -> None:
+def test_throttling_to_a_quarter_of_a_cpu_causes_no_election(all_members: bool) -> None:
     cluster = Cluster()
     term = cluster.term
     cluster.slow.throttle(cluster.machines if all_members else [cluster.current_leader], 100_000)
@@ -139,7 +139,7 @@ def test_cpu_quota_of_a_quarter_causes_no_election(all_members: bool) -> None:
     assert cluster.term == term
 
 
-def test_timeout_backs_off_while_leaders_keep_pausing_and_decays_afterwards() -> None:
+def test_election_timeout_grows_while_leaders_pause_and_shrinks_afterwards() -> None:
     """Without backoff, each of the 20 pauses would cause an election."""
     cluster = Cluster()
     term = cluster.term
@@ -171,7 +171,9 @@ def test_preferred_leader_with_slow_disk_transfers_leadership_until_recovered() 
 @pytest.mark.parametrize(
     ("slow_followers", "fsync_ms"), [(1, 100), (2, 100), (2, 1_500), (2, 3_000)]
 )
-def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: int) -> None:
+def test_slow_leader_keeps_leadership_if_no_faster_quorum_exists(
+    slow_followers: int, fsync_ms: int
+) -> None:
     cluster = Cluster()
     term = cluster.term
     cluster.slow.slow_disks(
@@ -181,7 +183,7 @@ def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: 
     assert cluster.term == term
 
 
-def test_leader_stays_through_short_periods_of_slowness() -> None:
+def test_leader_keeps_leadership_during_short_slowdowns() -> None:
     cluster = Cluster()
     term = cluster.term
     for _ in range(3):
@@ -192,7 +194,7 @@ def test_leader_stays_through_short_periods_of_slowness() -> None:
     assert cluster.term == term
 
 
-def test_transfer_waits_for_slow_disks() -> None:
+def test_leadership_transfer_completes_despite_slow_disks() -> None:
     """The target of the transfer needs longer than an election timeout to persist the last entry."""
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.machines, 500_000)

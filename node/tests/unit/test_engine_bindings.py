@@ -197,7 +197,7 @@ def test_rejected_writes_fail_in_order_while_reads_continue(node: Node) -> None:
     assert error == 0
 
 
-def test_idle_session_expires_but_not_after_one_late_tick(node: Node) -> None:
+def test_idle_session_expires_but_a_single_delayed_tick_does_not_expire_it(node: Node) -> None:
     conn, _, _ = node.client()
     node.engine.tick(0)
     node.engine.disconnect(conn)
@@ -253,7 +253,7 @@ def test_malformed_entries_gaps_and_corrupt_snapshots_raise(node: Node) -> None:
         node.engine.restore_end()
 
 
-def test_paged_views_list_each_item_once_despite_concurrent_changes(node: Node) -> None:
+def test_paginated_listings_return_each_item_once_despite_concurrent_changes(node: Node) -> None:
     clients = [node.client()[:2] for _ in range(3)]
     paths = {session: [f"/{conn}-{at}" for at in range(250)] for conn, session in clients[:2]}
     for conn, session in clients[:2]:
@@ -277,7 +277,7 @@ def test_paged_views_list_each_item_once_despite_concurrent_changes(node: Node) 
     assert by_path["/new0"] == [clients[2][1]]
 
 
-def test_views_report_connections_watches_and_metrics(node: Node) -> None:
+def test_engine_reports_connections_watches_and_metrics(node: Node) -> None:
     conn, session, _ = node.client()
     node.engine.feed(conn, read_request_frame(5, EXISTS, "/w", watch=True), 4000)
     node.engine.feed(conn, read_request_frame(6, GET_CHILDREN, "/", watch=True), 5000)

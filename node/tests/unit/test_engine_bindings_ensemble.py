@@ -184,7 +184,7 @@ def test_linearizable_reads_use_barriers_but_pings_do_not() -> None:
     assert (responded, outcomes(data)) == (conn, [(1, NO_NODE)])
 
 
-def test_leader_expires_follower_session_when_touches_stop(ensemble: Ensemble) -> None:
+def test_leader_expires_a_follower_session_when_activity_reports_stop(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     leader, follower = ensemble.leader, ensemble.follower
     follower.engine.require_leases(True, follower.now_us)
@@ -216,7 +216,7 @@ def test_digests_match_across_members_and_change_on_write(ensemble: Ensemble) ->
     assert ensemble.leader.engine.digest() == ensemble.follower.engine.digest()
 
 
-def test_read_only_mode_starts_without_leader_and_ends_with_lease() -> None:
+def test_read_only_mode_starts_without_a_leader_and_ends_when_the_lease_is_renewed() -> None:
     ensemble = Ensemble(read_only=True)
     member, engine = ensemble.follower, ensemble.follower.engine
     member.tick(1)

@@ -182,7 +182,7 @@ async def test_oldest_operation_ids_are_evicted(
     assert [(await ids.run(name, "same", work))[1] for name in ("3", "0")] == [True, False]
 
 
-async def test_change_requires_the_current_config_index(node: AdminNode) -> None:
+async def test_membership_change_requires_the_current_config_index(node: AdminNode) -> None:
     async with serving(node) as client:
         error = await error_of(client, "DELETE", "/v1/members/3", 428)
         assert error["code"] == "CONFIG_INDEX_REQUIRED"
@@ -233,7 +233,9 @@ async def test_malformed_request_error_names_the_field(node: AdminNode) -> None:
     assert not node.ensemble.done
 
 
-async def test_drain_transfers_leadership_and_continues_if_that_fails(node: AdminNode) -> None:
+async def test_drain_attempts_a_leadership_transfer_and_continues_if_it_fails(
+    node: AdminNode,
+) -> None:
     async with serving(node) as client:
         result = await done(client, "POST", "/v1/drain")
         assert (result["leadership"], result["clients_left"], result["leader_id"]) == ("", 0, 2)
@@ -248,7 +250,9 @@ async def test_drain_transfers_leadership_and_continues_if_that_fails(node: Admi
         assert result["clients_left"] == 0
 
 
-async def test_each_round_of_shedding_runs_once(node: AdminNode) -> None:
+async def test_repeated_shed_request_with_the_same_round_number_closes_no_connections(
+    node: AdminNode,
+) -> None:
     node.ensemble.clients = 9
     async with serving(node) as client:
         for expected in (4, 0):
@@ -316,6 +320,6 @@ async def test_snapshot_is_retaken_if_the_one_in_progress_is_stale(node: AdminNo
         assert (await done(client, "POST", "/v1/snapshot"))["index"] == 45
 
 
-def test_every_code_is_documented_with_its_status() -> None:
+def test_every_error_code_is_documented_with_its_http_status() -> None:
     rows = re.findall(r"^\| `([A-Z_]+)` \| (\d+) \|", PAGE.read_text(), re.MULTILINE)
     assert {name: int(status) for name, status in rows} == {c.name: c.status for c in Code}

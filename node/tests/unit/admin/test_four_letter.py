@@ -44,7 +44,7 @@ def test_clrs_runs_the_garbage_collector() -> None:
     assert garbage() is None
 
 
-def test_ruok_has_no_newline() -> None:
+def test_ruok_response_has_no_trailing_newline() -> None:
     assert run_command("ruok") == "imok"
     assert run_command("isro") == "rw"
 
@@ -187,5 +187,5 @@ def test_clickhouse_commands_match_keeper_format() -> None:
     assert run_command("pfev").startswith("KeeperPacketsReceived\t1234\t")
 
 
-def test_rcvr_points_to_the_recover_command() -> None:
+def test_rcvr_response_refers_to_the_recover_command() -> None:
     assert "raftkeeper data recover" in run_command("rcvr")

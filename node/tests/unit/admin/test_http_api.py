@@ -100,7 +100,7 @@ async def test_every_adminserver_command_succeeds(served: tuple[NodeView, str], 
         ("watches_by_path", "watched_paths"),
     ],
 )
-async def test_long_lists_yield_to_the_event_loop(
+async def test_long_list_responses_yield_to_the_event_loop(
     served: tuple[NodeView, str], command: str, method: str
 ) -> None:
     view, address = served
@@ -129,7 +129,7 @@ async def test_long_lists_yield_to_the_event_loop(
     assert 0 < longest <= limits.RESPONSE_CHUNK_PIECES
 
 
-async def test_disconnect_during_a_long_list_is_not_logged(
+async def test_client_disconnect_during_a_long_response_is_not_logged(
     served: tuple[NodeView, str], caplog: pytest.LogCaptureFixture
 ) -> None:
     """Logging each disconnect would let an unauthenticated client flood the log."""
@@ -155,7 +155,9 @@ async def test_disconnect_during_a_long_list_is_not_logged(
     assert [record.getMessage() for record in caplog.records] == []
 
 
-async def test_probe_overtakes_pipelined_requests(served: tuple[NodeView, str]) -> None:
+async def test_health_probe_is_served_before_other_clients_pipelined_requests(
+    served: tuple[NodeView, str],
+) -> None:
     view, address = served
     view.scheduler.pause(Lane.HTTP)
     reader, writer = await asyncio.open_connection("127.0.0.1", int(address.rpartition(":")[2]))

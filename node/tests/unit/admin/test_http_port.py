@@ -93,7 +93,7 @@ async def test_oldest_idle_connection_is_evicted_before_busy_ones(served: Served
     assert await receive(busy) == b"late"
 
 
-async def test_new_connection_is_closed_when_all_slots_have_authenticated_requests(
+async def test_new_connection_is_closed_if_authenticated_requests_fill_the_limit(
     served: Served,
 ) -> None:
     busy = [await served.connect(SLOW) for _ in range(3)]
@@ -149,7 +149,9 @@ async def test_connection_limit_includes_pending_tls_handshakes(
     await served.stop()
 
 
-async def test_flood_evicts_only_its_own_connections_and_their_work(served: Served) -> None:
+async def test_connection_flood_evicts_only_connections_from_the_flooding_client(
+    served: Served,
+) -> None:
     scheduler = served.view.scheduler
     scheduler.pause(Lane.ADMIN)
     other = await served.connect(QUICK, source="127.0.0.2")
@@ -166,7 +168,7 @@ async def test_half_closed_client_receives_its_response(served: Served) -> None:
     assert [await receive(client), await receive(client)] == [b"ok", b""]
 
 
-async def test_input_is_parsed_in_bounded_steps() -> None:
+async def test_large_request_is_parsed_incrementally() -> None:
     """The socket is not read again until all earlier input has been parsed."""
     scheduler, transport = build_view().scheduler, Mock(is_closing=lambda: False)
     parsed: list[bytes] = []
@@ -217,7 +219,7 @@ async def test_wildcard_listener_accepts_any_host() -> None:
     await served.stop()
 
 
-async def test_short_request_overtakes_long_input(served: Served) -> None:
+async def test_short_request_is_served_while_a_large_one_is_being_parsed(served: Served) -> None:
     served.view.scheduler.pause(Lane.HTTP_BULK_INPUT)
     await served.connect(SLOW * 100)
     assert await receive(await served.connect(QUICK)) == b"ok"

@@ -232,7 +232,7 @@ async def test_change_overwritten_by_a_new_leader_is_reported_as_failed() -> Non
         assert await code_of(work) == "NOT_LEADER"
 
 
-async def test_deposed_leader_does_not_confirm_a_repeated_change() -> None:
+async def test_deposed_leader_does_not_report_success_for_a_retried_change() -> None:
     """A partitioned leader may have a stale membership, so it must not report that the change is already applied."""
     ensemble = FakeEnsemble(leader_confirmed=False)
     work = changes(ensemble).promote(2, 10, force=False, timeout_s=1)

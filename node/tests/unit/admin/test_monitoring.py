@@ -103,7 +103,7 @@ def test_draining_node_is_not_ready() -> None:
     assert why_not_ready(view) == DRAINING
 
 
-def test_leader_command_names_the_leader() -> None:
+def test_leader_command_reports_the_current_leader() -> None:
     view = view_of(FakeEnsemble(own=2))
     report = COMMANDS["leader"].report
     fields = report(view, cast("Any", view.parts))

@@ -163,7 +163,7 @@ async def test_no_op_request_only_increments_the_version(request_body: bytes) ->
     assert (ensemble.membership, ensemble.config_index) == (before, 11)
 
 
-async def test_several_join_and_leave_and_a_participant_becomes_an_observer() -> None:
+async def test_one_request_can_add_remove_and_demote_several_members() -> None:
     ensemble = FakeEnsemble()
     joining = "server.5=10.0.0.8:2888,server.2=10.0.0.2:2888,server.4=10.0.0.7:2888,server.2=10.0.0.2:2888:observer"
     assert await command(ensemble).run(body(joining, "3,server.1")) == 0
@@ -234,7 +234,7 @@ async def test_rejected_requests_return_zookeeper_error_codes(
     assert not ensemble.done
 
 
-async def test_request_fails_on_quorum_risk_on_a_follower_or_during_a_change() -> None:
+async def test_reconfig_fails_if_quorum_is_at_risk_on_a_follower_or_during_another_change() -> None:
     assert await command(FakeEnsemble(silent={3})).run(body("", "2")) == -13
     assert await command(FakeEnsemble(own=2)).run(body("", "3")) == -14
     assert await command(FakeEnsemble(busy=True)).run(body("", "3")) == -14

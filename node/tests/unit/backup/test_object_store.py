@@ -79,7 +79,7 @@ def test_failed_multipart_upload_is_aborted(
     assert any(request.line.startswith("DELETE /backups/large?uploadId=") for request in requests)
 
 
-def test_listing_spans_pages(s3: S3Server) -> None:
+def test_object_listing_follows_pagination(s3: S3Server) -> None:
     (s3.bucket_directory / "p").mkdir()
     for number in range(1010):
         (s3.bucket_directory / "p" / f"{number:04d}").touch()
@@ -160,7 +160,7 @@ def test_custom_ca_is_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
         ("AWS_ENDPOINT_URL", "http://minio:port", "AWS_ENDPOINT_URL must be http://host:port"),
     ],
 )
-def test_invalid_variable_is_named(
+def test_error_names_the_invalid_environment_variable(
     monkeypatch: pytest.MonkeyPatch, variable: str, value: str, message: str
 ) -> None:
     set_environment(monkeypatch, {**KEYS, variable: value})
@@ -169,7 +169,7 @@ def test_invalid_variable_is_named(
 
 
 @pytest.mark.parametrize("scheme", ["gs", "az"])
-def test_gcs_and_azure_use_their_own_variables(
+def test_gcs_and_azure_use_their_own_environment_variables(
     monkeypatch: pytest.MonkeyPatch, scheme: str
 ) -> None:
     with http_stub(lambda _: (404, b"")) as (url, requests):

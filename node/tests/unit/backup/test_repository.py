@@ -59,7 +59,7 @@ def test_backups_are_ordered_by_time_not_name(tmp_path: Path, file: Path) -> Non
 
 
 @pytest.mark.parametrize("broken", [b"", b"\xff{", b"[]", RECORD.encode().replace(b'"t"', b"7")])
-def test_corrupt_record_is_skipped_with_warning(
+def test_backup_with_corrupt_metadata_is_skipped_with_a_warning(
     tmp_path: Path, file: Path, broken: bytes, capsys: pytest.CaptureFixture[str]
 ) -> None:
     repository, _ = open_repository(str(tmp_path))
@@ -74,7 +74,7 @@ def test_corrupt_record_is_skipped_with_warning(
     assert repository.names() == ["a", "b"]
 
 
-def test_record_with_newer_version_is_not_skipped(tmp_path: Path, file: Path) -> None:
+def test_backup_with_a_newer_metadata_version_is_not_skipped(tmp_path: Path, file: Path) -> None:
     """A backup record with a newer format version is not corrupt, and probably describes the newest backup."""
     repository, _ = open_repository(str(tmp_path))
     for name in ("a", "b"):
@@ -84,7 +84,7 @@ def test_record_with_newer_version_is_not_skipped(tmp_path: Path, file: Path) ->
         find_backup(str(tmp_path))
 
 
-def test_backup_is_never_replaced(repository: Repository, file: Path) -> None:
+def test_existing_backup_is_never_overwritten(repository: Repository, file: Path) -> None:
     repository.store(RECORD, file)
     with pytest.raises(BackupError, match="already"):
         repository.store(replace(RECORD, index=43), file)
@@ -119,7 +119,7 @@ def test_full_disk_leaves_no_partial_file(tmp_path: Path, file: Path) -> None:
     assert repository.names() == [RECORD.name]
 
 
-def test_record_error_names_the_file(tmp_path: Path) -> None:
+def test_backup_metadata_error_names_the_file(tmp_path: Path) -> None:
     (tmp_path / "a.snap.json").write_bytes(b'{"record": 2}')
     repository, _ = open_repository(str(tmp_path))
     with pytest.raises(BackupError, match=r"a\.snap\.json has unsupported record version"):
@@ -181,7 +181,9 @@ def test_prune_keeps_backup_with_unparsable_time() -> None:
     assert expired([odd, taken(1), taken(2)], 1) == ["2-1"]
 
 
-def test_subtree_backup_is_suggested_but_not_selected(tmp_path: Path, file: Path) -> None:
+def test_subtree_backup_is_suggested_but_not_selected_for_a_full_restore(
+    tmp_path: Path, file: Path
+) -> None:
     repository, _ = open_repository(str(tmp_path))
     repository.store(replace(RECORD, path="/app"), file)
     with pytest.raises(BackupError, match=rf"subtree backup \(of /app\) is .*/{RECORD.name}\.snap"):
@@ -204,7 +206,7 @@ def test_copy_error_names_the_destination(tmp_path: Path, file: Path) -> None:
         repository.fetch(RECORD.name, Path("/dev/full"))
 
 
-def test_restore_does_not_touch_non_empty_directory(tmp_path: Path) -> None:
+def test_restore_does_not_modify_a_non_empty_directory(tmp_path: Path) -> None:
     (tmp_path / "letters").write_text("dear")
     assert (
         main(["backup", "restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
@@ -214,7 +216,7 @@ def test_restore_does_not_touch_non_empty_directory(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["letters"]
 
 
-def test_restore_can_be_rerun_after_interrupted_swap(tmp_path: Path) -> None:
+def test_restore_can_be_retried_after_an_interrupted_directory_swap(tmp_path: Path) -> None:
     (tmp_path / "staging").mkdir()
     for name in ("lock", "swap", "hard_state"):
         (tmp_path / name).touch()

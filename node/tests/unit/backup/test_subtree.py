@@ -77,7 +77,9 @@ def test_invalid_or_missing_subtree_is_rejected(
     assert not list(tmp_path.iterdir())
 
 
-async def test_copy_does_not_overwrite_root_data_without_replace(populated: Engine) -> None:
+async def test_subtree_copy_overwrites_root_data_only_with_the_replace_option(
+    populated: Engine,
+) -> None:
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create(target, "/other", data=b"2")
     create(target, "/app-two", data=b"")
@@ -88,7 +90,7 @@ async def test_copy_does_not_overwrite_root_data_without_replace(populated: Engi
     assert (await copy_once(source, target, "/app-two", "--replace")).changed == 1
 
 
-def test_connection_loss_does_not_suggest_replace(populated: Engine) -> None:
+def test_connection_loss_error_does_not_suggest_the_replace_option(populated: Engine) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
 
         def serve_handshake_only() -> None:
@@ -112,7 +114,9 @@ def test_connection_loss_does_not_suggest_replace(populated: Engine) -> None:
     assert "--replace" not in str(raised.value)
 
 
-async def test_restore_preserves_types_and_never_lowers_a_counter(populated: Engine) -> None:
+async def test_restore_preserves_znode_types_and_never_lowers_sequence_numbers(
+    populated: Engine,
+) -> None:
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create_typed(source, "/app/container")
     create_typed(source, "/app/ttl", ttl_ms=5000)
@@ -127,7 +131,7 @@ async def test_restore_preserves_types_and_never_lowers_a_counter(populated: Eng
     assert wire.count_creations(queue.cversion, queue.children) == 6
 
 
-async def test_copy_with_replace_mirrors_only_the_subtree(populated: Engine) -> None:
+async def test_copy_with_the_replace_option_changes_only_the_subtree(populated: Engine) -> None:
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create(target, "/own", "/app", "/app/other", "/app/other/below", data=b"2")
     with pytest.raises(MigrationError, match=r"To resume .* add --replace"):

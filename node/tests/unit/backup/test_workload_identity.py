@@ -182,7 +182,9 @@ def test_access_token_of_the_pod_is_sent_to_the_store(
     assert [request.authorization for request in requests] == [f"Bearer {ACCESS_TOKEN}"]
 
 
-def test_round_trip_with_the_gcs_xml_api(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_objects_round_trip_through_the_gcs_xml_api(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """The test uses the S3 server, because the XML API is S3-compatible and fake-gcs-server lacks its uploads."""
     monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)
     port = free_port()
@@ -196,7 +198,7 @@ def test_round_trip_with_the_gcs_xml_api(monkeypatch: pytest.MonkeyPatch, tmp_pa
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("tls")
-def test_round_trip_with_azurite(
+def test_objects_round_trip_through_the_azure_emulator(
     monkeypatch: pytest.MonkeyPatch, token_file: str, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)

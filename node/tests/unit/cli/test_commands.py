@@ -16,7 +16,7 @@ from raftkeeper.server.settings.config import section_models
 from raftkeeper.server.settings.sources import ConfigError, settings_by_flag
 
 
-def test_flag_value_follows_space_or_equals_sign() -> None:
+def test_flag_value_can_follow_a_space_or_an_equals_sign() -> None:
     file, flags = parse_flags(["--config", "a.toml", "--client-port=1", "--log-level", "debug"])
     assert (file, flags) == (Path("a.toml"), {"--client-port": "1", "--log-level": "debug"})
 
@@ -26,7 +26,7 @@ def test_flag_without_value_is_rejected() -> None:
         parse_flags(["--client-port"])
 
 
-def test_server_help_shows_variable_default_and_range() -> None:
+def test_server_help_shows_environment_variable_default_and_range() -> None:
     text = build_help()
     assert "--client-port VALUE   (RAFTKEEPER__CLIENT__PORT)" in text
     assert "Default: 2181. Allowed: 1 to 65535." in text
@@ -141,7 +141,7 @@ def test_flag_without_dashes_gets_suggestion(capsys: pytest.CaptureFixture[str])
     assert "did you mean --client-port?" in capsys.readouterr().err
 
 
-def test_secret_is_owner_only_and_never_overwritten(
+def test_generated_secret_file_is_private_and_never_overwritten(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "secret"

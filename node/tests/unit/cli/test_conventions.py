@@ -84,11 +84,11 @@ def test_every_command_with_a_result_accepts_json() -> None:
     assert without_json == WITHOUT_JSON
 
 
-def test_groups_have_no_options_of_their_own() -> None:
+def test_command_groups_have_no_options_of_their_own() -> None:
     assert [name for name in ENTRIES.keys() - COMMANDS.keys() if load_command(name).params] == []
 
 
-def test_connection_flags_have_variables_that_the_server_ignores() -> None:
+def test_connection_flags_have_environment_variables_that_the_server_ignores() -> None:
     parameters = [item for name in COMMANDS for item in click_command(name).params]
     variables = {item.envvar for item in parameters if item.opts[0] in CONNECTION_FLAGS}
     assert None not in variables
@@ -96,7 +96,7 @@ def test_connection_flags_have_variables_that_the_server_ignores() -> None:
 
 
 @pytest.mark.parametrize("command", ["--help", "get --help", "status --help", "member list --help"])
-def test_everyday_commands_do_not_import_slow_modules(command: str) -> None:
+def test_common_commands_do_not_import_slow_modules(command: str) -> None:
     output = run_python(
         "import json, sys\n"
         "from raftkeeper.cli.main import main\n"
@@ -110,7 +110,9 @@ def test_everyday_commands_do_not_import_slow_modules(command: str) -> None:
 @pytest.mark.parametrize(
     ("typed", "expected"), [("mem", "member"), ("backup pr", "prune"), ("get / --se", "--server")]
 )
-def test_bash_completion_script_completes(tmp_path: Path, typed: str, expected: str) -> None:
+def test_bash_completion_script_offers_completions(
+    tmp_path: Path, typed: str, expected: str
+) -> None:
     program = tmp_path / "raftkeeper"
     program.write_text(f'#!/bin/sh\nexec {sys.executable} -m raftkeeper "$@"\n')
     program.chmod(0o755)

@@ -121,7 +121,7 @@ async def test_member_list_shows_unreachable_and_lagging_members(node: AdminNode
     assert "member 3 is not eligible to lead: it is being drained" in result.output
 
 
-async def test_change_is_sent_to_leader(node: AdminNode, tmp_path: Path) -> None:
+async def test_membership_change_is_sent_to_the_leader(node: AdminNode, tmp_path: Path) -> None:
     (tmp_path / "follower").mkdir()
     follower = AdminNode(tmp_path / "follower", FakeEnsemble(own=2, leader=1))
     follower.open()
@@ -212,7 +212,7 @@ async def test_corrupt_download_leaves_no_file(
     assert list(tmp_path.glob("backup*")) == []
 
 
-async def test_drain_and_undrain(node: AdminNode) -> None:
+async def test_drain_and_undrain_commands_toggle_the_draining_state(node: AdminNode) -> None:
     async with serving(node) as client:
         await run(endpoint(client), node, "member", "drain", "--no-leadership")
         assert (node.ensemble.draining, node.ensemble.leader) == (True, 1)

@@ -38,28 +38,32 @@ def status(capsys: pytest.CaptureFixture[str], *flags: str, exit_code: int = 0) 
 
 
 @pytest.mark.usefixtures("servers")
-def test_verdict_is_followed_by_discovered_members(capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_prints_a_health_summary_and_then_the_members(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     verdict, _, _, *rows = status(capsys)
     assert verdict == "Healthy: 3 of 3 voters in sync"
     roles = [row.split()[:2] for row in rows]
     assert roles == [["1", "follower"], ["2", "leader"], ["3", "follower"]]
 
 
-def test_lost_follower_is_degraded(servers: Servers, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_is_degraded_when_a_follower_is_down(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
     del servers["zk-3:2181"]
     servers["zk-2:2181"]["synced_followers"] = 1
     lines = status(capsys)
     assert (lines[0], lines[-1]) == ("Degraded: 2 of 3 voters in sync", "cannot reach zk-3:2181")
 
 
-def test_member_unreachable_only_from_this_host_is_healthy(
+def test_status_is_healthy_if_a_member_is_unreachable_only_from_the_cli_host(
     servers: Servers, capsys: pytest.CaptureFixture[str]
 ) -> None:
     del servers["zk-3:2181"]
     assert status(capsys)[0].startswith("Healthy")
 
 
-def test_unreachable_leader_is_degraded(
+def test_status_is_degraded_when_the_leader_is_unreachable(
     servers: Servers, capsys: pytest.CaptureFixture[str]
 ) -> None:
     del servers["zk-2:2181"]
@@ -67,7 +71,7 @@ def test_unreachable_leader_is_degraded(
 
 
 @pytest.mark.parametrize("metric", ["memory_alarm", "writes_rejected"])
-def test_rejected_writes_are_degraded(
+def test_status_is_degraded_when_writes_are_rejected(
     servers: Servers, capsys: pytest.CaptureFixture[str], metric: str
 ) -> None:
     servers["zk-3:2181"][metric] = 1
@@ -76,7 +80,9 @@ def test_rejected_writes_are_degraded(
     assert lines[-1].split() == [metric, "-", "-", "1"]
 
 
-def test_lost_quorum_is_unavailable(servers: Servers, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_is_unavailable_when_quorum_is_lost(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
     servers.clear()
     servers["zk-1:2181"] = {"server_state": "looking"}
     report = json.loads("".join(status(capsys, "--json", exit_code=1)))
@@ -84,7 +90,9 @@ def test_lost_quorum_is_unavailable(servers: Servers, capsys: pytest.CaptureFixt
     assert [member["role"] for member in report["members"]] == ["looking", *["unreachable"] * 2]
 
 
-def test_unreachable_server_exits_1(capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_exits_with_code_1_when_the_server_is_unreachable(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     assert main(["status", "--server", "127.0.0.1:1"]) == 1
     assert "cannot reach 127.0.0.1:1" in capsys.readouterr().err
 

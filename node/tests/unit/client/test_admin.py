@@ -50,7 +50,7 @@ def test_failed_download_leaves_no_file(tmp_path: Path, full: bool) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_non_admin_server_is_detected() -> None:
+def test_endpoint_that_is_not_an_admin_api_is_detected() -> None:
     page = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>"
     with one_shot_server(page) as endpoint:
         client = AdminClient(Access((endpoint,), timeout_s=5.0))
@@ -97,7 +97,7 @@ def test_change_without_config_index_is_retried_with_latest_index() -> None:
     ("rejections", "index"),
     [(["CONFIG_INDEX_STALE"], 8), (["UNREACHABLE", "CONFIG_INDEX_STALE"], None)],
 )
-def test_stale_change_is_not_retried_if_pinned_or_possibly_applied(
+def test_stale_change_is_not_retried_if_its_index_is_explicit_or_it_may_have_applied(
     rejections: list[str], index: int | None
 ) -> None:
     client = ScriptedClient(*rejections)

@@ -65,7 +65,7 @@ def test_entry_commits_only_when_durable() -> None:
     assert core.commit_index == index
 
 
-def test_persisted_covers_earlier_readys() -> None:
+def test_persisting_a_ready_also_marks_earlier_ones_as_persisted() -> None:
     core = leader()
     core.propose(b"a")
     first = core.ready()
@@ -106,7 +106,7 @@ def test_bootstrap_entry_always_has_term_1() -> None:
         assert core.term == max(hard_state.term, 1)
 
 
-def test_propose_and_read_without_leader_raise_not_leader() -> None:
+def test_propose_and_read_raise_not_leader_when_there_is_no_leader() -> None:
     core = RaftCore(RaftConfig(1, nonce=0), InitialState())
     for call in (lambda: core.propose(b""), lambda: core.read_index(1)):
         with pytest.raises(NotLeader, match="unknown"):
@@ -114,7 +114,7 @@ def test_propose_and_read_without_leader_raise_not_leader() -> None:
     assert str(NotLeader(3)).endswith("leader is 3")
 
 
-def test_driver_contract_violations_raise() -> None:
+def test_misuse_of_the_core_api_raises_an_error() -> None:
     core = leader()
     with pytest.raises(InvariantViolation, match="Ready 99 was issued"):
         core.persisted(99)
@@ -126,7 +126,7 @@ def test_driver_contract_violations_raise() -> None:
         RaftCore(RaftConfig(1, nonce=0), InitialState()).campaign()
 
 
-def test_unanswered_pre_vote_does_not_advance_term() -> None:
+def test_pre_vote_without_responses_does_not_advance_the_term() -> None:
     core = RaftCore(RaftConfig(1, election_ticks=50, nonce=0), InitialState())
     core.bootstrap(Membership.of([1, 2, 3]))
     core.set_election_timeout(2)
@@ -144,7 +144,7 @@ def test_leader_does_not_campaign_on_tick() -> None:
     assert is_empty(core.ready())
 
 
-def test_index_term_and_membership_queries() -> None:
+def test_index_term_and_membership_queries_reflect_appends_and_compaction() -> None:
     core = leader()
     core.propose(b"x")
     settle(core)
@@ -164,7 +164,7 @@ def test_hard_state_older_than_log_is_rejected() -> None:
         )
 
 
-def test_cache_is_bounded_while_nothing_is_applied() -> None:
+def test_entry_cache_is_bounded_even_if_no_entry_is_applied() -> None:
     """Nothing is applied while a snapshot loads, but the leader keeps sending entries."""
     core = RaftCore(RaftConfig(1, cache_bytes_max=1_000, nonce=0), InitialState())
     bootstrap = Entry(1, 1, EntryKind.CONFIG, Membership.of([1, 2, 3]).encode())
@@ -195,14 +195,14 @@ def test_memberships_before_snapshot_are_ignored() -> None:
     assert core.membership == Membership.of([1], [4])
 
 
-def test_check_core_detects_violation() -> None:
+def test_invariant_check_detects_a_commit_index_beyond_the_log() -> None:
     core = leader()
     core.commit_index = core.last_index + 1
     with pytest.raises(InvariantViolation, match="2: commit_index is within the log"):
         check_core(core)
 
 
-def test_entry_from_earlier_term_commits_only_with_no_op() -> None:
+def test_entry_from_an_earlier_term_commits_only_with_the_new_leaders_no_op() -> None:
     """This is the commit rule of the Raft paper, section 5.4.2."""
     initial = InitialState(
         hard_state=HardState(1, 1),
@@ -241,7 +241,7 @@ def test_entries_are_emitted_once_unless_rewritten() -> None:
     assert [entry.index for entry in append_and_take_ready(core, 2).entries] == [2]
 
 
-def test_persisting_truncated_entry_does_not_cover_its_replacement() -> None:
+def test_persisting_a_truncated_entry_does_not_make_its_replacement_durable() -> None:
     core = follower()
     first = append_and_take_ready(core, 1, 2, 3)
     core.truncate_from(2)
@@ -254,7 +254,7 @@ def test_persisting_truncated_entry_does_not_cover_its_replacement() -> None:
     assert core.persisted_index == 1
 
 
-def test_persisting_entries_of_replaced_log_is_ignored() -> None:
+def test_persist_notification_for_a_replaced_log_is_ignored() -> None:
     core = follower()
     _, second, third = (
         append_and_take_ready(core, 1),
@@ -268,7 +268,7 @@ def test_persisting_entries_of_replaced_log_is_ignored() -> None:
     assert core.persisted_index == 4
 
 
-def test_entries_that_are_not_durable_are_not_evicted() -> None:
+def test_only_durable_entries_are_evicted_from_the_cache() -> None:
     core = follower()
     first, _ = append_and_take_ready(core, 1), append_and_take_ready(core, 2, 3)
     core.commit(3)

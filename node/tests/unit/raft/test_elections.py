@@ -25,7 +25,7 @@ from raftkeeper.raft import (
 from raftkeeper.raft.election_timer import STAGGER_TICKS
 
 
-def test_leader_ignores_campaign_and_unreachable_follower() -> None:
+def test_leader_ignores_campaign_requests_and_unreachable_follower_reports() -> None:
     core = core_of(ensemble(), 1)
     core.campaign()
     core.leader_unreachable(2)
@@ -79,7 +79,7 @@ def test_removed_voter_may_campaign_until_removal_commits() -> None:
     assert not core.may_campaign
 
 
-def test_voter_being_removed_campaigns_last() -> None:
+def test_voter_being_removed_delays_its_campaign() -> None:
     core = core_of(ensemble(), 2)
     removal = Entry(3, 2, EntryKind.CONFIG, Membership.of([1, 3]).encode())
     core.step(Append(1, 2, 2, 2, 2, (removal,), 2, 1))
@@ -117,7 +117,7 @@ def test_removed_member_does_not_campaign() -> None:
     assert core.ready().messages == ()
 
 
-def test_new_member_replaying_old_memberships_is_not_removed() -> None:
+def test_new_member_does_not_treat_old_memberships_as_its_removal() -> None:
     core = RaftCore(RaftConfig(4, nonce=0), InitialState())
     bootstrap = Entry(1, 1, EntryKind.CONFIG, Membership.of([1, 2, 3]).encode())
     core.step(Append(1, 4, 1, 0, 0, (bootstrap,), 1, 1))
@@ -131,7 +131,7 @@ def test_new_member_replaying_old_memberships_is_not_removed() -> None:
     assert core.is_removed
 
 
-def test_member_that_rejects_stale_log_campaigns_early() -> None:
+def test_member_campaigns_early_after_rejecting_a_candidate_with_a_stale_log() -> None:
     core = core_of(ensemble(), 2)
     core.set_election_timeout(18)
     core.step(PreVoteRequest(3, 2, 3, 1, 1))
@@ -158,7 +158,7 @@ def test_forced_vote_request_with_stale_log_is_rejected() -> None:
     assert core.ready().messages_after_persist == (VoteReply(2, 3, 6, True),)
 
 
-def test_progress_of_a_large_message_counts_as_contact() -> None:
+def test_partially_received_message_counts_as_peer_contact() -> None:
     scenario = ensemble()
     cores = [core_of(scenario, member) for member in (1, 2, 3)]
     for _ in range(50):

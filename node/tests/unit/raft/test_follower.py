@@ -22,7 +22,7 @@ from raftkeeper.raft import (
 )
 
 
-def test_two_leaders_in_one_term_violate_invariant() -> None:
+def test_two_leaders_in_one_term_raise_an_invariant_violation() -> None:
     scenario = ensemble()
     with pytest.raises(InvariantViolation, match="term 2 has one leader"):
         core_of(scenario, 1).step(Append(3, 1, 2, 2, 2, (), 0, 1))
@@ -118,7 +118,7 @@ def test_follower_commits_only_entries_that_match_leader() -> None:
     assert (core.last_index, core.commit_index) == (4, 3)
 
 
-def test_entry_truncated_before_persisting_is_not_acknowledged() -> None:
+def test_entry_truncated_before_it_is_persisted_is_not_acknowledged() -> None:
     core = core_of(ensemble(), 3)
     core.step(Append(1, 3, 2, 2, 2, (Entry(3, 2, 2, b"a"),), 2, 1))
     core.step(Append(1, 3, 2, 3, 2, (Entry(4, 2, 2, b"b"),), 2, 1))
@@ -128,7 +128,7 @@ def test_entry_truncated_before_persisting_is_not_acknowledged() -> None:
     assert matches == [(1, 3), (2, 5)]
 
 
-def test_restored_entry_is_not_durable_from_earlier_write() -> None:
+def test_rewritten_entry_is_durable_only_after_its_second_write() -> None:
     """The entry is written, truncated and written again. It is durable only when the second write completes."""
     core = core_of(ensemble(), 3)
     numbers = []
@@ -148,7 +148,7 @@ def test_restored_entry_is_not_durable_from_earlier_write() -> None:
     assert core.persisted_index == 4
 
 
-def test_unsupported_feature_level_raises_from_entry_snapshot_or_disk() -> None:
+def test_unsupported_feature_level_in_an_entry_snapshot_or_on_disk_raises() -> None:
     raised = Membership.of([1, 2, 3], level=2)
     core = core_of(ensemble(), 3)
     entry = Entry(3, 2, EntryKind.CONFIG, raised.encode())

@@ -51,7 +51,7 @@ def test_local_persist_after_commit_produces_ready() -> None:
     assert [entry.payload for entry in take(core).committed] == [b"a"]
 
 
-def test_acknowledgement_that_frees_window_produces_ready() -> None:
+def test_acknowledgement_that_frees_the_inflight_window_produces_a_ready() -> None:
     core = leader(window_count=1)
     first = core.propose(b"a", in_stream=True)
     take(core)
@@ -63,7 +63,7 @@ def test_acknowledgement_that_frees_window_produces_ready() -> None:
     assert [entry.payload for entry in message.entries] == [b"b"]
 
 
-def test_waiting_follower_gets_commit_notice_after_late_acknowledgement() -> None:
+def test_follower_awaiting_a_commit_is_notified_after_its_late_acknowledgement() -> None:
     core = leader()
     index = core.propose(b"a", [3], in_stream=True)
     core.persisted(take(core).number)

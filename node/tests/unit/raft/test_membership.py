@@ -43,7 +43,7 @@ def test_voters_and_outgoing_voters_may_vote_but_learners_may_not() -> None:
     assert not Membership.of([1], outgoing=[2]).is_sole_voter(1)
 
 
-def test_history_lookup_truncation_and_compaction() -> None:
+def test_membership_history_lookup_reflects_truncation_and_compaction() -> None:
     one, two, three = Membership.of([1]), Membership.of([1, 2]), Membership.of([1, 2, 3])
     history = MembershipHistory(5, one, level_max=1)
     history.append(8, two)
@@ -75,7 +75,7 @@ def test_initial_membership_keeps_member_details() -> None:
     assert Membership.decode(membership.encode()) == membership
 
 
-def test_level_round_trips() -> None:
+def test_feature_level_round_trips_through_encoding() -> None:
     raised = Membership.of([1, 2], [4], level=2)
     assert Membership.decode(raised.encode()) == raised
     first = Membership.of([1, 2], [4])
@@ -92,7 +92,7 @@ def test_client_addresses_round_trip() -> None:
     assert Membership.decode(membership.encode()) == membership
 
 
-def test_newer_encoding_version_raises_too_new() -> None:
+def test_newer_membership_encoding_version_is_rejected() -> None:
     later = Membership.of([1], level=2).encode().replace(b'"version":1', b'"version":2')
     with pytest.raises(MembershipTooNew, match="start the version of RaftKeeper that wrote it"):
         Membership.decode(later)

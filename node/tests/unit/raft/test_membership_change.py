@@ -78,7 +78,7 @@ def test_duplicate_incarnation_is_rejected_unless_empty() -> None:
         (SetMembers(frozenset({1, 4}), frozenset({2})), {1, 4}, {2}),
     ],
 )
-def test_change_of_voters_goes_through_joint_membership(
+def test_change_of_voters_uses_joint_consensus(
     change: Change, voters: set[int], learners: set[int]
 ) -> None:
     joint = decide_change(CURRENT, change)
@@ -89,7 +89,7 @@ def test_change_of_voters_goes_through_joint_membership(
     assert after.next_id == CURRENT.next_id
 
 
-def test_changes_that_keep_voters_take_one_step() -> None:
+def test_change_that_keeps_the_same_voters_skips_joint_consensus() -> None:
     alone = Membership.of([1, 2, 3], next_id=5)
     assert decide_change(CURRENT, Remove(4)) == alone
     assert decide_change(CURRENT, SetMembers(alone.voters, frozenset())) == alone

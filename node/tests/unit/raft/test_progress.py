@@ -8,7 +8,7 @@ def has_capacity(progress: Progress) -> bool:
     return progress.free_count > 0 and progress.available_bytes > 0
 
 
-def test_window_is_bounded_by_count_and_bytes() -> None:
+def test_inflight_window_is_bounded_by_count_and_bytes() -> None:
     progress = Progress(1, 2, 100)
     assert has_capacity(progress)
     progress.sent((Entry(1, 1, 2, bytes(1000)),), commit_index=0)
@@ -32,7 +32,7 @@ def test_stale_acknowledgement_does_not_lower_match_index() -> None:
     assert progress.match_index == 5
 
 
-def test_become_probe_clears_window_and_stays_above_match_index() -> None:
+def test_become_probe_clears_the_inflight_window_and_keeps_next_above_match() -> None:
     progress = Progress(9, 2, 100)
     progress.accepted(4)
     progress.become_replicate()
@@ -57,7 +57,7 @@ def test_probe_is_due_only_when_replication_stalls() -> None:
     assert not progress.probe_due
 
 
-def test_catching_up_requires_consecutive_short_rounds() -> None:
+def test_follower_is_caught_up_only_after_consecutive_fast_replication_rounds() -> None:
     progress = Progress(11, 2, 100)
     assert not progress.is_caught_up(5)
     progress.accepted(10)
@@ -74,7 +74,7 @@ def test_catching_up_requires_consecutive_short_rounds() -> None:
     assert not progress.is_caught_up(5)
 
 
-def test_silent_follower_is_not_caught_up() -> None:
+def test_unresponsive_follower_is_not_considered_caught_up() -> None:
     progress = Progress(11, 2, 100)
     progress.accepted(10)
     for _ in range(5):

@@ -38,7 +38,7 @@ def test_commit_index_is_highest_index_on_majority(
     assert decide_commit_index(Membership.of(voters), match) == index
 
 
-def test_learners_never_count() -> None:
+def test_learners_do_not_count_toward_a_quorum() -> None:
     membership = Membership.of([1, 2, 3], learners=[4, 5])
     assert decide_commit_index(membership, {1: 9, 4: 9, 5: 9}) == 0
     assert decide_vote(membership, {1: True, 4: True, 5: True}) is VoteResult.PENDING
@@ -56,7 +56,7 @@ def test_joint_membership_needs_both_majorities() -> None:
     assert decide_vote(joint, {1: True, 2: True, 4: False, 5: False}) is VoteResult.LOST
 
 
-def test_vote_result_for_every_partial_tally() -> None:
+def test_vote_result_is_correct_for_every_partial_tally() -> None:
     membership = Membership.of([1, 2, 3])
     for votes in itertools.product([True, False, None], repeat=3):
         tally = {member: vote for member, vote in enumerate(votes, start=1) if vote is not None}

@@ -15,7 +15,7 @@ from raftkeeper.raft import (
 )
 
 
-def test_only_active_followers_hold_back_purging() -> None:
+def test_only_active_followers_delay_log_purging() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("cut 3")
@@ -66,7 +66,7 @@ def test_failed_disk_read_is_retried_after_next_heartbeat() -> None:
     core_of(scenario, 2).entries_read(disk_read, ())
 
 
-def test_heartbeats_follow_heartbeat_ticks() -> None:
+def test_heartbeats_are_sent_at_the_configured_tick_interval() -> None:
     scenario = ensemble(heartbeat_ticks=3)
     core = core_of(scenario, 1)
     sent = []
@@ -92,7 +92,7 @@ def acknowledge(core: RaftCore, index: int) -> None:
         core.step(AppendReply(member, 1, core.term, index - 1, True, index, 0, 1))
 
 
-def test_only_waiting_followers_get_commit_notices_in_stream() -> None:
+def test_during_continuous_writes_only_waiting_followers_are_notified_of_commits() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", [1, 2], in_stream=True)
     core.ready()
@@ -105,7 +105,7 @@ def test_only_waiting_followers_get_commit_notices_in_stream() -> None:
     assert notices(core) == []
 
 
-def test_release_notices_sends_deferred_notices() -> None:
+def test_deferred_commit_notifications_are_sent_when_released() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", in_stream=True)
     core.ready()
@@ -120,7 +120,7 @@ def test_release_notices_sends_deferred_notices() -> None:
     assert notices(core) == [(2, first + 1), (3, first + 1)]
 
 
-def test_follower_waiting_for_two_entries_gets_both_notices() -> None:
+def test_follower_waiting_for_two_entries_is_notified_of_both_commits() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", [2], in_stream=True)
     core.ready()
@@ -132,7 +132,7 @@ def test_follower_waiting_for_two_entries_gets_both_notices() -> None:
     assert notices(core) == [(2, first + 1)]
 
 
-def test_follower_with_full_window_switches_to_snapshot_after_compaction() -> None:
+def test_follower_with_a_full_inflight_window_gets_a_snapshot_after_compaction() -> None:
     scenario = ensemble(window_count=1)
     core = core_of(scenario, 1)
     scenario.do("cut 3")

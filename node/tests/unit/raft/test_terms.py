@@ -41,7 +41,7 @@ def test_message_for_another_member_is_ignored() -> None:
     assert is_empty(core.ready())
 
 
-def test_follower_ignores_leader_and_candidate_messages() -> None:
+def test_follower_ignores_messages_meant_for_a_leader_or_candidate() -> None:
     core = core_of(ensemble(), 2)
     core.step(AppendReply(3, 2, 2, 1, True, 2, 0, 1))
     core.step(HeartbeatReply(3, 2, 2, 1))

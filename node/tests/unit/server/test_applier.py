@@ -65,7 +65,7 @@ def test_log_read_is_retried_after_descriptor_shortage() -> None:
     assert fixture.loop.delays == [limits.READ_RETRY_S] * 2
 
 
-def test_entries_are_applied_in_slices() -> None:
+def test_entries_are_applied_in_time_slices() -> None:
     fixture = Fixture()
     fixture.applier.add(1, 4)
     fixture.applier.add(5, 6)
@@ -76,7 +76,7 @@ def test_entries_are_applied_in_slices() -> None:
     assert fixture.applier.is_empty
 
 
-def test_entries_committed_together_are_applied_in_slices() -> None:
+def test_entries_committed_together_are_applied_in_time_slices() -> None:
     """Each entry can be applied within one loop iteration, but applying all of them together would delay heartbeats."""
     fixture = Fixture()
     apply = fixture.engine.apply
@@ -92,7 +92,7 @@ def test_entries_committed_together_are_applied_in_slices() -> None:
     assert [index for index, _ in fixture.engine.applied] == [1, 2, 3, 4, 5, 6]
 
 
-def test_multi_step_entry_finishes_before_next() -> None:
+def test_partially_applied_entry_finishes_before_the_next_one_starts() -> None:
     fixture = Fixture()
     fixture.engine.turns = {1: 4, 3: 4}
     fixture.applier.apply(tuple(Entry(index, 1, EntryKind.BATCH, b"") for index in (1, 2)))
@@ -116,7 +116,7 @@ def test_blocked_applier_waits_and_skips_restored_entries() -> None:
     assert [index for index, _ in fixture.engine.applied] == [2]
 
 
-def test_put_first_entries_are_applied_before_queued_ones() -> None:
+def test_prepended_entries_are_applied_before_already_queued_ones() -> None:
     fixture = Fixture()
     fixture.applier.block(blocked=True)
     fixture.applier.add(3, 4)

@@ -116,7 +116,9 @@ def test_out_of_range_error_has_line_and_range(tmp_path: Path) -> None:
         ("peer", "tls_names = {a = 1}", '= {"a": 1}: must be a list such as ["a", "b"]'),
     ],
 )
-def test_invalid_value_error_message(tmp_path: Path, section: str, line: str, message: str) -> None:
+def test_invalid_value_produces_the_expected_error_message(
+    tmp_path: Path, section: str, line: str, message: str
+) -> None:
     key = line.partition(" ")[0]
     assert problems_of(tmp_path, f"[{section}]\n{line}\n") == [
         f"node.toml:2: {section}.{key} {message}"
@@ -124,7 +126,7 @@ def test_invalid_value_error_message(tmp_path: Path, section: str, line: str, me
 
 
 @pytest.mark.slow
-def test_no_error_leaks_pydantic_wording(tmp_path: Path) -> None:
+def test_error_messages_do_not_expose_pydantic_wording(tmp_path: Path) -> None:
     words = re.compile(r"Input|valid |<class|type=|datetime")
     values = ["'abc'", "-1", "1.5", "true", "[]", "[1]", "{a = 1}", "1979-05-27", "nan", "'4s'"]
     values += ["9" * 40, f"'{'z' * 999}'"]
@@ -158,7 +160,7 @@ def test_min_timeout_must_not_exceed_max(tmp_path: Path) -> None:
     assert problem == "node.toml:2: [session] min_timeout_ms must not be above max_timeout_ms"
 
 
-def test_segment_must_fit_largest_frame(tmp_path: Path) -> None:
+def test_log_segment_size_must_fit_the_largest_client_frame(tmp_path: Path) -> None:
     (problem,) = problems_of(tmp_path, "[client]\nframe_bytes_max = 104857600\n")
     assert "storage.segment_bytes must be at least" in problem
 
@@ -227,7 +229,7 @@ def test_container_check_interval_matches_zookeeper() -> None:
     assert Config().features.container_check_interval_ms == 60_000
 
 
-def test_required_schemes_must_be_usable() -> None:
+def test_required_auth_schemes_must_be_usable() -> None:
     with pytest.raises(ConfigError, match=r"at position 2: must be one of digest, x509, sasl"):
         load_config(None, {}, {"--auth-required-schemes": "digest,ip"})
     flags = {"--auth-required-schemes": "digest, x509"}
@@ -272,7 +274,9 @@ def test_explicit_member_id_overrides_address() -> None:
         ({"client_listen": "::", "client_address": "outside:31000"}, "outside:31000"),
     ],
 )
-def test_advertised_client_address(flags: dict[str, str], expected: str) -> None:
+def test_advertised_client_address_is_derived_from_the_settings(
+    flags: dict[str, str], expected: str
+) -> None:
     if "client_tls_port" in flags:
         flags |= {"client_tls_certificate": "c.pem"}
     assert load_with_members(peer_address="b:2888", **flags).client_address == expected
@@ -300,7 +304,7 @@ def test_duplicate_address_is_rejected() -> None:
         load_config(None, {}, {"--ensemble-members": "1=a:1,2=a:1", "--peer-address": "a:1"})
 
 
-def test_at_most_nine_initial_members() -> None:
+def test_more_than_nine_initial_members_are_rejected() -> None:
     lists = [",".join(f"{n}=h{n}:1" for n in range(1, count + 1)) for count in (9, 10)]
     given = {"--peer-address": "h9:1"}
     assert load_config(None, {}, {"--ensemble-members": lists[0], **given}).listed_member_id == 9
@@ -317,7 +321,7 @@ def test_default_whitelist_excludes_administrative_commands() -> None:
     assert [word for word in FOUR_LETTER_WORDS if word not in description] == []
 
 
-def test_duplicate_port_is_rejected_only_if_both_are_enabled() -> None:
+def test_duplicate_port_is_rejected_only_if_both_listeners_are_enabled() -> None:
     with pytest.raises(
         ConfigError, match=r"client.port and http.port are both 9000: use different ports"
     ):

@@ -10,7 +10,7 @@ from raftkeeper.server.ensemble.feature_level import (
 )
 
 
-def test_levels_are_consecutive() -> None:
+def test_feature_levels_are_consecutive() -> None:
     assert sorted(LEVELS) == list(range(1, FEATURE_LEVEL + 1))
     assert max(FEATURE_LEVEL - 1, 1) == LOWEST_LEVEL
 
@@ -23,7 +23,7 @@ def test_only_adjacent_releases_are_compatible() -> None:
     assert why_incompatible(2, 4), "a member pinned to a level counts as that level"
 
 
-def test_member_below_active_level_is_told_to_upgrade() -> None:
+def test_member_below_the_active_feature_level_is_told_to_upgrade() -> None:
     assert why_too_low(1, 1, "member 3") == why_too_low(2, 1, "member 3") == ""
     assert why_too_low(1, 2, "member 3") == (
         "feature level 2 is in use in this ensemble, but member 3 supports only 1: "
@@ -31,7 +31,7 @@ def test_member_below_active_level_is_told_to_upgrade() -> None:
     )
 
 
-def test_common_level_is_lowest_of_all_members() -> None:
+def test_common_feature_level_is_the_lowest_among_all_members() -> None:
     assert level_of_all(5, [5, 4]) == 4
     assert level_of_all(5, [5, 0]) == 0
     assert level_of_all(5, [5, 6]) == 5

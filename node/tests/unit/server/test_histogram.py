@@ -19,7 +19,7 @@ def test_minimum_maximum_average_are_exact() -> None:
     assert histogram.last == 12
 
 
-def test_quantile_is_bucket_bound_capped_at_maximum() -> None:
+def test_quantile_is_the_bucket_upper_bound_capped_at_the_observed_maximum() -> None:
     histogram = Histogram((10, 20, 100))
     for value in [5] * 90 + [15] * 9 + [30]:
         histogram.add(value)

@@ -35,7 +35,7 @@ def trace_create(member: int) -> dict[int, list[str]]:
         return nodes.trace(lambda: create(4))
 
 
-def test_write_path_matches_architecture_table() -> None:
+def test_write_path_matches_the_architecture_document() -> None:
     calls = trace_create(1)
     steps = STEP.findall(ARCHITECTURE.read_text())
     assert len(steps) > 10
@@ -57,7 +57,9 @@ def test_write_path_matches_architecture_table() -> None:
         ("the leader, for that client", 2, 1),
     ],
 )
-def test_function_count_matches_architecture(row: str, client_at: int, member: int) -> None:
+def test_function_count_per_write_matches_the_architecture_document(
+    row: str, client_at: int, member: int
+) -> None:
     """The CPU cost of a write depends mostly on the number of function calls, so changes to it must be documented."""
     functions = {call for call in trace_create(client_at)[member] if "<locals>" not in call}
     files = {call.partition(":")[0] for call in functions}

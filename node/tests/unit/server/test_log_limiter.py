@@ -28,7 +28,7 @@ asyncio.run(main())
 """
 
 
-def test_burst_is_followed_by_a_steady_rate() -> None:
+def test_log_limiter_allows_a_burst_and_then_a_steady_rate() -> None:
     clock = FakeClock()
     limiter = LogLimiter(clock.now_us)
     for intervals, expected in (0, limits.LOG_BURST_LINES), (2, 2), (999, limits.LOG_BURST_LINES):
@@ -45,7 +45,7 @@ def test_varying_event_names_do_not_bypass_the_limit() -> None:
     assert allowed == limits.LOG_EVENTS_MAX + limits.LOG_BURST_LINES
 
 
-def test_all_loggers_are_limited_truncated_and_reported() -> None:
+def test_rate_limit_truncation_and_drop_reports_apply_to_all_loggers() -> None:
     """This runs in a subprocess, because the logging configuration is global."""
     done = subprocess.run([sys.executable, "-c", FLOOD], capture_output=True, check=True)
     lines = done.stderr.splitlines()

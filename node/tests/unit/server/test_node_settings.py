@@ -68,7 +68,7 @@ def test_client_connection_limit_leaves_spare_descriptors(
         raise_open_files(16_000)
 
 
-def test_tls_names_without_certificate_is_rejected() -> None:
+def test_tls_names_setting_requires_a_certificate() -> None:
     with pytest.raises(ConfigError, match="tls_names"):
         load_config(None, {}, {"--peer-tls-names": "*.members.svc"})
 

@@ -46,14 +46,14 @@ class Recorder:
         return "".join(self.ran)
 
 
-async def test_addresses_take_turns() -> None:
+async def test_client_addresses_are_served_round_robin() -> None:
     """A client address with one queued work item does not wait for the backlog of another address."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "aaaabbc")
     assert await recorder.run_until(7) == "abcabaa"
 
 
-async def test_lanes_share_time_and_cannot_save_it_up() -> None:
+async def test_work_classes_share_time_equally_and_earn_no_credit_while_idle() -> None:
     """A kind of work that costs a third as much per item runs three times as often, however many addresses send it."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "abcdefgh", 300)
@@ -62,14 +62,14 @@ async def test_lanes_share_time_and_cannot_save_it_up() -> None:
     assert await recorder.run_until(18) == "abcd....e...f...gh"
 
 
-async def test_scheduler_pauses_after_a_slice() -> None:
+async def test_scheduler_yields_after_its_time_slice() -> None:
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "ab", limits.REMOTE_STEP_CHARGE_US_MAX)
     asyncio.get_running_loop().call_later(0.005, recorder.submit, Lane.PROBES, ".")
     assert await recorder.run_until(3) == "a.b"
 
 
-async def test_every_step_of_a_coroutine_is_scheduled_and_measured() -> None:
+async def test_every_resumption_of_a_coroutine_is_scheduled_and_timed() -> None:
     """Coroutines that are woken together still run in separate loop iterations."""
     recorder, wake = Recorder(), asyncio.Event()
 
@@ -100,7 +100,7 @@ async def test_timeout_interrupts_a_queued_coroutine() -> None:
     assert scheduler.waiting_count == 0
 
 
-async def test_failing_step_does_not_stop_the_scheduler(caplog: pytest.LogCaptureFixture) -> None:
+async def test_failing_task_does_not_stop_the_scheduler(caplog: pytest.LogCaptureFixture) -> None:
     recorder = Recorder()
     recorder.scheduler.submit(Lane.HTTP, "a", partial(recorder.ran.remove, "missing"))
     recorder.submit(Lane.HTTP, "a")
@@ -108,7 +108,7 @@ async def test_failing_step_does_not_stop_the_scheduler(caplog: pytest.LogCaptur
     assert "ValueError" in caplog.text
 
 
-async def test_burst_of_four_letter_commands_is_scheduled() -> None:
+async def test_burst_of_four_letter_commands_goes_through_the_scheduler() -> None:
     """One command runs per loop iteration. Probes and other addresses do not wait for the burst."""
     recorder, port = Recorder(), free_port()
     scheduler = recorder.scheduler

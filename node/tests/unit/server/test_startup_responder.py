@@ -36,13 +36,13 @@ async def exchange(port: int, request: bytes) -> bytes:
         (buffer(bytes(44)), b""),
     ],
 )
-async def test_responds_like_zookeeper_without_a_quorum(
+async def test_starting_node_responds_like_a_zookeeper_server_without_a_quorum(
     port: int, sent: bytes, expected: bytes
 ) -> None:
     assert await exchange(port, sent) == expected
 
 
-async def test_idle_connections_are_evicted_for_a_probe(
+async def test_idle_connections_are_evicted_to_admit_a_health_probe(
     port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "STARTUP_COMMAND_TIMEOUT_S", 3600.0)

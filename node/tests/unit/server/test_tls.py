@@ -111,7 +111,7 @@ def date_warnings(certificate: Path, days_ahead: float) -> list[Any]:
 
 
 @pytest.mark.parametrize("days", [30, 365 * 40, 365 * 2000])
-def test_dates_match_openssl(tmp_path: Path, days: int) -> None:
+def test_certificate_validity_dates_match_openssl(tmp_path: Path, days: int) -> None:
     """The cases span 2049, after which X.509 encodes dates as GeneralizedTime instead of UTCTime."""
     file = tmp_path / "certificate.pem"
     command = [
@@ -184,7 +184,7 @@ def test_only_leaf_certificate_is_checked(
     assert (len(stale), date_warnings(certificate, 0)) == (1, [])
 
 
-def test_unreadable_dates_log_warning(tmp_path: Path) -> None:
+def test_unreadable_certificate_dates_log_a_warning(tmp_path: Path) -> None:
     file = tmp_path / "other.pem"
     file.write_text("-----BEGIN TRUSTED CERTIFICATE-----\n")
     (line,) = date_warnings(file, 0)
@@ -192,7 +192,7 @@ def test_unreadable_dates_log_warning(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("setting", ["client.tls", "peer.tls", "admin.tls"])
-def test_dates_are_checked_at_startup_and_on_reload(
+def test_certificate_dates_are_checked_at_startup_and_on_reload(
     authority: CertificateAuthority, certificate: Path, setting: str
 ) -> None:
     with capture_logs() as lines:

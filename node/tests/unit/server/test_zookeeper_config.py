@@ -33,7 +33,7 @@ def test_member_has_two_distinct_valid_ports(address: str, expected: str) -> Non
     assert line_of(address) == f"server.1={expected}:participant"
 
 
-def test_client_address_follows_semicolon() -> None:
+def test_client_address_is_appended_after_a_semicolon() -> None:
     assert line_of("a:2888", "b:2181") == "server.1=a:2888:3888:participant;b:2181"
     for address in ("fd00::1", "[fd00::1]"):
         line = line_of(f"{address}:2888", f"{address}:2181")

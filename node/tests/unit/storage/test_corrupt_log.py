@@ -119,7 +119,9 @@ def test_corruption_after_snapshot_fails_startup_without_moving_files(
     assert member.files.paths() == before
 
 
-def test_snapshot_replaces_whole_log_only_after_clean_shutdown(member: Member) -> None:
+def test_corrupt_log_covered_by_a_snapshot_is_discarded_only_after_a_clean_shutdown(
+    member: Member,
+) -> None:
     member.snapshot(LAST)
     kept = member.files.copy()
     for sequence in member.segments():
@@ -156,7 +158,7 @@ def zero_the_end(member: Member) -> int:
 
 
 @pytest.mark.parametrize("corrupt", [corrupt_last_block, remove_last_segments, zero_the_end])
-def test_truncation_is_reported_and_remembered_until_log_catches_up(
+def test_log_truncation_is_reported_and_recorded_until_the_log_catches_up(
     member: Member, corrupt: Callable[[Member], int]
 ) -> None:
     left = corrupt(member)
@@ -197,7 +199,7 @@ def test_truncated_log_restarts_after_snapshot(member: Member) -> None:
     assert (recovered.restart, recovered.last_index) == (None, 13)
 
 
-def test_torn_block_after_mark_is_not_data_loss(member: Member) -> None:
+def test_torn_block_after_the_recorded_log_end_is_not_reported_as_data_loss(member: Member) -> None:
     _, writer = member.start()
     mark = bytes(member.files.content(ROOT / "hard_state")[MARK_OFFSET:])
     writer.write(1, None, [(LAST + 1, 1, 2, bytes(1000))])

@@ -20,7 +20,7 @@ def files() -> FaultyFiles:
     return files
 
 
-def test_writing_and_removing_a_fault_are_durable(files: FaultyFiles) -> None:
+def test_writing_and_removing_a_fault_marker_are_durable(files: FaultyFiles) -> None:
     assert read_fault(files, PATH, INCARNATION) is None
     write_fault(files, PATH, INCARNATION, DataFault("it differs", (1, 3)))
     files = files.after_crash(Survival.LOST, rng=None)  # type: ignore[arg-type]
@@ -30,7 +30,7 @@ def test_writing_and_removing_a_fault_are_durable(files: FaultyFiles) -> None:
     assert read_fault(files, PATH, INCARNATION) is None
 
 
-def test_fault_of_another_incarnation_is_ignored(files: FaultyFiles) -> None:
+def test_fault_marker_of_another_incarnation_is_ignored(files: FaultyFiles) -> None:
     write_fault(files, PATH, INCARNATION, DataFault("it differs"))
     assert read_fault(files, PATH, b"j" * 16) is None
 
@@ -43,7 +43,7 @@ def test_unreadable_marker_still_counts_as_fault(files: FaultyFiles) -> None:
     assert "bad checksum" in fault.reason
 
 
-def test_corrupt_marker_prevents_startup() -> None:
+def test_corruption_marker_prevents_startup() -> None:
     directory = RestartableDirectory(member_id=2)
     data, writer = directory.start()
     data.mark_corrupt("the log ends at entry 4")
@@ -56,7 +56,7 @@ def test_corrupt_marker_prevents_startup() -> None:
     directory.open()
 
 
-def test_divergence_persists_across_restarts_until_healed() -> None:
+def test_divergence_marker_persists_across_restarts_until_cleared() -> None:
     directory = RestartableDirectory(member_id=2)
     data = directory.open()
     assert data.diverged is None

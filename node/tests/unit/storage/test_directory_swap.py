@@ -132,7 +132,7 @@ def test_fault_markers_move_with_old_data() -> None:
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_crash_at_any_step_leaves_old_or_new_data(
+def test_crash_at_any_point_of_the_swap_leaves_the_old_or_the_new_data(
     survival: Survival,
 ) -> None:
     reference = FaultyFiles()
@@ -164,7 +164,7 @@ def test_crash_at_any_step_leaves_old_or_new_data(
 
 
 @pytest.mark.slow
-def test_stage_left_by_killed_process_is_synced_before_use() -> None:
+def test_swap_progress_left_by_a_killed_process_is_fsynced_before_resuming() -> None:
     """Without the fsync, a power failure could undo a swap stage, and the new log would overwrite the old one."""
     reference = FaultyFiles()
     populate(reference)
@@ -187,7 +187,7 @@ def test_stage_left_by_killed_process_is_synced_before_use() -> None:
                 check_kept(files, ROOT / "discarded-1")
 
 
-def test_old_log_on_separate_volume_stays_there() -> None:
+def test_old_log_on_a_separate_volume_is_preserved_on_that_volume() -> None:
     class TwoVolumes(FaultyFiles):
         def rename(self, old: Path, new: Path) -> None:
             if old.parent == ROOT / "log" and "log" not in new.relative_to(ROOT).parts[:1]:
@@ -240,7 +240,7 @@ def test_corrupt_data_can_be_discarded(name: str) -> None:
     directory.close()
 
 
-def test_second_discard_in_an_epoch_uses_a_new_name() -> None:
+def test_second_discard_in_the_same_epoch_uses_a_new_directory_name() -> None:
     """Data can be discarded twice in one epoch, because a corrupt identity file makes the epoch unreadable."""
     files = FaultyFiles()
     populate(files)
@@ -251,7 +251,7 @@ def test_second_discard_in_an_epoch_uses_a_new_name() -> None:
     check_kept(files, ROOT / "discarded-1")
 
 
-def test_empty_or_waiting_directory_has_nothing_to_discard() -> None:
+def test_empty_or_unjoined_data_directory_has_nothing_to_discard() -> None:
     files = FaultyFiles()
     assert discard_data(ROOT, OPTIONS, 1, files=files) is None
     files = files.copy()
@@ -263,7 +263,7 @@ def test_empty_or_waiting_directory_has_nothing_to_discard() -> None:
     assert read_identity(files, ROOT / "identity") == Identity.waiting(b"w" * 16, 1)
 
 
-def test_identity_without_epoch_defaults_to_zero(tmp_path: Path) -> None:
+def test_missing_recovery_epoch_in_the_identity_defaults_to_zero(tmp_path: Path) -> None:
     from raftkeeper._engine import crc32c
 
     body = json.dumps(

@@ -49,7 +49,7 @@ def test_jobs_complete_in_order_and_wake_the_loop(tmp_path: Path, notify_fd: int
     os.close(fd)
 
 
-def test_no_job_runs_after_first_failure(tmp_path: Path, notify_fd: int) -> None:
+def test_disk_thread_executes_no_more_jobs_after_a_failure(tmp_path: Path, notify_fd: int) -> None:
     thread = DiskThread(notify_fd)
     (tmp_path / "f").touch()
     read_only = os.open(tmp_path / "f", os.O_RDONLY)
@@ -88,7 +88,7 @@ def test_invalid_descriptor_fails_with_ebadf(notify_fd: int) -> None:
 
 
 @pytest.mark.parametrize("has_eventfd", [True, False])
-def test_wakeups_never_block_and_one_drain_discards_all(
+def test_wakeup_notifications_never_block_and_one_drain_clears_them_all(
     monkeypatch: pytest.MonkeyPatch, has_eventfd: bool
 ) -> None:
     if not has_eventfd:
@@ -107,7 +107,9 @@ def test_wakeups_never_block_and_one_drain_discards_all(
 @pytest.mark.skipif(
     not SCHED_GETATTR or KERNEL < (6, 12), reason="needs custom scheduler slices (Linux 6.12)"
 )
-def test_only_disk_thread_requests_short_scheduler_slice(tmp_path: Path, notify_fd: int) -> None:
+def test_only_the_disk_thread_requests_a_short_kernel_time_slice(
+    tmp_path: Path, notify_fd: int
+) -> None:
     thread = DiskThread(notify_fd)
     fd = os.open(tmp_path / "f", os.O_RDWR | os.O_CREAT)
     wait_for(thread, notify_fd, thread.write_sync(fd, 0, b"x"))

@@ -51,7 +51,9 @@ def test_term_and_vote_round_trip(files: FaultyFiles) -> None:
 
 
 @pytest.mark.parametrize("corrupt_slot", SLOT_OFFSETS)
-def test_corrupt_slot_is_repaired_from_the_other(files: FaultyFiles, corrupt_slot: int) -> None:
+def test_corrupt_hard_state_copy_is_repaired_from_the_other_copy(
+    files: FaultyFiles, corrupt_slot: int
+) -> None:
     write(files, 3, 1)
     files.content(PATH)[corrupt_slot + 30] ^= 1
     assert read(files) == (3, 1)
@@ -71,14 +73,14 @@ def test_interrupted_write_leaves_old_or_new_vote(files: FaultyFiles, torn: int)
     assert read(files) == expected
 
 
-def test_two_corrupt_slots_fail_startup(files: FaultyFiles) -> None:
+def test_corruption_of_both_hard_state_copies_fails_startup(files: FaultyFiles) -> None:
     for offset in SLOT_OFFSETS:
         files.content(PATH)[offset] ^= 1
     with pytest.raises(StorageError, match="both copies"):
         HardStateFile.open(files, PATH)
 
 
-def test_every_bit_flip_in_a_slot_is_detected() -> None:
+def test_every_bit_flip_in_a_hard_state_copy_is_detected() -> None:
     slot = encode_slot(SlotState(9, 8, 7))
     assert decode_slot(slot) == SlotState(9, 8, 7)
     for bit in range(len(slot) * 8):
@@ -87,7 +89,7 @@ def test_every_bit_flip_in_a_slot_is_detected() -> None:
         assert decode_slot(bytes(flipped)) is None
 
 
-def test_mark_round_trips(files: FaultyFiles) -> None:
+def test_end_of_log_marker_round_trips(files: FaultyFiles) -> None:
     hard_state = HardStateFile.open(files, PATH)
     assert hard_state.mark == LogMark()
     mark = LogMark(LogEnd(2, 4096), LogPosition(3, 7), LogPosition(3, 9))
@@ -95,7 +97,7 @@ def test_mark_round_trips(files: FaultyFiles) -> None:
     assert HardStateFile.open(files, PATH).mark == mark
 
 
-def test_corrupt_mark_is_ignored_and_vote_is_kept(files: FaultyFiles) -> None:
+def test_corrupt_end_of_log_marker_is_ignored_and_the_vote_is_kept(files: FaultyFiles) -> None:
     write(files, 3, 1)
     files.content(PATH)[MARK_OFFSET + 20] ^= 1
     assert HardStateFile.open(files, PATH).mark == LogMark()

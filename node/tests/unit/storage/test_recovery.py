@@ -134,7 +134,7 @@ def test_corrupt_snapshot_not_covered_by_log_fails_startup(
         member.recover()
 
 
-def test_older_snapshot_cannot_replace_the_one_that_restarted_the_log(
+def test_recovery_does_not_fall_back_to_a_snapshot_older_than_the_installed_one(
     member: Member,
 ) -> None:
     """Falling back to the older snapshot is unsafe, because the member has acknowledged the newer one to its leader."""
@@ -150,7 +150,7 @@ def test_older_snapshot_cannot_replace_the_one_that_restarted_the_log(
         member.recover()
 
 
-def test_restarted_log_without_its_snapshot_fails_startup(member: Member) -> None:
+def test_log_reset_by_a_snapshot_fails_startup_if_that_snapshot_is_missing(member: Member) -> None:
     """After a restore, the snapshot holds all the data. If it is lost, the node must not start as if it were empty."""
     member.snapshot(7, 1, installed=True)
     member.write(1, [])
@@ -176,7 +176,7 @@ def test_newer_segment_format_is_rejected(member: Member) -> None:
         member.recover()
 
 
-def test_purge_drops_term_runs_of_removed_segments(member: Member) -> None:
+def test_purge_drops_the_term_ranges_of_removed_segments(member: Member) -> None:
     member.write(3, [(index, (index + 6) // 5, 2, bytes(1400)) for index in range(1, 13)])
     data = member.open()
     data.recover()

@@ -86,7 +86,7 @@ def test_interrupted_transfer_resumes_at_its_offset() -> None:
     writer.close()
 
 
-def test_different_snapshot_starts_at_offset_zero() -> None:
+def test_transfer_of_a_different_snapshot_starts_at_offset_zero() -> None:
     data, writer = Follower().start()
     sent = bytes_of_snapshot(50, 4)
     incoming = data.snapshots.receive(50, 4, len(sent))
@@ -117,7 +117,7 @@ def test_snapshot_with_unexpected_index_is_rejected() -> None:
     writer.close()
 
 
-def test_restart_discards_longer_conflicting_log() -> None:
+def test_log_reset_after_a_snapshot_discards_a_longer_conflicting_log() -> None:
     follower = Follower()
     data, writer = follower.start()
     writer.write(1, (3, 1), [(index, 3, 2, b"wrong") for index in range(1, 61)])
@@ -135,7 +135,7 @@ def test_restart_discards_longer_conflicting_log() -> None:
     assert recovered.term_starts == ((51, 5),)
 
 
-def test_restart_record_survives_newer_local_snapshot() -> None:
+def test_log_reset_record_survives_a_newer_local_snapshot() -> None:
     follower = Follower()
     data, writer = follower.start()
     writer.write(1, (3, 1), [(index, 3, 2, b"wrong") for index in range(1, 61)])
@@ -151,7 +151,7 @@ def test_restart_record_survives_newer_local_snapshot() -> None:
     assert (recovered.first_index, recovered.last_index) == (51, 59)
 
 
-def test_crash_between_snapshot_and_log_restart_is_repaired() -> None:
+def test_crash_between_snapshot_install_and_log_reset_is_repaired() -> None:
     follower = Follower()
     data, writer = follower.start()
     writer.write(1, (5, 1), [(index, 3, 2, b"wrong") for index in range(1, 61)])
@@ -220,7 +220,7 @@ def test_matching_log_is_kept_after_received_snapshot() -> None:
     assert (recovered.restart, recovered.first_index, recovered.last_index) == (None, 1, 60)
 
 
-def test_keep_only_removes_all_other_snapshots() -> None:
+def test_keeping_one_snapshot_removes_all_the_others() -> None:
     data, writer = Follower().start()
     for index in (40, 70):
         data.snapshots.begin(meta_of(index, 4)).finish()
@@ -233,7 +233,7 @@ def test_keep_only_removes_all_other_snapshots() -> None:
     writer.close()
 
 
-def test_keep_only_retains_snapshots_received_later() -> None:
+def test_keeping_one_snapshot_also_retains_snapshots_received_later() -> None:
     """A snapshot received later must be kept, because the Raft core may already have started a new log after it."""
     data, writer = Follower().start()
     first = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -246,7 +246,7 @@ def test_keep_only_retains_snapshots_received_later() -> None:
     writer.close()
 
 
-def test_waiting_directory_binds_once_with_same_incarnation() -> None:
+def test_unjoined_directory_is_initialized_once_and_keeps_its_incarnation() -> None:
     files = FaultyFiles()
     data = DataDirectory.open(ROOT, OPTIONS, files=files)
     data.create(Identity.waiting(b"a" * 16))

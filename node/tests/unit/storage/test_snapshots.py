@@ -139,7 +139,9 @@ def test_snapshot_must_be_newer_than_existing_ones(store: SnapshotStore) -> None
             store.begin(meta_of(index))
 
 
-def test_retention_and_purge_index(files: FaultyFiles, store: SnapshotStore) -> None:
+def test_retention_keeps_two_snapshots_and_the_log_is_purged_only_up_to_the_older(
+    files: FaultyFiles, store: SnapshotStore
+) -> None:
     """While there is only one snapshot, the log is not purged, because that snapshot might be corrupt."""
 
     def before_tail(last: int) -> int:
@@ -240,7 +242,7 @@ def test_quarantine_falls_back_to_previous_snapshot(
     assert store.newest_index() == 9
 
 
-def test_failed_begin_leaks_no_files_or_descriptors(
+def test_failure_to_start_a_snapshot_leaks_no_files_or_descriptors(
     files: FaultyFiles, store: SnapshotStore
 ) -> None:
     files.capacity_bytes = 10

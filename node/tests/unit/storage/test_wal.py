@@ -57,7 +57,7 @@ def test_reading_purged_entries_raises_key_error(log: LogFixture) -> None:
         list(log.wal.read(7, 8))
 
 
-def test_retained_tail_is_limited_in_bytes(log: LogFixture) -> None:
+def test_log_retained_after_a_purge_is_limited_in_bytes(log: LogFixture) -> None:
     assert log.wal.before_tail(7, 0) == 0
     for index in range(1, 8):
         log.append((index, 1, 2, BIG))

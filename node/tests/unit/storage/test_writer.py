@@ -56,7 +56,7 @@ class WriterFixture:
         self.writer.poll()
 
 
-def test_write_is_durable_only_after_its_last_job() -> None:
+def test_write_is_durable_only_after_its_last_disk_job_completes() -> None:
     """A write consists of disk jobs for both hard state copies, the block and the `LogMark`, which is not awaited."""
     fixture = WriterFixture()
     fixture.writer.write(1, (2, 1), [(1, 1, 2, b"x")])
@@ -84,7 +84,7 @@ def test_writes_queued_during_fsync_share_one_block() -> None:
     assert [record[0] for record in fixture.writer.read(1, 4)] == [1, 2, 3, 4]
 
 
-def test_replacement_records_start_a_new_block() -> None:
+def test_records_that_overwrite_earlier_entries_start_a_new_block() -> None:
     fixture = WriterFixture()
     fixture.writer.write(1, None, [(1, 1, 2, b"a")])
     fixture.writer.write(2, None, [(2, 1, 2, b"b")])
@@ -172,7 +172,7 @@ def test_empty_write_completes_with_the_previous_one() -> None:
     assert fixture.writer.idle
 
 
-def test_hard_state_is_durable_before_log_restart() -> None:
+def test_hard_state_is_durable_before_the_log_is_reset() -> None:
     """A crash between the two writes must not leave a log whose term is ahead of the hard state."""
     fixture = WriterFixture()
     fixture.writer.write(1, (4, 0), [(51, 4, 2, b"x")], restart=(50, 4))
@@ -192,7 +192,7 @@ def mark_on_disk(fixture: WriterFixture) -> LogMark:
     return HardStateFile.open(files, Path("/data/hard_state")).mark
 
 
-def test_mark_is_written_after_each_block_without_fsync() -> None:
+def test_end_of_log_marker_is_written_after_each_block_without_fsync() -> None:
     fixture = WriterFixture(manual=False)
     for index in (1, 2, 3):
         fixture.writer.write(index, None, [(index, 2, 2, b"x")])
@@ -208,7 +208,7 @@ def test_mark_is_written_after_each_block_without_fsync() -> None:
     assert mark == (end_of(fixture.writer._wal), (2, 4), EMPTY_LOG, False)
 
 
-def test_mark_excludes_blocks_in_flight() -> None:
+def test_end_of_log_marker_excludes_blocks_in_flight() -> None:
     fixture = WriterFixture()
     fixture.writer.write(1, None, [(1, 1, 2, b"x")])
     for _ in range(SMALL.mark_ticks):
@@ -218,7 +218,7 @@ def test_mark_excludes_blocks_in_flight() -> None:
     assert mark_on_disk(fixture).last == (1, 1)
 
 
-def test_mark_is_synced_periodically_only_if_it_moved() -> None:
+def test_end_of_log_marker_is_fsynced_periodically_only_if_it_changed() -> None:
     fixture = WriterFixture(manual=False)
     for index in (1, 2):
         fixture.writer.write(index, None, [(index, 1, 2, b"x")])
@@ -233,7 +233,7 @@ def test_mark_is_synced_periodically_only_if_it_moved() -> None:
     assert fixture.files.steps == before
 
 
-def test_mark_is_synced_at_start_of_each_segment() -> None:
+def test_end_of_log_marker_is_fsynced_at_the_start_of_each_segment() -> None:
     """Syncing the `LogMark` at the start of each segment ensures that a missing segment is always detected."""
     fixture = WriterFixture(manual=False)
     for index in range(1, 12):
@@ -242,7 +242,7 @@ def test_mark_is_synced_at_start_of_each_segment() -> None:
     assert mark_on_disk(fixture).end.segment == end_of(fixture.writer._wal).segment > 2
 
 
-def test_close_syncs_the_mark() -> None:
+def test_close_fsyncs_the_end_of_log_marker() -> None:
     fixture = WriterFixture(manual=False)
     for index in (1, 2):
         fixture.writer.write(index, None, [(index, 1, 2, b"x")])
@@ -279,7 +279,7 @@ def test_close_flushes_pending_writes() -> None:
     assert fixture.data.recover().last_index == 3
 
 
-def test_descriptor_exhaustion_blocks_writes_until_it_ends() -> None:
+def test_writes_are_blocked_while_file_descriptors_are_exhausted() -> None:
     fixture = WriterFixture(manual=False)
     written = 0
 
@@ -363,7 +363,7 @@ def test_metrics_report_blocks_bytes_and_indexes() -> None:
     [(3, 1 << 20, 7), (100, 8000, 5), (100, 1 << 20, 0), (0, 1 << 20, 10)],
     ids=["entries", "bytes", "neither", "none"],
 )
-def test_retained_tail_is_limited_by_entries_and_bytes(
+def test_log_retained_after_a_purge_is_limited_by_entries_and_bytes(
     tail_entries: int, tail_bytes: int, kept_behind: int
 ) -> None:
     fixture = WriterFixture(
@@ -381,7 +381,7 @@ def test_retained_tail_is_limited_by_entries_and_bytes(
     assert fixture.writer.before_tail(10) == kept_behind
 
 
-def test_purge_after_snapshots_honors_tail_bytes() -> None:
+def test_purge_after_snapshots_honors_the_retained_bytes_limit() -> None:
     options = StorageOptions(
         segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2, tail_bytes=8000
     )

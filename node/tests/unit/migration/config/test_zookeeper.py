@@ -374,7 +374,7 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
         ("", "JVMFLAGS=-Dreadonlymode.enabled=true", "four_letter.whitelist", ["srvr", "isro"]),
     ],
 )
-def test_translation_follows_the_effect_of_a_setting(
+def test_translation_interprets_settings_as_zookeeper_does(
     server: ServerFiles, lines: str, script: str, setting: str, expected: object
 ) -> None:
     """ZooKeeper ignores misplaced settings, and accepts different spellings for different boolean settings."""
@@ -382,7 +382,7 @@ def test_translation_follows_the_effect_of_a_setting(
     assert server.translate("\n".join(lines.split())).values.get(setting) == expected
 
 
-def test_wildcard_enables_only_commands_that_zookeeper_has(server: ServerFiles) -> None:
+def test_whitelist_wildcard_enables_only_zookeeper_commands(server: ServerFiles) -> None:
     """In RaftKeeper, `*` would also enable leadership transfer commands, which ZooKeeper does not have."""
     words = server.translate("4lw.commands.whitelist=*").values["four_letter.whitelist"]
     assert {"mntr", "*", "ydld", "rqld", "csnp"}.intersection(words) == {"mntr"}

@@ -28,7 +28,7 @@ def properties(script: str) -> dict[str, str | None]:
         "true && JVMFLAGS=-Da=1\nJVMFLAGS=-Db=1",
     ],
 )
-def test_properties_match_the_shell(script: str) -> None:
+def test_jvm_properties_are_expanded_as_in_bash(script: str) -> None:
     """The reference values come from Bash, which expands the variables in the order that zkServer.sh uses."""
     command = f"{script}\nprintf '%s\\n' $SERVER_JVMFLAGS $JVMFLAGS"
     flags = subprocess.check_output(["bash", "-fc", command], env={}, text=True, timeout=60).split()
@@ -49,7 +49,7 @@ def test_properties_match_the_shell(script: str) -> None:
         "A=x\n" + "A=$A$A\n" * 64 + "JVMFLAGS=-Da=$A",
     ],
 )
-def test_property_that_depends_on_the_environment_is_unknown(script: str) -> None:
+def test_property_that_depends_on_the_environment_is_reported_as_unknown(script: str) -> None:
     """The translator does not execute the scripts, so it must not guess a value."""
     assert properties(script) == {"a": None}
 

@@ -65,7 +65,7 @@ def test_defaults_give_a_standalone_node_without_warnings(
     assert container.warnings == []
 
 
-def test_official_variables_and_jvm_flags(container: Container) -> None:
+def test_official_image_variables_and_jvm_flags_are_translated(container: Container) -> None:
     config = container.load(
         "official",
         ZOO_SERVERS="server.1=localhost:2888:3888;127.0.0.1:2182",
@@ -103,7 +103,9 @@ def test_existing_files_take_precedence_over_variables(container: Container) -> 
         ("a:1:2::7 b:1:2::2 c:1:2:observer::9", ("2=b:1", "7=a:1")),
     ],
 )
-def test_bitnami_member_lists(container: Container, servers: str, members: tuple[str, ...]) -> None:
+def test_bitnami_server_list_is_translated_to_ensemble_members(
+    container: Container, servers: str, members: tuple[str, ...]
+) -> None:
     config = container.load(
         "bitnami",
         ZOO_SERVERS_FILE=container.write("servers", f"{servers}\n"),
@@ -175,7 +177,7 @@ ENSEMBLE = {"ZOO_SERVERS": OFFICIAL_SERVERS, "RAFTKEEPER_PEER_SECRET": SECRET}
         ("bitnami", {"ZOO_ENABLE_AUTH": "1", "ZOO_SERVER_USERS": "a"}, "PASSWORDS has 0"),
     ],
 )
-def test_rejects_what_cannot_be_honored(
+def test_invalid_or_unsupported_container_settings_are_rejected(
     container: Container, variant: str, variables: dict[str, str], message: str
 ) -> None:
     with pytest.raises((ConfigError, NodeError, OSError), match=message):
@@ -191,7 +193,9 @@ def test_jks_keystore_is_rejected_with_the_conversion_command(container: Contain
         )
 
 
-def test_wildcard_entry_uses_the_configured_peer_address(container: Container) -> None:
+def test_wildcard_member_address_is_replaced_by_the_configured_peer_address(
+    container: Container,
+) -> None:
     config = container.load(
         "official",
         ZOO_SERVERS=OFFICIAL_SERVERS.replace("zoo1", "0.0.0.0"),
@@ -202,7 +206,7 @@ def test_wildcard_entry_uses_the_configured_peer_address(container: Container) -
     assert config.client_address == "first:2181"
 
 
-def test_own_host_follows_the_pattern_of_the_other_members() -> None:
+def test_own_host_is_inferred_from_the_addresses_of_the_other_members() -> None:
     others = [Member(2, "127.0.0.2", 2888), Member(3, "127.0.0.3", 2888)]
     assert find_own_host(Member(1, "0.0.0.0", 2888), others) == "127.0.0.1"
 

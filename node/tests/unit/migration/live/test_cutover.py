@@ -63,7 +63,7 @@ async def test_slow_final_scan_does_not_count_against_cutover_deadline(
 
 
 @pytest.mark.parametrize(("losses", "warned"), [(1, False), (2, True)])
-async def test_missing_watch_support_is_assumed_only_after_two_connection_losses(
+async def test_recursive_watches_are_considered_unsupported_after_two_connection_losses(
     source: FakeServer, target: FakeServer, *, losses: int, warned: bool
 ) -> None:
     supported = iter([False] * losses + [True])
@@ -94,7 +94,7 @@ async def tree_copy(source: EngineClient, target: EngineClient) -> TreeCopy:
 
 
 @pytest.mark.parametrize("at", range(2))
-async def test_late_change_never_overwrites_concurrent_target_write(at: int) -> None:
+async def test_source_change_after_cutover_never_overwrites_a_target_write(at: int) -> None:
     source, target = EngineClient(bootstrapped_engine()), RacedClient(bootstrapped_engine())
     create(source, "/a", b"1")
     copy = await tree_copy(source, target)
@@ -108,7 +108,7 @@ async def test_late_change_never_overwrites_concurrent_target_write(at: int) -> 
         assert (conflicts, read(target, "/a")) == (["/a"], b"theirs")
 
 
-async def test_late_change_keeps_counter_advanced_by_target_clients() -> None:
+async def test_source_change_after_cutover_preserves_the_targets_cversion() -> None:
     source, target = EngineClient(bootstrapped_engine()), EngineClient(bootstrapped_engine())
     create(source, "/a", b"1")
     copy = await tree_copy(source, target)
@@ -120,7 +120,7 @@ async def test_late_change_keeps_counter_advanced_by_target_clients() -> None:
     assert (read(target, "/a"), stat.version, stat.cversion) == (b"late", 1, 1)
 
 
-async def test_late_ephemeral_deletion_is_not_copied() -> None:
+async def test_ephemeral_deletion_after_cutover_is_not_copied() -> None:
     """The ephemeral znode's session on the source expires after a client has created the same path on the target."""
     source, target = EngineClient(bootstrapped_engine()), EngineClient(bootstrapped_engine())
     create(target, "/member", b"new")

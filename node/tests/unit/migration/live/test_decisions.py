@@ -65,7 +65,7 @@ def test_reads_are_split_by_data_size() -> None:
     assert list(split_by_size([], PIECE_BYTES)) == []
 
 
-def test_walk_visits_parents_first_and_skips_reserved_paths() -> None:
+def test_traversal_visits_parents_first_and_skips_reserved_paths() -> None:
     walk = Walk("/")
     assert walk.take() == [Visit("/", is_new=False)]
     assert walk.take() == []
@@ -79,7 +79,7 @@ def test_walk_visits_parents_first_and_skips_reserved_paths() -> None:
     ]
 
 
-def test_ledger_digests_track_updates_and_deletions() -> None:
+def test_digests_of_copied_znodes_track_updates_and_deletions() -> None:
     ledger = Ledger()
     for number in range(50):
         digest = (number + 1) << 58
@@ -96,7 +96,7 @@ def test_ledger_digests_track_updates_and_deletions() -> None:
     assert sum(ledger.buckets()) == same >> 32
 
 
-async def test_failed_walk_retrieves_all_task_exceptions() -> None:
+async def test_failed_traversal_retrieves_all_task_exceptions() -> None:
     unhandled: list[object] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, error: unhandled.append(error))
     walk = Walk("/")
@@ -122,7 +122,7 @@ def test_report_counts_all_paths_but_lists_only_the_first() -> None:
     assert named.lines()[-1] == "  and 5 more"
 
 
-def test_outcome_is_not_done_if_a_znode_was_unreadable() -> None:
+def test_migration_is_incomplete_if_a_znode_was_unreadable() -> None:
     outcome = Outcome("a:1", "b:1", "/", Findings(), cutover=CutoverResult(1, 5, 5, 10))
     assert not outcome.is_done
     assert outcome.cutover is not None
@@ -134,7 +134,7 @@ def test_outcome_is_not_done_if_a_znode_was_unreadable() -> None:
     assert "/closed: why" in outcome.as_text()
 
 
-def test_dry_run_report_does_not_claim_copies() -> None:
+def test_dry_run_does_not_report_znodes_as_copied() -> None:
     text = Outcome("a:1", "b:1", "/", Findings(created=3, data_bytes=70), dry_run=True).as_text()
     assert "3 znodes to copy" in text
     assert "copied" not in text

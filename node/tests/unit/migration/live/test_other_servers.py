@@ -57,7 +57,7 @@ async def test_deletion_without_pzxid_change_is_copied(
 
 
 @pytest.mark.parametrize("deleted", [1, 10])
-async def test_cversion_is_not_taken_from_get_acl(
+async def test_cversion_from_the_get_acl_response_is_ignored(
     source: FakeServer, target: FakeServer, deleted: int
 ) -> None:
     """RaftKeeper 2.x (C++) omits deletions from the cversion, but only in getACL responses."""
@@ -102,7 +102,7 @@ async def test_target_that_lost_data_while_disconnected_is_recopied(
     assert dump(target.client) == dump(source.client)
 
 
-async def test_counter_includes_children_without_watch_events(
+async def test_cversion_includes_child_changes_that_fired_no_watch_event(
     source: FakeServer, target: FakeServer
 ) -> None:
     """ZooKeeper 3.9 sends no events for znodes that the watcher may not read."""

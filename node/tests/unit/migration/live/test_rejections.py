@@ -15,7 +15,7 @@ def reject(server: FakeServer, prefix: bytes, error: int) -> None:
     )
 
 
-async def test_full_target_disk_aborts_and_can_be_resumed(
+async def test_full_target_disk_aborts_the_migration_but_allows_resuming(
     source: FakeServer, target: FakeServer
 ) -> None:
     reject(target, wire.request(wire.IMPORT, b""), -1)

@@ -50,7 +50,7 @@ async def test_user_data_in_system_subtrees_is_copied(
     assert "10 znodes in the source = 7 copied + 3 skipped" in outcome.as_text()
 
 
-async def test_watch_events_in_system_subtrees_are_followed() -> None:
+async def test_changes_in_system_subtrees_are_copied_on_watch_events() -> None:
     changes = Changes()
     for path in ("/zookeeper/config", "/zookeeper/quota/a", "/zookeeper/db", "/keeper/mine"):
         changes.on_event(1, path)
@@ -98,7 +98,7 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
     ("mode", "clients", "addresses"),
     [("follower", 1, 1), ("learner", 1, 1), ("leader", 0, 2), ("", 0, 1)],
 )
-async def test_raftkeeper_member_that_may_have_clients_is_not_read(
+async def test_raftkeeper_source_member_that_may_have_clients_is_rejected(
     source: FakeServer,
     target: FakeServer,
     *,
@@ -122,7 +122,7 @@ async def test_raftkeeper_member_that_may_have_clients_is_not_read(
 
 
 @pytest.mark.parametrize(("second", "is_one_host"), [("127.0.0.2", False), ("::1", True)])
-async def test_raftkeeper_name_must_resolve_to_one_member(
+async def test_raftkeeper_source_host_name_must_resolve_to_one_member(
     source: FakeServer,
     target: FakeServer,
     monkeypatch: pytest.MonkeyPatch,
@@ -150,7 +150,7 @@ async def test_raftkeeper_name_must_resolve_to_one_member(
     ("mode", "clients", "checks"),
     [("follower", 0, True), ("standalone", 5, True), ("leader", 5, False)],
 )
-async def test_raftkeeper_member_is_read_if_harmless_or_forced(
+async def test_raftkeeper_source_member_is_accepted_if_idle_standalone_or_forced(
     source: FakeServer, target: FakeServer, *, mode: str, clients: int, checks: bool
 ) -> None:
     """Reading a standalone server is harmless, because its clients have no other member to fail over to."""

@@ -59,7 +59,7 @@ def test_snapshot_of_each_version_is_read(tmp_path: Path, version: int) -> None:
     assert list(read_snapshot(file)) == expected(version, head, ZNODES + extra)
 
 
-def test_permissions_are_signed(tmp_path: Path) -> None:
+def test_acl_permissions_are_read_as_signed_integers(tmp_path: Path) -> None:
     """ClickHouse Keeper stores the permissions as -1 if a client sends -1 to grant all of them."""
     acl = AclList(1, (AclEntry(-1, USER),))
     file = tmp_path / "snapshot_77.bin.zstd"
@@ -173,7 +173,9 @@ def test_overwritten_entry_discards_later_entries(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("release", range(3))
-def test_requests_of_older_releases_lack_zxid_and_time(tmp_path: Path, release: int) -> None:
+def test_requests_from_older_releases_are_read_without_zxid_and_time(
+    tmp_path: Path, release: int
+) -> None:
     file = tmp_path / "changelog_1_100.bin"
     file.write_bytes(writer.log_record(1, 2, writer.request(request(1), release=release)))
     (found,) = read_changelogs([file], 0, [])

@@ -73,7 +73,7 @@ def test_dry_run_writes_nothing(
     assert not (tmp_path / "new").exists()
 
 
-def test_report_ends_with_start_command(
+def test_conversion_report_ends_with_the_command_to_start_the_server(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
@@ -92,7 +92,7 @@ def test_converted_snapshot_can_be_restored_as_backup(
     assert json.loads(capsys.readouterr().out)["znodes"] == report["znodes"]
 
 
-def test_target_containing_foreign_files_is_rejected(
+def test_target_directory_with_unrelated_files_is_rejected(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """ClickHouse Keeper also uses directories named `log` and `snapshots`, so the files inside must be checked."""
@@ -173,7 +173,7 @@ def test_export_reports_the_required_jute_maxbuffer(
         (write_raftkeeper, "data/log"),
     ],
 )
-def test_server_rejects_foreign_data_and_suggests_working_command(
+def test_server_rejects_unconverted_data_and_suggests_a_working_command(
     tmp_path: Path, write: Callable[[Path], object], inner: str
 ) -> None:
     directory = tmp_path / "old volume"

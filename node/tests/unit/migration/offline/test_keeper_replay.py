@@ -111,7 +111,7 @@ def test_znode_with_unknown_acl_is_rejected() -> None:
         replayed(records=[Znode("/a", b"", 2, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0)])
 
 
-def test_logged_zxids_are_used() -> None:
+def test_replay_uses_the_zxids_recorded_in_the_log() -> None:
     assert zxids(request(2, DELETE, zxid=205), request(2, DELETE, zxid=300)) == [205, 300]
 
 

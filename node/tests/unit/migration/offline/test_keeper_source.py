@@ -132,7 +132,7 @@ def test_log_without_its_snapshot_is_rejected(tmp_path: Path) -> None:
         convert(tmp_path)
 
 
-def test_log_must_reach_index_of_corrupt_snapshot(tmp_path: Path) -> None:
+def test_corrupt_snapshot_can_be_skipped_only_if_the_log_covers_it(tmp_path: Path) -> None:
     """If the log ended before the corrupt snapshot's index, an older state would be mistaken for the latest."""
     write_clickhouse(tmp_path)
     (tmp_path / f"snapshot_{INDEX + 3}.bin.zstd").write_bytes(b"corrupt")
@@ -143,7 +143,7 @@ def test_log_must_reach_index_of_corrupt_snapshot(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
-def test_stale_log_copy_is_rejected_but_identical_copy_is_not(
+def test_stale_duplicate_log_is_rejected_but_identical_duplicate_is_accepted(
     tmp_path: Path, write: Callable[[Path], None]
 ) -> None:
     write(tmp_path)
@@ -190,7 +190,9 @@ def test_entries_after_recorded_commit_index_are_reported(tmp_path: Path) -> Non
 
 @pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
 @pytest.mark.slow
-def test_random_corruption_is_never_silent(tmp_path: Path, write: Callable[[Path], None]) -> None:
+def test_random_corruption_never_changes_the_result_silently(
+    tmp_path: Path, write: Callable[[Path], None]
+) -> None:
     write(tmp_path)
     expected, rng = convert(tmp_path), random.Random(4)
     for _ in range(500):

@@ -65,7 +65,7 @@ def test_raftkeeper_member_is_selected_by_index_not_zxid(
     check_selection(members, capsys, f"term {TERM}, log index {INDEX + 3}")
 
 
-def test_later_term_wins_over_longer_log(
+def test_member_with_a_later_term_is_preferred_over_one_with_a_longer_log(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The new leader's configuration entry has replaced the old leader's uncommitted entries."""
@@ -102,7 +102,7 @@ def test_corrupt_member_is_not_ignored(
     ("zxid", "epoch", "has_log"),
     [(2 * EPOCH, 2, True), (2 * EPOCH, 3, False), (EPOCH + 3, 2, False), (EPOCH + 3, 1, False)],
 )
-def test_member_without_writes_since_synchronization_converts(
+def test_member_without_writes_since_its_last_leader_sync_is_converted(
     tmp_path: Path, zxid: int, epoch: int, *, has_log: bool
 ) -> None:
     """ZooKeeper logs neither elections nor snapshots received from the leader, so the log ends before the snapshot."""
@@ -141,7 +141,7 @@ def test_omitted_log_directory_is_an_error(
         load(directory.parent)
 
 
-def test_old_member_without_a_log_is_an_error(tmp_path: Path) -> None:
+def test_missing_log_is_an_error_unless_the_member_is_new(tmp_path: Path) -> None:
     """Only the age of the first snapshot distinguishes a member whose log is elsewhere from a new member."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)

@@ -12,7 +12,7 @@ def make() -> tuple[Barriers, BatchEngine, FakeCore]:
     return Barriers(engine, core), engine, core  # type: ignore[arg-type]
 
 
-def test_engine_barrier_is_completed_with_granted_index() -> None:
+def test_client_read_barrier_completes_with_the_confirmed_read_index() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1]
@@ -22,7 +22,7 @@ def test_engine_barrier_is_completed_with_granted_index() -> None:
     assert engine.passed == [(1, 40)]
 
 
-def test_engine_barrier_is_retried_when_a_leader_is_known() -> None:
+def test_client_read_barrier_is_retried_when_a_leader_is_known() -> None:
     barriers, engine, core = make()
     engine.barriers = [1]
     barriers.start_for_clients()
@@ -36,7 +36,7 @@ def test_engine_barrier_is_retried_when_a_leader_is_known() -> None:
     assert core.asked == [1, 1]
 
 
-def test_later_grant_covers_earlier_failed_barrier() -> None:
+def test_later_read_index_also_completes_an_earlier_failed_barrier() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1, 2]
@@ -48,7 +48,7 @@ def test_later_grant_covers_earlier_failed_barrier() -> None:
     assert core.asked == [1, 2]
 
 
-def test_internal_barrier_passes_only_when_index_is_applied() -> None:
+def test_internal_barrier_completes_only_when_its_index_is_applied() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     results: list[bool] = []
@@ -63,7 +63,7 @@ def test_internal_barrier_passes_only_when_index_is_applied() -> None:
     assert results == [True]
 
 
-def test_internal_barrier_fails_once_without_retry() -> None:
+def test_failed_internal_barrier_is_not_retried() -> None:
     barriers, _, core = make()
     results: list[bool] = []
     barriers.start(results.append)
@@ -77,7 +77,7 @@ def test_internal_barrier_fails_once_without_retry() -> None:
     assert results == [False, False]
 
 
-def test_internal_barriers_are_bounded() -> None:
+def test_number_of_pending_internal_barriers_is_bounded() -> None:
     barriers, _, core = make()
     core.follow(2, 1)
     results: list[bool] = []

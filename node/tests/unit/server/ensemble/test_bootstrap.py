@@ -225,7 +225,9 @@ async def test_empty_directory_does_not_bootstrap_after_forced_recovery(
     ],
     ids=["not first member", "bootstrap disabled", "joining", "not listed"],
 )
-async def test_other_nodes_wait_to_be_adopted(directory: DataDirectory, config: Any) -> None:
+async def test_non_bootstrap_nodes_wait_for_a_leader_to_contact_them(
+    directory: DataDirectory, config: Any
+) -> None:
     network = Network()
     finding = asyncio.ensure_future(find_identity(config, directory, network))
     for _ in range(5):
@@ -240,7 +242,7 @@ async def test_other_nodes_wait_to_be_adopted(directory: DataDirectory, config: 
     assert network.probed == []
 
 
-async def test_incarnation_of_waiting_directory_survives_restart(directory: DataDirectory) -> None:
+async def test_incarnation_of_an_unjoined_node_survives_a_restart(directory: DataDirectory) -> None:
     finding = asyncio.ensure_future(find_identity(config_of(2), directory, Network()))
     await asyncio.sleep(0)
     first = directory.identity
@@ -263,7 +265,7 @@ async def test_standalone_node_bootstraps_immediately(directory: DataDirectory) 
     assert (membership.voters, membership.level) == ({1}, 2)
 
 
-async def test_bound_directory_keeps_its_identity(directory: DataDirectory) -> None:
+async def test_initialized_data_directory_keeps_its_identity(directory: DataDirectory) -> None:
     bound = Identity(b"k" * 16, 3, b"i" * 16)
     directory.create(bound)
     network = Network()

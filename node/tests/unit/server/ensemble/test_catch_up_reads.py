@@ -93,7 +93,7 @@ def fixture() -> Fixture:
     return Fixture()
 
 
-def test_read_is_limited_to_one_message_and_schedules_driver(fixture: Fixture) -> None:
+def test_catch_up_read_is_limited_to_one_message_and_schedules_the_driver(fixture: Fixture) -> None:
     fixture.request(2)
     assert fixture.core.disk_read == []
     fixture.loop.turn()
@@ -108,7 +108,7 @@ def test_reads_respect_rate_limit(fixture: Fixture) -> None:
     assert fixture.run(10 * ENTRY_US, again=True) in (10, 11)
 
 
-def test_sub_microsecond_wait_does_not_spin(fixture: Fixture) -> None:
+def test_sub_microsecond_rate_limit_delay_does_not_cause_a_busy_loop(fixture: Fixture) -> None:
     fixture.core.config.append_bytes_max = 0  # no burst allowance
     fixture.set_rate(1_004_000_000)
     fixture.request(2, 3)
@@ -120,7 +120,7 @@ def test_sub_microsecond_wait_does_not_spin(fixture: Fixture) -> None:
     assert fixture.run(3_000) == 1
 
 
-def test_followers_take_turns_and_share_rate_limit(fixture: Fixture) -> None:
+def test_followers_are_served_round_robin_under_a_shared_rate_limit(fixture: Fixture) -> None:
     fixture.core.config.append_bytes_max = 0  # no burst allowance
     fixture.request(2, 3)
     assert fixture.run(ENTRY_US // 2) == 1
@@ -128,7 +128,7 @@ def test_followers_take_turns_and_share_rate_limit(fixture: Fixture) -> None:
     assert [disk_read.to for disk_read, _ in fixture.core.disk_read] == [2, 3]
 
 
-def test_idle_time_accumulates_at_most_one_read(fixture: Fixture) -> None:
+def test_idle_time_allows_a_burst_of_at_most_one_extra_read(fixture: Fixture) -> None:
     fixture.clock.us += 100 * ENTRY_US
     fixture.request(2)
     assert fixture.run(5 * ENTRY_US, again=True) in (6, 7)
@@ -142,7 +142,7 @@ def test_catch_up_rate_exceeds_write_rate(fixture: Fixture) -> None:
     assert reads_done * ENTRY_BYTES > 0.95 * len(fixture.core.members) * twice
 
 
-def test_small_entries_are_charged_minimum_cost(fixture: Fixture) -> None:
+def test_small_entries_count_as_a_minimum_size_for_the_rate_limit(fixture: Fixture) -> None:
     fixture.core.config.append_bytes_max = 0  # no burst allowance, and one entry per read
     fixture.set_rate(limits.CATCH_UP_ENTRY_COST_BYTES * 100)
     fixture.writer.records = [(1, 1, 2, b"x")]
@@ -150,7 +150,7 @@ def test_small_entries_are_charged_minimum_cost(fixture: Fixture) -> None:
     assert fixture.run(1_000_000, again=True) in (100, 101)
 
 
-def test_unlimited_rate_still_reads_once_per_iteration() -> None:
+def test_reads_are_limited_to_one_per_loop_iteration_without_a_rate_limit() -> None:
     fixture = Fixture(bytes_per_s=0)
     fixture.request(2, 3)
     fixture.loop.turn()

@@ -26,7 +26,7 @@ class Fixture:
         return [member.client_address for member in self.core.membership.members]
 
 
-def test_address_changes_are_combined_and_offline_members_keep_theirs() -> None:
+def test_address_changes_are_batched_and_offline_members_keep_their_addresses() -> None:
     fixture = Fixture()
     assert fixture.addresses.tick()
     assert not fixture.addresses.tick()

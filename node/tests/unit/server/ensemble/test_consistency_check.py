@@ -61,7 +61,7 @@ def test_checkpoint_digest_is_broadcast_and_majority_mismatch_is_reported() -> N
     assert fixture.mismatches == [frozenset({2, 3})]
 
 
-def test_member_compares_immediately_after_catching_up() -> None:
+def test_member_compares_digests_immediately_after_catching_up() -> None:
     fixture = Fixture()
     fixture.set_state(990, BAD)
     for member in (2, 3):
@@ -71,7 +71,7 @@ def test_member_compares_immediately_after_catching_up() -> None:
     assert fixture.mismatches == [frozenset({2, 3})]
 
 
-def test_idle_member_compares_periodically() -> None:
+def test_idle_member_compares_digests_periodically() -> None:
     fixture = started_at(990)
     fixture.consistency.tick()
     assert fixture.take_sent() == []
@@ -88,7 +88,7 @@ def test_idle_member_compares_periodically() -> None:
     assert len(fixture.take_sent()) == 2
 
 
-def test_digest_at_current_index_triggers_broadcast() -> None:
+def test_peer_digest_at_the_current_index_triggers_one_broadcast() -> None:
     fixture = started_at(990)
     fixture.set_state(995)
     fixture.consistency.on_digest(2, 994, 7, GOOD)
@@ -112,7 +112,7 @@ def test_mismatching_digest_gets_one_reply() -> None:
     assert fixture.take_sent() == [(2, 1000, 7, GOOD)]
 
 
-def test_stopped_check_sends_no_digests() -> None:
+def test_stopped_consistency_check_sends_no_digests() -> None:
     fixture = started_at(990)
     fixture.consistency.stop()
     fixture.consistency.on_digest(2, 990, 7, GOOD)
@@ -122,7 +122,7 @@ def test_stopped_check_sends_no_digests() -> None:
     assert (fixture.take_sent(), fixture.consistency.at) == ([], 0)
 
 
-def test_sole_member_compares_only_once_it_has_peers() -> None:
+def test_sole_member_compares_digests_only_after_it_has_peers() -> None:
     fixture = Fixture()
     three = fixture.core.membership
     fixture.core.membership = FakeCore(1, voters=(1,)).membership

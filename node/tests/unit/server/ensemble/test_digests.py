@@ -16,7 +16,7 @@ def test_matching_digests_advance_compared_index() -> None:
     assert digests.compared_index == EVERY
 
 
-def test_majority_mismatch_is_detected_in_either_order() -> None:
+def test_mismatch_with_the_majority_is_detected_in_any_arrival_order() -> None:
     before, after = Digests(1), Digests(1)
     for member in (2, 3):
         before.record_peer(member, EVERY, 5, GOOD, THREE)
@@ -26,14 +26,14 @@ def test_majority_mismatch_is_detected_in_either_order() -> None:
     assert after.record_peer(3, EVERY, 5, GOOD, THREE) == {2, 3}
 
 
-def test_single_mismatch_is_inconclusive() -> None:
+def test_mismatch_with_a_single_peer_is_inconclusive() -> None:
     digests = Digests(1)
     digests.record_own(EVERY, 5, GOOD, THREE)
     assert not digests.record_peer(2, EVERY, 5, BAD, THREE)
     assert digests.compared_index == 0
 
 
-def test_learners_do_not_count_but_can_diverge() -> None:
+def test_learner_is_checked_for_divergence_but_does_not_count_toward_the_majority() -> None:
     voter = Digests(1)
     voter.record_own(EVERY, 5, GOOD, THREE)
     voter.record_peer(2, EVERY, 5, BAD, THREE)

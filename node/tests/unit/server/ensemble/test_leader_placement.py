@@ -32,7 +32,7 @@ def test_transfers_to_preferred_member_are_rate_limited() -> None:
     assert core.transfers == [2, 2]
 
 
-def test_stopping_leader_transfers_immediately() -> None:
+def test_stopping_leader_transfers_leadership_immediately() -> None:
     placement, core, _ = make()
     core.lead(1)
     placement.leaving = True
@@ -66,7 +66,7 @@ def test_drained_leader_transfers_leadership() -> None:
     assert core.transferee == 2
 
 
-def test_ineligible_leader_stays_without_eligible_caught_up_follower() -> None:
+def test_ineligible_leader_keeps_leadership_if_no_follower_can_take_over() -> None:
     """A transfer would make leadership flap, or block writes while a lagging target catches up."""
     placement, core, scenario = make_leader()
     core.mark_ineligible(2, "no space")
@@ -87,7 +87,7 @@ def test_ineligible_leader_stays_without_eligible_caught_up_follower() -> None:
     assert core.transferee == 2
 
 
-def test_no_transfer_on_follower_or_during_transfer() -> None:
+def test_transfer_is_not_started_on_a_follower_or_during_another_transfer() -> None:
     placement, core, _ = make()
     core.follow(2, 1)
     placement.tick(ineligible="no space")

@@ -43,7 +43,7 @@ class Member:
         )
 
 
-def test_reports_need_link_and_interval_unless_urgent() -> None:
+def test_activity_reports_need_a_leader_link_and_are_rate_limited_unless_urgent() -> None:
     member = Member(leader_id=2)
     member.engine.touches = b"touched"
     member.links.up = {3}
@@ -57,7 +57,7 @@ def test_reports_need_link_and_interval_unless_urgent() -> None:
     assert len(member.links.touches) == 2
 
 
-def test_touches_from_other_term_are_ignored_and_malformed_ones_drop_link() -> None:
+def test_activity_report_is_ignored_if_from_another_term_and_drops_link_if_malformed() -> None:
     member = Member(leader_id=1)
     member.leases.on_touches(2, 5, b"old")
     member.leases.on_touches(2, 6, b"new")
@@ -65,7 +65,7 @@ def test_touches_from_other_term_are_ignored_and_malformed_ones_drop_link() -> N
     assert (member.engine.merged, member.links.dropped) == ([b"new"], [3])
 
 
-def test_grant_waits_for_earlier_terms_and_a_quorum() -> None:
+def test_lease_is_renewed_only_after_earlier_terms_apply_and_a_quorum_confirms() -> None:
     member = Member(leader_id=1)
     member.engine.applied_index = 4
     member.leases.on_touches(2, 6, b"confirmed")

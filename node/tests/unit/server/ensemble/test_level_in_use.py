@@ -44,7 +44,7 @@ class Fixture:
         self.levels.follow(self.core.membership)
 
 
-def test_level_is_raised_once_when_all_members_support_it() -> None:
+def test_feature_level_is_raised_once_when_all_members_support_it() -> None:
     fixture = Fixture()
     fixture.core.lead(term=2)
     fixture.links.levels = {2: 2, 3: 1}
@@ -56,7 +56,7 @@ def test_level_is_raised_once_when_all_members_support_it() -> None:
     assert fixture.core.membership.level == 2
 
 
-def test_unreachable_member_blocks_raise() -> None:
+def test_unreachable_member_prevents_raising_the_feature_level() -> None:
     fixture = Fixture()
     fixture.core.lead(term=2)
     fixture.links.levels = {2: 2}
@@ -64,7 +64,7 @@ def test_unreachable_member_blocks_raise() -> None:
     assert fixture.core.changes == []
 
 
-def test_level_is_capped_by_leader() -> None:
+def test_feature_level_never_exceeds_what_the_leader_supports() -> None:
     fixture = Fixture()
     fixture.core.lead(term=2)
     fixture.links.levels = {2: 3, 3: 3}
@@ -72,13 +72,13 @@ def test_level_is_capped_by_leader() -> None:
     assert fixture.core.membership.level == 2
 
 
-def test_sole_member_raises_level() -> None:
+def test_sole_member_raises_the_feature_level() -> None:
     fixture = Fixture(voters=(1,))
     fixture.core.lead(term=2)
     assert fixture.levels.tick()
 
 
-def test_only_idle_writable_leader_raises_level() -> None:
+def test_only_an_idle_writable_leader_raises_the_feature_level() -> None:
     fixture = Fixture()
     fixture.links.levels = {2: 2, 3: 2}
     fixture.core.follow(2, term=2)

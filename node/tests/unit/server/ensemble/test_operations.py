@@ -90,7 +90,7 @@ async def test_change_overwritten_by_new_leader_raises_not_leader(driver: FakeDr
         await task
 
 
-async def test_timed_out_change_leaves_no_waiter(driver: FakeDriver) -> None:
+async def test_timed_out_membership_change_leaves_no_pending_waiter(driver: FakeDriver) -> None:
     change: Any = object()
     with pytest.raises(TimeoutError):
         await operations(driver).change(change, 5, timeout_s=0.01)

@@ -217,7 +217,9 @@ def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
     assert fixture.engine.queued == []
 
 
-def test_third_batch_in_flight_waits_for_spacing(fixture: Fixture) -> None:
+def test_third_concurrent_batch_is_delayed_by_the_minimum_proposal_interval(
+    fixture: Fixture,
+) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     for payload in (b"a", b"b"):
@@ -245,7 +247,7 @@ def test_delayed_batch_schedules_one_timer(fixture: Fixture) -> None:
     assert fixture.propose()
 
 
-def test_leader_waits_for_local_prompt_clients(fixture: Fixture) -> None:
+def test_leader_delays_a_batch_for_local_clients_that_write_back_to_back(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     fixture.engine.prompt_bits = WANTS_PROMPT_BATCH | WANTS_WHOLE_BATCH
@@ -258,7 +260,9 @@ def test_leader_waits_for_local_prompt_clients(fixture: Fixture) -> None:
     assert fixture.propose()
 
 
-def test_follower_waits_for_prompt_clients_and_flags_batch(fixture: Fixture) -> None:
+def test_follower_delays_and_flags_a_batch_for_clients_that_write_back_to_back(
+    fixture: Fixture,
+) -> None:
     fixture.core.follow(2, 6)
     fixture.peering.sync_role()
     assert fixture.propose(b"first")
@@ -270,7 +274,7 @@ def test_follower_waits_for_prompt_clients_and_flags_batch(fixture: Fixture) -> 
     assert fixture.links.batches[1:] == [(2, ForwardedBatch(6, 2, b"a", is_prompt=True))]
 
 
-def test_commit_notices_are_deferred_until_stream_ends(fixture: Fixture) -> None:
+def test_commit_notifications_are_deferred_until_continuous_writes_stop(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     fixture.peering.on_batch(2, ForwardedBatch(6, 1, b"a"))
@@ -317,7 +321,7 @@ def test_member_is_leaderless_only_after_election_timeout(fixture: Fixture) -> N
     assert [*states, fixture.peering.leaderless] == [False, True, False]
 
 
-def test_follower_reports_eligibility_to_connected_leader(fixture: Fixture) -> None:
+def test_follower_reports_its_leadership_eligibility_to_the_leader(fixture: Fixture) -> None:
     fixture.core.follow(2, term=3)
     fixture.peering.send_eligibility("it is being drained")
     fixture.links.up = {3}
@@ -329,7 +333,7 @@ def test_follower_reports_eligibility_to_connected_leader(fixture: Fixture) -> N
     assert fixture.links.eligibility == [(2, 3, "it is being drained"), (2, 3, "")]
 
 
-def test_full_disk_drops_appends_but_accepts_heartbeats(fixture: Fixture) -> None:
+def test_member_with_a_full_disk_drops_appends_but_accepts_heartbeats(fixture: Fixture) -> None:
     """Appends must be dropped because the log writer's queue would otherwise grow without bound."""
     fixture.writer.full = "no space"
     append: Any = Append(2, 1, 3, 10, 1, (Entry(11, 3, 2, b""),), 10, 0)
@@ -341,7 +345,7 @@ def test_full_disk_drops_appends_but_accepts_heartbeats(fixture: Fixture) -> Non
     assert fixture.core.stepped == [heartbeat, append]
 
 
-def test_only_link_reset_marks_leader_unreachable(fixture: Fixture) -> None:
+def test_leader_is_considered_unreachable_only_after_a_connection_reset(fixture: Fixture) -> None:
     fixture.peering.link_lost(2, reset=False)
     assert fixture.core.unreachable == []
     fixture.peering.link_lost(2, reset=True)
@@ -370,7 +374,7 @@ def test_deposed_sole_member_does_not_propose() -> None:
     assert list(fixture.engine.gathered) == [b"a"]
 
 
-def test_link_to_removed_member_stays_until_removal_commits(fixture: Fixture) -> None:
+def test_link_to_a_removed_member_stays_open_until_the_removal_commits(fixture: Fixture) -> None:
     fixture.change(Membership.of(voters=[1, 2]))
     assert set(fixture.links.members) == {2, 3}
     fixture.clock.us += int(limits.DEPARTED_LINK_S * 1_000_000)
@@ -381,7 +385,7 @@ def test_link_to_removed_member_stays_until_removal_commits(fixture: Fixture) ->
     assert set(fixture.links.members) == {2}
 
 
-def test_link_stays_if_removal_is_truncated(fixture: Fixture) -> None:
+def test_link_stays_open_if_the_removal_entry_is_truncated(fixture: Fixture) -> None:
     fixture.change(Membership.of(voters=[1, 2]))
     fixture.truncate_change()
     fixture.core.commit_index = 11

@@ -51,7 +51,9 @@ def levels(nodes: Nodes) -> set[str]:
     return {read_alarm(node.engine).level for node in nodes.all if not node.driver.runner.stopped}
 
 
-def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> None:
+def test_all_members_reject_writes_beyond_the_smallest_members_memory_capacity(
+    nodes: Nodes,
+) -> None:
     assert create(nodes, range(8)) == [0] * 8
     assert levels(nodes) == {"warning"}
     assert create(nodes, range(8, 20)) == [0] * 2 + [REJECTED] * 10
@@ -61,7 +63,7 @@ def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> N
     assert len({node.engine.digest() for node in nodes.all}) == 1
 
 
-def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) -> None:
+def test_memory_capacity_of_a_stopped_member_applies_until_it_is_removed(nodes: Nodes) -> None:
     """The stopped member's capacity also limits a new leader that never received a report from that member."""
     create(nodes, range(11))
     nodes.all[2].driver.runner.stop()
@@ -74,7 +76,9 @@ def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) ->
     assert levels(nodes) == {"ok"}
 
 
-def test_pressure_raises_the_alarm_until_its_member_stops(nodes: Nodes) -> None:
+def test_memory_pressure_on_one_member_raises_the_alarm_until_that_member_stops(
+    nodes: Nodes,
+) -> None:
     nodes.all[1].driver.memory_alarm.under_pressure = True
     run(nodes)
     assert create(nodes, range(1)) == [REJECTED]

@@ -61,7 +61,7 @@ def test_page_cache_does_not_count_as_used(tmp_path: Path, stat: str) -> None:
 
 
 @pytest.mark.parametrize("mib", [128, 256, 1024, 65536])
-def test_shares_fit_the_limit(mib: int) -> None:
+def test_memory_budget_parts_fit_within_the_memory_limit(mib: int) -> None:
     for clients_bytes in (0, mib * MIB // 4):
         budget = MemoryBudget.divide(mib * MIB, clients_bytes)
         buffers = budget.clients_bytes + 2 * budget.log_bytes + budget.snapshot_bytes
@@ -70,7 +70,7 @@ def test_shares_fit_the_limit(mib: int) -> None:
     assert MemoryBudget.divide(mib * MIB, mib * MIB).is_overcommitted
 
 
-def test_pressure_has_hysteresis_and_follows_a_resize() -> None:
+def test_memory_pressure_has_hysteresis_and_adapts_to_a_changed_limit() -> None:
     """Raising the memory limit of a running container clears the memory pressure and increases the capacity."""
     budget = MemoryBudget.divide(1000 * MIB)
     monitor = MemoryMonitor(budget, budget.limit_bytes, FakeClock())

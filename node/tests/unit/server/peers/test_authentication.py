@@ -43,17 +43,17 @@ def test_peers_authenticate_if_any_secret_matches() -> None:
     assert not prove(OLD, to=())
 
 
-def test_proof_is_bound_to_transcript() -> None:
+def test_authentication_proof_is_bound_to_the_handshake_transcript() -> None:
     assert not prove(OLD, sent=b"discover", received=b"messages")
 
 
-def test_proof_cannot_be_reflected() -> None:
+def test_reflected_authentication_proof_is_rejected() -> None:
     mine, theirs = Transcript((OLD,)), Transcript((OLD,))
     given_by_dialer = mine.prove(Role.DIALER)
     assert not theirs.is_proven(given_by_dialer, Role.ACCEPTOR)
 
 
-def test_each_proof_is_unique() -> None:
+def test_each_authentication_proof_is_unique() -> None:
     assert Transcript((OLD,)).prove(Role.DIALER) != Transcript((OLD,)).prove(Role.DIALER)
 
 
@@ -79,7 +79,7 @@ def test_secret_file_has_one_secret_per_line() -> None:
             parse_secrets(text)
 
 
-def test_concurrent_members_create_one_private_user_secret(
+def test_members_starting_concurrently_create_one_private_secret_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))

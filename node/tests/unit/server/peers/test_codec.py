@@ -123,7 +123,7 @@ def test_wire_format_is_stable(message: Any, frame: str) -> None:
     assert read(bytes.fromhex(frame)) == [message]
 
 
-def test_every_message_type_has_recorded_encoding() -> None:
+def test_every_message_type_has_a_golden_encoding() -> None:
     assert {type(message) for message, _ in ON_THE_WIRE} == {*MESSAGES, *NODE_MESSAGES}
 
 
@@ -152,7 +152,9 @@ JSON = st.recursive(
 
 @given(st.integers(0, 70), st.lists(JSON, max_size=9))
 @pytest.mark.slow
-def test_arbitrary_row_is_rejected_or_has_valid_numbers(number: int, values: list[Any]) -> None:
+def test_arbitrary_message_fields_are_rejected_or_decode_to_non_negative_integers(
+    number: int, values: list[Any]
+) -> None:
     try:
         (message,) = read(frame_body(msgpack.packb([number, *values])))
     except (ValueError, OverflowError):
@@ -177,7 +179,7 @@ def test_arbitrary_row_is_rejected_or_has_valid_numbers(number: int, values: lis
         None,
     ],
 )
-def test_malformed_row_is_rejected(row: Any) -> None:
+def test_message_with_malformed_fields_is_rejected(row: Any) -> None:
     with pytest.raises(ValueError, match=r"row|message"):
         read(frame_body(msgpack.packb(row)))
 
@@ -208,7 +210,7 @@ def test_append_with_membership_round_trips() -> None:
 
 
 @given(st.lists(st.binary(max_size=300), max_size=20), st.integers(1, 50))
-def test_bodies_are_independent_of_stream_chunking(bodies: list[bytes], step: int) -> None:
+def test_frame_decoding_is_independent_of_stream_chunking(bodies: list[bytes], step: int) -> None:
     stream = b"".join(frame_body(body) for body in bodies)
     reader = FrameReader(1000)
     found = []
@@ -221,7 +223,7 @@ def test_bodies_are_independent_of_stream_chunking(bodies: list[bytes], step: in
 
 
 @given(st.lists(messages(), max_size=10), st.integers(1, 50))
-def test_messages_are_independent_of_stream_chunking(sent: list[Any], step: int) -> None:
+def test_message_decoding_is_independent_of_stream_chunking(sent: list[Any], step: int) -> None:
     stream = b"".join(MESSAGE_CODEC.frame(message) for message in sent)
     reader = FrameReader(1 << 20)
     received = []
@@ -231,7 +233,7 @@ def test_messages_are_independent_of_stream_chunking(sent: list[Any], step: int)
 
 
 @given(st.binary(min_size=1, max_size=100), st.data())
-def test_bit_flip_never_yields_a_body(body: bytes, data: st.DataObject) -> None:
+def test_frame_with_a_flipped_bit_is_never_accepted(body: bytes, data: st.DataObject) -> None:
     good = bytearray(frame_body(body))
     at = data.draw(st.integers(0, len(good) - 1))
     good[at] ^= 1 << data.draw(st.integers(0, 7))
@@ -250,7 +252,7 @@ def test_oversized_frame_is_rejected_from_its_header() -> None:
         reader.next_body()
 
 
-def test_take_rest_passes_unread_bytes_to_next_reader() -> None:
+def test_unread_bytes_can_be_handed_to_the_next_frame_reader() -> None:
     reader = FrameReader(100)
     reader.add(frame_body(b"one") + frame_body(b"two")[:5])
     assert reader.next_body() == b"one"

@@ -120,7 +120,7 @@ def test_mismatched_hello_is_rejected_with_cause(
     assert rejection.reason
 
 
-def test_wrong_member_reason_covers_removal_and_wrong_address() -> None:
+def test_member_id_mismatch_error_suggests_a_removed_member_or_a_wrong_address() -> None:
     rejection = check_dialer(hello(to_member=5), member(2), DISKS[1], 1)
     assert rejection is not None
     assert "correct the address" in rejection.reason
@@ -144,7 +144,7 @@ def test_dialer_rejects_unexpected_acceptor(changes: dict[str, object]) -> None:
     assert check_acceptor(replace(welcome, **changes), hello()) is not None  # type: ignore[arg-type]
 
 
-def test_release_below_active_level_is_rejected_by_either_side() -> None:
+def test_release_below_the_active_feature_level_is_rejected_by_either_side() -> None:
     old, new = FEATURE_LEVEL, FEATURE_LEVEL + 1
     upgraded = replace(member(2), feature_level=new)
     welcome = Hello.of(upgraded, Purpose.MESSAGES, 1, DISKS[1])
@@ -183,7 +183,7 @@ def test_adjacent_releases_negotiate_common_protocol(
     assert protocol_of(hello(protocol_min=6, protocol_max=7)) is None
 
 
-def test_waiting_node_is_adopted_only_with_matching_incarnation() -> None:
+def test_unjoined_node_accepts_a_leader_only_with_a_matching_incarnation() -> None:
     assert adopts(hello(), DISKS[2])
     assert not adopts(hello(), DISKS[1])
     assert not adopts(hello(to_member=0), DISKS[2])
@@ -191,7 +191,7 @@ def test_waiting_node_is_adopted_only_with_matching_incarnation() -> None:
     assert not adopts(hello(purpose=Purpose.DISCOVERY), DISKS[2])
 
 
-def test_simultaneous_dials_keep_the_higher_members() -> None:
+def test_simultaneous_dials_keep_the_connection_from_the_higher_member_id() -> None:
     to_low = replace(hello(), member_id=2, to_member=1)
     to_high = hello()
     both = LinkState(handshaking=True)
@@ -199,7 +199,7 @@ def test_simultaneous_dials_keep_the_higher_members() -> None:
     assert is_crossed(2, to_high, both)
 
 
-def test_lower_member_always_accepts_dial_from_higher() -> None:
+def test_dial_from_a_higher_member_id_is_always_accepted() -> None:
     for handshaking, linked, by_us in product((False, True), repeat=3):
         state = LinkState(handshaking=handshaking, linked=linked, dialed_by_us=by_us, run=7)
         assert not is_crossed(1, replace(hello(), member_id=2), state)
@@ -219,7 +219,7 @@ def test_redial_replaces_stale_link(state: LinkState) -> None:
     assert not is_crossed(2, hello(), state)
 
 
-def test_recent_outgoing_link_wins_against_delayed_hello() -> None:
+def test_delayed_hello_does_not_replace_a_recent_outgoing_link() -> None:
     assert is_crossed(2, hello(), LinkState(linked=True, dialed_by_us=True, run=7, age_s=0.1))
 
 

@@ -134,7 +134,7 @@ def test_two_transfers_share_a_bottleneck_without_building_a_queue() -> None:
         assert max(receiver.heartbeat_delays_us) < 2 * ELECTION_TIMEOUT_US
 
 
-def test_throughput_recovers_when_the_route_gets_longer() -> None:
+def test_throughput_recovers_after_network_latency_increases() -> None:
     """Flow control must not permanently mistake a longer round trip for queuing delay."""
     path = Bottleneck(20, round_trip_ms=1)
     sender, receiver = path.connect()
@@ -146,7 +146,7 @@ def test_throughput_recovers_when_the_route_gets_longer() -> None:
     assert len(receiver.received) == 15
 
 
-def test_both_ends_keep_contact_when_the_bandwidth_collapses() -> None:
+def test_both_peers_stay_connected_when_the_bandwidth_collapses() -> None:
     """Heartbeats are stuck behind queued data, so only fragments and their acknowledgements prove a peer is alive."""
     path = Bottleneck(1_000)
     sender, receiver = path.connect()
@@ -161,7 +161,7 @@ def test_both_ends_keep_contact_when_the_bandwidth_collapses() -> None:
 
 
 @pytest.mark.parametrize("stalled", [0, 1])
-def test_one_way_stall_ends_contact_on_both_ends(stalled: int) -> None:
+def test_one_way_stall_is_detected_by_both_peers(stalled: int) -> None:
     """A partly transferred message must not make a broken link appear alive."""
     path = Bottleneck(5)
     ends = path.connect()

@@ -17,7 +17,7 @@ from raftkeeper.server.peers.peer_snapshots import (
 )
 
 
-def test_failure_delay_grows_up_to_limit() -> None:
+def test_snapshot_fetch_backoff_grows_up_to_its_limit() -> None:
     """The first failure is reported without delay, since the next snapshot offer may come from another member."""
     pauses = [decide_pause_s(failures) for failures in range(1, 8)]
     retry_s, max_s = link_limits.SNAPSHOT_RETRY_S, link_limits.SNAPSHOT_PAUSE_MAX_S
@@ -60,7 +60,7 @@ async def test_unavailable_snapshot_is_retried_and_logged_once(
     await fetcher.stop()
 
 
-def test_sends_share_one_rate_limit() -> None:
+def test_concurrent_snapshot_transfers_share_one_rate_limit() -> None:
     now_us = 0
     pacer = Pacer(1000, lambda: now_us)
     assert [pacer.pause_s(500) for _ in range(3)] == [0.0, 0.5, 1.0]

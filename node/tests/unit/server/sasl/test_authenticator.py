@@ -91,7 +91,7 @@ async def run_bursts(*bursts: list[tuple[int, str | None, bytes]]) -> list[tuple
     return engine.responses
 
 
-async def test_each_connection_has_its_own_exchange() -> None:
+async def test_each_connection_has_its_own_sasl_exchange() -> None:
     responses = await exchange((1, b""), (2, b""), (2, b"root"), (1, b"bob"))
     assert responses == [
         (1, b"more", None, False),
@@ -101,7 +101,7 @@ async def test_each_connection_has_its_own_exchange() -> None:
     ]
 
 
-async def test_failure_rejects_only_that_client() -> None:
+async def test_authentication_failure_rejects_only_the_failing_client() -> None:
     """The failures are an invalid token, a bug in the mechanism, and a mechanism that is not configured."""
     responses = await exchange((1, b""), (1, b"wrong"), (2, b""), (2, b"broken"), (3, b"a ticket"))
     assert [response for response in responses if response[1] == "rejected"] == [
@@ -109,7 +109,7 @@ async def test_failure_rejects_only_that_client() -> None:
     ]
 
 
-async def test_closed_connection_loses_its_exchange_and_its_queued_step() -> None:
+async def test_closing_a_connection_discards_its_sasl_state_and_queued_token() -> None:
     """The test reuses the connection ID to show that no state was kept."""
     responses = await run_bursts(
         [(1, "a", b"")], [(1, "a", b"bob"), (1, None, b"")], [(1, "a", b"")]
@@ -117,7 +117,7 @@ async def test_closed_connection_loses_its_exchange_and_its_queued_step() -> Non
     assert responses == [(1, b"more", None, False)] * 2
 
 
-async def test_addresses_share_the_thread() -> None:
+async def test_sasl_tokens_are_processed_fairly_across_client_addresses() -> None:
     """A client does not have to wait until the queued tokens of another IP address have been processed."""
     responses = await run_bursts([(conn, address, b"") for conn, address in enumerate("aaaab")])
     assert [response[0] for response in responses] == [0, 4, 1, 2, 3]

@@ -120,7 +120,9 @@ def test_diverged_survivor_is_rejected_until_marker_is_removed(
     assert recover(directory).index == 4
 
 
-def test_survivor_gets_unused_member_id_and_keeps_its_details(directory: DataDirectory) -> None:
+def test_survivor_gets_an_unused_member_id_and_keeps_its_other_attributes(
+    directory: DataDirectory,
+) -> None:
     outcome = recover(directory)
     assert (outcome.from_member_id, outcome.member_id) == (2, 5)
     found = directory.recover()
@@ -155,7 +157,7 @@ def test_recovery_can_be_repeated_in_later_epoch(directory: DataDirectory) -> No
     assert second.from_cluster_id == first.cluster_id
 
 
-def test_recovery_is_due_only_for_later_epoch() -> None:
+def test_recovery_is_required_only_for_a_later_recovery_epoch() -> None:
     assert is_due(OLD, 1)
     passed = Identity(OLD.cluster_id, 2, OLD.incarnation, recovery_epoch=2)
     assert not is_due(passed, 2)

@@ -142,7 +142,7 @@ async def test_snapshot_waits_for_entry_in_progress() -> None:
     await fixture.snapshotter.close()
 
 
-async def test_take_returns_false_while_snapshots_are_blocked() -> None:
+async def test_snapshot_request_returns_false_while_snapshots_are_blocked() -> None:
     fixture = Fixture()
     assert await fixture.snapshotter.take(DEADLINE_S)
     fixture.held = "the state has diverged"
@@ -173,7 +173,7 @@ async def test_interrupted_snapshot_is_not_published() -> None:
     )
 
 
-async def test_interrupt_during_begin_closes_the_job() -> None:
+async def test_interrupt_while_starting_a_snapshot_closes_the_snapshot_job() -> None:
     fixture, beginning, resume = Fixture(), threading.Event(), threading.Event()
 
     def block() -> None:
