@@ -50,7 +50,8 @@ class Cost:
         io_threads = nodes * min(cpus - 1, IO_THREADS_MAX)
         bounds = {"I/O threads": self.io_us / io_threads}
         if self.requests_per_batch:
-            # Every node applies every write, so more nodes do not raise these limits.
+            # Every node applies every write, so adding nodes does not raise the limits set by the
+            # engine lock and the event loop.
             bounds |= {"lock": self.locked_us, "loop": self.loop_us}
         else:
             bounds["lock"] = self.locked_us / nodes

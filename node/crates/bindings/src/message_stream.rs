@@ -82,8 +82,8 @@ impl MessageStream {
         }
         let class = message.get_type();
         let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
-        // Small control messages are sent ahead of queued bulk data, so that data does not count toward their buffer
-        // limit.
+        // A small control message is sent ahead of queued bulk data, so ignore the queued bulk bytes when deciding
+        // whether to drop the control message.
         let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
         if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);

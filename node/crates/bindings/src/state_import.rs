@@ -128,8 +128,6 @@ impl StateImport {
         self.state.machine().acl_schemes().into_iter().collect()
     }
 
-    // Methods with the same signatures as in `Engine`
-
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
     fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
         let identity = match (cluster_id.try_into(), secret.try_into()) {

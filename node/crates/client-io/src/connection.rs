@@ -190,7 +190,8 @@ impl Connection {
             }
             (self.is_slow, self.since_us) = (true, now_us);
         } else if made_progress {
-            // Pings are not read while the connection is paused, so a client that reads its responses counts as active.
+            // The server does not read pings while the connection is paused, so the session could expire. Prevent that
+            // by keeping the session alive whenever the client reads some of its responses.
             requests.push(Request::Touch { conn });
         }
         if unsent > UNSENT_LOW_BYTES {

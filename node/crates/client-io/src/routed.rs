@@ -196,8 +196,8 @@ impl RoutedEngine {
         now_us: i64,
         mail: &mut Vec<Mail>,
     ) -> usize {
-        // During shutdown, new input is ignored. A call without data still goes through, to process requests that are
-        // already buffered.
+        // Ignore new input during shutdown. Calls without data still reach the engine, which then processes the
+        // requests that are already buffered.
         if !self.is_reading && !data.is_empty() {
             return 0;
         }
@@ -238,7 +238,8 @@ impl Routing for RoutedEngine {
         let Self { front, routes, .. } = self;
         let route = |conn: u64| routes.get(conn as u32 as usize).copied().unwrap_or_default();
         let mut mailed_bytes = 0;
-        // Deliver responses before actions, so that they are sent before the connection is closed.
+        // Deliver responses before socket actions such as Close, so that a connection is not closed before its
+        // responses are sent.
         while let Some((conn, bytes)) = front.take_reply() {
             let Route { thread, socket, .. } = route(conn);
             put(thread.into(), write_mail(front, socket, conn, bytes, &mut mailed_bytes));

@@ -229,7 +229,7 @@ fn write_tls(
         if output.unsent() == 0 {
             return Ok(made_progress);
         }
-        // rustls buffers about 64 KiB, then accepts nothing until that is sent.
+        // rustls buffers about 64 KiB and accepts no more data until its buffer has been sent.
         while output.unsent() > 0 {
             match tls.writer().write(output.next_frame())? {
                 0 => break,

@@ -18,7 +18,8 @@ impl IoThread {
         let listed = mem::take(&mut self.readable);
         for (at, &socket) in listed.iter().enumerate() {
             if self.input.len() - used < READ_BYTES_MAX {
-                // The input buffer is full. Serve the sockets that were skipped first in the next loop iteration.
+                // The input buffer is full. Move the remaining sockets to the front of the list for the next loop
+                // iteration.
                 let more = mem::replace(&mut self.readable, listed[at..].to_vec());
                 self.readable.extend(more);
                 return;
@@ -40,7 +41,7 @@ impl IoThread {
                     continue;
                 }
             };
-            // An EOF that arrives with the last bytes gets no separate event, so read again to see it.
+            // An EOF that arrives with the last bytes gets no separate poll event, so read again to detect the EOF.
             let is_drained = input.is_drained && (input.is_closed || !connection.has_eof);
             connection.is_readable = !is_drained;
             connection.has_new_input = false;

@@ -149,8 +149,6 @@ impl IoThread {
         }
     }
 
-    // Polling for socket events
-
     fn wait_for_events(&mut self) {
         let has_work = !self.readable.is_empty()
             || !self.requests.is_empty()
@@ -222,8 +220,6 @@ impl IoThread {
         });
         self.acceptor = acceptor;
     }
-
-    // Calling the engine
 
     /// Runs a bounded number of requests under the engine lock, and collects the messages addressed to this thread.
     fn use_engine(&mut self, requests: &mut Vec<Request>, round: &mut Round) {

@@ -21,8 +21,6 @@ pub const LOST_CONNECTION_SLOT: &str =
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {
-    // Registering new connections
-
     /// Registers a newly accepted socket with this thread.
     pub(super) fn adopt(&mut self, accepted: Accepted) {
         let Accepted { socket, peer, ticket, is_tls } = accepted;
@@ -59,8 +57,6 @@ impl IoThread {
             connection.stage = Stage::FirstBytes(Vec::new());
         }
     }
-
-    // Writing responses
 
     /// Queues output of the engine, if the socket still belongs to `conn`.
     pub(super) fn queue_response(
@@ -146,8 +142,6 @@ impl IoThread {
         }
     }
 
-    // Performing the actions that the engine requests
-
     pub(super) fn act(&mut self, socket: u32, conn: u64, action: Action, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         match action {
@@ -155,8 +149,8 @@ impl IoThread {
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
                 connection.is_paused = true;
-                // The engine also pauses a connection just to limit the output of one call, so resume it immediately. A
-                // slow client is resumed later, by `read_again`, once its output has been sent.
+                // If the client is not slow, the engine paused the connection only to limit the output of one call, so
+                // resume immediately. `read_again` resumes a slow client later, once its output has been sent.
                 if !connection.is_slow {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
@@ -202,8 +196,6 @@ impl IoThread {
             }
         }
     }
-
-    // Closing connections
 
     /// Closes a socket once its output is sent. If the client stops reading, the periodic timeout check closes it
     /// instead.
@@ -283,8 +275,6 @@ impl IoThread {
         }
     }
 
-    // Enforcing timeouts
-
     /// Adds a socket to the periodic timeout check, if it has a deadline.
     pub(super) fn watch(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
@@ -331,7 +321,8 @@ impl IoThread {
             if let Stage::Client(conn) = connection.stage
                 && mem::take(&mut connection.has_new_input)
             {
-                // Reading is paused, but incoming data shows that the client is alive.
+                // Pings are not read while the connection is paused, but incoming data shows that the client is alive,
+                // so keep its session from expiring.
                 self.requests.push(Request::Touch { conn });
             }
             self.watch(socket);
@@ -341,7 +332,7 @@ impl IoThread {
 
 /// Keeps a few buffers for the engine to reuse.
 fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
-    // Freeing a large buffer can make a system call, so do it here rather than under the engine lock.
+    // Drop oversized buffers here rather than under the engine lock, because freeing one can make a system call.
     if (1..=POOLED_BUFFER_BYTES_MAX).contains(&buffer.capacity())
         && spent.len() < POOLED_BUFFERS_MAX
     {

@@ -58,7 +58,7 @@ fn text(value: &Any) -> Result<Option<String>, Error> {
         Tag::Utf8String => value.decode_as()?,
         // Java accepts any ASCII in a PrintableString, and some CAs put `*` or `_` there.
         Tag::PrintableString | Tag::Ia5String => Ia5StringRef::new(value.value())?.to_string(),
-        // Java decodes these as ISO 8859-1.
+        // Java decodes a TeletexString as ISO 8859-1.
         Tag::TeletexString => value.value().iter().copied().map(char::from).collect(),
         Tag::BmpString => value.decode_as::<BmpString>()?.to_string(),
         _ => return Ok(None),

@@ -230,7 +230,7 @@ impl Front {
         progress.is_publishing =
             progress.is_publishing || self.machine.apply(request, auth, &mut effects, turn);
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
-        // Reads have their own work budget, so do not count the work of this write against it.
+        // Reads have their own work budget, so exclude the work of this write from the read budget.
         let used = self.machine.steps() - before;
         self.turn.exclude(used);
         if !is_finished {
@@ -370,8 +370,8 @@ impl Front {
         };
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
-            // A client interprets a failed connect response as "session expired". Close the connection instead, so that
-            // it retries.
+            // A client interprets a failed connect response as "session expired". Close the connection without a
+            // response, so that the client retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
                 self.close(id, Action::Close, "too many sessions for the ensemble's memory limit");
             }
@@ -447,8 +447,9 @@ impl Front {
         let Some((version, id)) = oldest else { return false };
         let Some(connection) = self.connections.get(id) else { return false };
 
-        // The connections that delay a write share one work budget, so that the delay does not grow with their number.
-        // Once it is spent, each connection still gets the normal amount, so that short reads can complete.
+        // Connections whose unfinished reads delay a write share one work budget, so that more connections do not mean
+        // a longer delay. Once the shared budget is spent, each connection still gets `STEPS_MAX`, so that short reads
+        // can complete.
         let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
             OVERDUE_STEPS_MAX
         } else {

@@ -36,8 +36,8 @@ impl Front {
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
-        // Do not expire sessions while writes are rejected, because their clients could not have reconnected through
-        // another member either. Sessions that do not fit in the next log entry are found again by a later tick.
+        // Do not expire sessions while writes are rejected, because the clients could not have reconnected through
+        // another member. If the expired sessions do not all fit in the next log entry, a later tick expires the rest.
         if self.proposals.can_decide()
             && self.machine.bootstrapped()
             && let Some(body) =

@@ -28,7 +28,7 @@ impl Front {
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         if is_unsupported_protocol(frame) {
             // Reject with protocol version 0. A ClickHouse client that asked for compression then reconnects without
-            // it, and other clients report a version mismatch.
+            // compression, and other clients report a version mismatch.
             return self
                 .reject_session(id, "unsupported ClickHouse protocol version (10, 11 or 12)");
         }

@@ -50,7 +50,8 @@ impl Front {
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
-        // A call without data also counts as client activity, because it means that the client has read its responses.
+        // Keep the session alive even if `data` is empty, because an empty call means that the client has read its
+        // responses.
         self.touch(id);
         self.enforce_lease(id);
         let must_wait = self.machine.is_unfinished();
@@ -152,7 +153,7 @@ impl Front {
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
                 // Keep the memory of a complete but postponed frame reserved. Otherwise any number of further frames
-                // could be admitted while it waits.
+                // could be admitted in the meantime.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }
@@ -171,8 +172,8 @@ impl Front {
         let was_waiting = connection.input.capacity() > 0
             || connection.is_blocked
             || connection.receiving_bytes > 0;
-        // `get_mut` triggers a recount of the connection's memory, so avoid it in the usual case that there is no input
-        // to store.
+        // `get_mut` triggers a recount of the connection's memory, so skip the call in the usual case that there is no
+        // input to store.
         if (was_waiting || !rest.is_empty())
             && let Some(connection) = self.connections.get_mut(id)
         {

@@ -38,7 +38,7 @@ impl Front {
     /// Takes the pending output of the next connection that has any.
     pub fn take_reply(&mut self) -> Option<(u64, Vec<u8>)> {
         while let Some(id) = self.connections.next_dirty() {
-            // The output can be empty, because the caller of `feed` may already have collected it.
+            // The output can be empty, because the caller of `feed` may already have collected the responses.
             let out = self.take_output(id);
             if !out.is_empty() {
                 return Some((id, out));
@@ -180,8 +180,8 @@ impl Front {
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
         if is_output_full(connection) || !connection.suspended.is_empty() {
-            // Start the read now, so that it does not see any later write on its connection. Its response cannot be
-            // sent yet, so give it a work budget of zero.
+            // The response cannot be sent yet, so use a work budget of zero. The read must still start now, or it could
+            // see a later write from the same connection.
             turn = self.machine.turn(0);
         }
         let at = begin_reply(&mut connection.out, header.xid, self.machine.visible_zxid());
@@ -217,7 +217,7 @@ impl Front {
                 connection.suspended = Suspended::default();
                 return true;
             };
-            // The client is waiting for this node to produce output, so do not treat it as a slow reader.
+            // The client is waiting for this node to produce output, so do not treat the client as a slow reader.
             connection.charge.clear_stall();
             if sendable_bytes + unsent_bytes >= OUTPUT_BYTES_MAX || !self.advance(id, 0, turn) {
                 return false;

@@ -164,8 +164,7 @@ impl Tree {
 
     /// Fails if the current request may not grow the state by `bytes`.
     pub(super) fn admit(&mut self, bytes: u64) -> Result<(), ErrorCode> {
-        // An ACL that is no longer referenced is freed only when the request ends, so it still counts toward the state
-        // size.
+        // An unreferenced ACL is freed only when the request ends, so count such ACLs toward the state size.
         let after = || self.state_bytes() + self.acls.released_bytes + bytes;
         self.reject_if(bytes > 0 && after() > self.ceiling_bytes)
     }

@@ -165,7 +165,7 @@ impl<'a> Create<'a> {
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
         if self.returns_stat() {
-            // Return the Stat as it was at creation, even for a quota statistics znode, which has been updated since.
+            // Return the Stat as of creation, even for a quota statistics znode, whose data has already been updated.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }
         effects.add_detailed_event(EventKind::Created, at, acl, self.flags.into());

@@ -55,8 +55,8 @@ impl<'a> DeleteSubtree<'a> {
             if let Some(parent) = scan.step(&tree.store).filter(|znode| znode.num_children > 0) {
                 is_denied |= !context.allows(&tree.acls, parent.meta.acl, acl::DELETE);
             }
-            // Return NOT_EMPTY for the server's size limit as well as for the client's, so that the client falls back
-            // to smaller deletions.
+            // Return NOT_EMPTY whether the subtree exceeds the server's size limit or the limit in the request, so that
+            // the client falls back to smaller deletions.
             effects.too_large = tree.write_size.with_removal(scan.size).check().is_err();
             if effects.too_large || scan.size.znodes > u64::from(self.znodes_max) {
                 return Err(ErrorCode::NOT_EMPTY);

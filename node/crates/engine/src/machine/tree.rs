@@ -97,7 +97,7 @@ impl Tree {
     /// Creates any missing system znodes under `/zookeeper`, without updating the digest.
     pub(super) fn add_special(&mut self) -> Result<(), ErrorCode> {
         let readable = self.acls.intern(acl::READ_ONLY_BYTES)?;
-        // ZooKeeper sets this ACL with version -1, which clients see as the znode's aversion.
+        // ZooKeeper sets the ACL of /zookeeper/config with version -1, which clients see as the znode's aversion.
         let config = Meta { aversion: -1, acl: readable, ..Meta::default() };
         for (path, meta) in
             [(path::PROC, Meta::default()), (path::QUOTA, Meta::default()), (path::CONFIG, config)]

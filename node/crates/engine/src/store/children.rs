@@ -107,8 +107,8 @@ impl Store {
 
     pub(super) fn unlink(&mut self, id: u32) {
         let slot = self.slots.get(id);
-        // A snapshot in progress needs the next sibling's old version, because that sibling's record refers to this
-        // znode.
+        // Save the next sibling for any snapshot in progress, because the sibling's snapshot record refers to the znode
+        // being unlinked.
         self.save_for_walk(slot.next);
         self.save_for_readers(slot.parent);
         let mut links = self.links(slot.parent);
@@ -118,7 +118,7 @@ impl Store {
             self.save_for_readers(slot.prev);
             self.slots.edit(slot.prev, |before| before.next = slot.next);
         }
-        // If this was the last child, update the first child's `prev`, which points to the last.
+        // If this znode was the last child, update the first child's `prev`, which always points to the last child.
         let after = if slot.next == NIL { links.first } else { slot.next };
         self.slots.edit(after, |found| found.prev = slot.prev);
         links.count = links.count.saturating_sub(1);

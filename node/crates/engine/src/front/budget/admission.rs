@@ -86,8 +86,8 @@ impl Admission<'_> {
     }
 
     fn must_delay_write(&self, connection: &Connection) -> bool {
-        // Earlier reads on this connection must not see the write, so their responses have to be buffered once the
-        // write is in the log. Delay the write while those responses are large.
+        // Earlier reads on this connection must not see this write, so their responses would have to be buffered in
+        // memory once the write is in the log. Delay the write while those responses are large.
         let reads = connection.queued_response_bytes;
         let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
         // The log is applied in order, so every write that one client has in flight delays the next write of all other
@@ -173,9 +173,9 @@ impl Admission<'_> {
     /// Returns the bytes that are not part of any connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
-        // Watches, version history and proposals have their own limits, and closing connections does not free them.
-        // Count at most three quarters of the budget for them, so that exceeding those limits does not close every
-        // connection.
+        // Watches, version history and proposals have their own limits, and closing connections does not free their
+        // memory. Cap their share at three quarters of the budget, so that an overrun in one of them does not cause
+        // every connection to be closed.
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 

@@ -101,8 +101,9 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Start a new batch sequence, with a `run` number higher than any known for this member. If the log holds a
-            // still higher number, these batches are skipped when applied and the node retries with a new one.
+            // Start a new batch sequence, with a `run` number higher than any known for this member. If the log turns
+            // out to hold an even higher `run` number, the state machine skips these batches and the node starts
+            // another sequence.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;
@@ -122,8 +123,8 @@ impl Proposals {
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);
-        // Also discard the batches that are still being built. They hold later writes from the same connections, which
-        // must not be applied without the lost ones.
+        // Also discard the batches that are still being built, because a connection's later writes must not be applied
+        // after its earlier writes were lost.
         self.batches.discard(sets, |_| {});
     }
 }

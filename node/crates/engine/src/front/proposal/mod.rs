@@ -140,7 +140,7 @@ impl Proposals {
     pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
         match op {
             ops::MULTI_READ => config.clickhouse_frame_bytes_max(),
-            // Limit the size of a write, so that its value can still be returned in a read response.
+            // Limit the size of a write, so that the written data still fits in a read response.
             _ if is_write(op) && op != ops::RECONFIG => {
                 self.large_write_bytes_max.min(config.unsent_bytes_max / 2)
             }

@@ -120,8 +120,8 @@ impl Proposals {
         wall_ms: i64,
         now_us: i64,
     ) -> Option<Proposal> {
-        // If the leader's own requests were deferred last time, give them this entry. Otherwise a stream of full
-        // batches could delay the memory alarm or session expiry indefinitely.
+        // If the leader's own requests did not fit in the previous log entry, reserve this entry for them. Otherwise a
+        // stream of full batches could delay the memory alarm or session expiry indefinitely.
         let taken = if self.queue.deferred_decisions && !self.decisions.is_empty() {
             Vec::new()
         } else {

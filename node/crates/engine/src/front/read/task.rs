@@ -265,7 +265,7 @@ impl ReadContext<'_> {
             && let Some(watch) = Watch::after(query, outcome.err())
         {
             // Register a watch on a virtual znode under /keeper immediately. The usual check for missed changes would
-            // not find it in the tree, and would report it as deleted.
+            // not find the virtual znode in the tree, and would report a deletion.
             if self.viewer.version.is_none() || matches!(sub.read, Ok(None)) {
                 self.watches.add(self.conn, path_at(body, offset), watch.bit());
             } else {

@@ -99,7 +99,7 @@ impl Sessions {
         }
         self.lease.renewed_us = now_us;
         if required {
-            // Until now this member was the leader, so all client activity that it has seen is already known to the
+            // This member was the leader until now, so treat all client activity seen so far as acknowledged by the
             // leader.
             for Connection { lease, session, .. } in connections.iter_mut() {
                 if !self.touches.expiring.contains_key(session) {
@@ -170,8 +170,8 @@ impl Sessions {
             .unwrap_or_else(|| self.admission_deadline_us(config));
         let is_silent = connection.lease.acknowledged_us >= Some(connection.lease.active_us);
         if deadline_us <= now_us && is_silent {
-            // As in ZooKeeper, an idle client stays connected until its session expires. Nothing is sent to it in the
-            // meantime.
+            // As in ZooKeeper, an idle client stays connected until its session expires. The client receives nothing in
+            // the meantime.
             deadline_us = self.lease.availability_deadline_us(connection.timeout_ms);
         }
         if deadline_us <= now_us {

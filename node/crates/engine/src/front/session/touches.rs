@@ -101,8 +101,8 @@ impl Sessions {
         }
         let touches = &mut self.touches;
         touches.reports_taken += 1;
-        // Offset report numbers by `origin`, which is random for each process. A lease renewal addressed to an earlier
-        // process of this member then matches none of our reports.
+        // Offset report numbers by `origin`, which is random for each process, so that a lease renewal sent to this
+        // member before a restart cannot match a report made after the restart.
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
@@ -165,16 +165,16 @@ impl Sessions {
         for (id, active_us) in report.into_iter().flat_map(|report| report.activity) {
             let Some(connection) = connections.get_mut(id) else { continue };
             if rejected.contains(&connection.session) {
-                // The leader did not renew this session. Report it again, because the leader may not have applied its
-                // reconnection yet.
+                // The leader did not renew this session, possibly because the leader has not applied the client's
+                // reconnect yet. Report the session again.
                 self.touches.queue(connection);
             } else {
                 let lease = &mut connection.lease;
                 lease.acknowledged_us = lease.acknowledged_us.max(Some(active_us));
             }
         }
-        // The leader responds to reports in order, so any older report or its response was lost. Report those sessions
-        // again.
+        // The leader responds to activity reports in order, so an older report that is still pending will never get a
+        // response. Report its sessions again.
         for _ in 0..position {
             self.requeue_oldest_report(connections);
         }
@@ -186,7 +186,7 @@ impl Sessions {
     /// within that time of its reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
         // A follower may apply a session's creation before the leader does. Renewing such a session is safe, because
-        // its timeout on the leader starts even later.
+        // the leader starts the session's timeout only when it applies the creation.
         machine.session(session).map_or(session >= machine.next_session_id(), |view| {
             timeout_ms <= view.timeout_ms
                 && self.touches.expiring.get(&session) != Some(&view.owner)

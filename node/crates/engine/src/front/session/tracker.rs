@@ -100,8 +100,8 @@ impl SessionTracker {
     }
 
     pub fn close(&mut self, session: i64) {
-        // Leave the session's entry in the timer wheel, where it is skipped when due. Removing it now would require a
-        // scan.
+        // Leave the session's entry in the timer wheel, because removing the entry would require a scan. Stale entries
+        // are skipped when they come due.
         self.sessions.remove(&session);
     }
 
@@ -156,8 +156,8 @@ impl SessionTracker {
 
     /// Advances the session clock at a tick, by at most one tick interval. `now_us` is the monotonic clock.
     pub fn advance(&mut self, now_us: i64) {
-        // Advance from the previous tick, not from `self.now_us`. An I/O thread may already have moved that forward,
-        // and the interval would be counted twice.
+        // Advance from the previous tick, not from `self.now_us`. An I/O thread may already have advanced
+        // `self.now_us`, so the same interval would be counted twice.
         let session_us = self.session_time_us(now_us);
         self.last_tick_us = Some((now_us, session_us));
         self.now_us = self.now_us.max(session_us);

@@ -78,8 +78,6 @@ impl World {
         world
     }
 
-    // Replicating batches
-
     /// Builds a node's next batch, and sends its unsent batches to the leader.
     pub fn forward(&mut self, at: usize) {
         let front = &mut self.nodes[at].front;
@@ -165,8 +163,6 @@ impl World {
         }
     }
 
-    // Injecting faults
-
     /// Installs the next node's snapshot on this node, if this node is behind.
     pub fn install_snapshot(&mut self, at: usize) {
         let from = (at + 1) % NODES;
@@ -215,11 +211,10 @@ impl World {
         self.sent = [0; NODES];
     }
 
-    // Checking the final state
-
     /// Runs without faults until every request is complete.
     pub fn settle(&mut self) {
-        // A lost batch is detected only when a later one is applied.
+        // Open a session on every node to produce one more batch, because a lost batch is detected only when a later
+        // batch is applied.
         (0..NODES).for_each(|at| self.open_link(at, 0, [0; 16]));
         for _ in 0..4 {
             for at in 0..NODES {
