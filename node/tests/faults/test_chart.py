@@ -16,7 +16,7 @@ def test_chart_has_a_point_per_second_and_a_band_per_fault(tmp_path: Path) -> No
     assert "a < b" in ET.parse(tmp_path / "chart.svg").getroot().itertext()
 
 
-def test_fault_that_spans_two_rows_has_two_bands_and_one_label() -> None:
+def test_fault_that_spans_two_chart_rows_has_two_bands_and_one_label() -> None:
     half = ROW_S_MAX // 2 + 10
     counts = list(range(2 * half))
     rows = draw("title", counts, counts, [Mark("spanning", half - 5.0, half + 5.0)]).axes

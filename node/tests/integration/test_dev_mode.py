@@ -28,7 +28,7 @@ def create(server):
     return existed
 
 @pytest.mark.parametrize("run", [0, 1])
-def test_fixtures(raftkeeper_server, raftkeeper_session_server, run):
+def test_fresh_server_is_empty_and_shared_server_keeps_its_data(raftkeeper_server, raftkeeper_session_server, run):
     assert not create(raftkeeper_server)
     assert create(raftkeeper_session_server) == bool(run)
 """

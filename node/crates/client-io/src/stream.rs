@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn trim_drops_sent_bytes_and_keeps_frame_boundaries_intact() {
+    fn trim_drops_sent_bytes_and_keeps_frame_boundaries() {
         let mut output = Output::default();
         output.push(frame(3 * SENT_PREFIX_BYTES_MAX));
         output.push(frame(9));

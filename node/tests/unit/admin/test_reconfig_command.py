@@ -234,7 +234,7 @@ async def test_rejected_requests_return_zookeeper_error_codes(
     assert not ensemble.done
 
 
-async def test_reconfig_fails_if_quorum_is_at_risk_on_a_follower_or_during_another_change() -> None:
+async def test_reconfig_is_rejected_by_a_follower_a_busy_leader_or_if_it_risks_quorum() -> None:
     assert await command(FakeEnsemble(silent={3})).run(body("", "2")) == -13
     assert await command(FakeEnsemble(own=2)).run(body("", "3")) == -14
     assert await command(FakeEnsemble(busy=True)).run(body("", "3")) == -14

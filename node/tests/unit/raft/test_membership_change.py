@@ -34,7 +34,7 @@ def test_member_ids_are_never_reused() -> None:
     assert decide_change(removed, AddLearner(b"other", "")).learners == {4, 6}
 
 
-def test_new_member_id_is_confirmed_on_commit() -> None:
+def test_new_member_id_becomes_final_only_when_its_addition_commits() -> None:
     """Until the change commits, its entry may be truncated and the ID assigned to another member."""
     scenario = ensemble("nodes 3 learners=4")
     leader, follower = core_of(scenario, 1), core_of(scenario, 2)
@@ -51,7 +51,7 @@ def test_new_member_id_is_confirmed_on_commit() -> None:
     assert core_of(scenario, 1).confirmed_members() == {1, 2, 3, 4}
 
 
-def test_bootstrap_members_are_confirmed_when_first_entry_is_durable() -> None:
+def test_bootstrap_member_ids_become_final_when_the_first_entry_is_durable() -> None:
     core = RaftCore(RaftConfig(1, nonce=0), InitialState())
     assert core.confirmed_members() == frozenset()
     core.bootstrap(Membership.of([1, 2, 3]))

@@ -116,7 +116,7 @@ def test_out_of_range_error_has_line_and_range(tmp_path: Path) -> None:
         ("peer", "tls_names = {a = 1}", '= {"a": 1}: must be a list such as ["a", "b"]'),
     ],
 )
-def test_invalid_value_produces_the_expected_error_message(
+def test_invalid_value_error_names_the_file_line_and_setting(
     tmp_path: Path, section: str, line: str, message: str
 ) -> None:
     key = line.partition(" ")[0]
@@ -155,7 +155,7 @@ def test_all_errors_are_reported_together(tmp_path: Path) -> None:
     assert len(problems_of(tmp_path, text)) == 3
 
 
-def test_min_timeout_must_not_exceed_max(tmp_path: Path) -> None:
+def test_minimum_session_timeout_must_not_exceed_the_maximum(tmp_path: Path) -> None:
     (problem,) = problems_of(tmp_path, "[session]\nmin_timeout_ms = 50000\n")
     assert problem == "node.toml:2: [session] min_timeout_ms must not be above max_timeout_ms"
 

@@ -10,7 +10,7 @@ def test_bucket_bounds_are_inclusive() -> None:
     assert histogram.counts == [1, 2, 1]
 
 
-def test_minimum_maximum_average_are_exact() -> None:
+def test_histogram_minimum_maximum_and_average_are_exact() -> None:
     histogram = Histogram((10, 20))
     assert (histogram.average, histogram.quantile(0.5)) == (0.0, 0)
     for value in (7, 5, 12):

@@ -17,7 +17,7 @@ class Log:
     last_index: int
 
 
-def test_hung_write_gives_up_leadership_then_clients_then_liveness_until_it_ends() -> None:
+def test_hung_write_escalates_from_leadership_transfer_to_liveness_failure() -> None:
     """Leadership moves after 1 s, clients are disconnected after 5 s, and liveness fails after 20 s."""
     health, states = StorageHealth(EnsembleSettings()), []
     for _ in range(81):

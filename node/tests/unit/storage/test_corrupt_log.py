@@ -179,7 +179,9 @@ def test_log_truncation_is_reported_and_recorded_until_the_log_catches_up(
     assert member.recover().lost_tail == EMPTY_LOG
 
 
-def test_truncated_log_restarts_after_snapshot(member: Member) -> None:
+def test_log_truncated_below_the_snapshot_index_continues_after_the_snapshot(
+    member: Member,
+) -> None:
     """The process is killed after it accepts the loss of entries, but before it starts a new log after the snapshot."""
     member.snapshot(12)
     assert remove_last_segments(member) == 10

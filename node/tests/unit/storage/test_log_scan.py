@@ -105,7 +105,7 @@ def test_invalid_block_followed_by_valid_blocks_is_reported_as_corruption(
         log.scan()
 
 
-def test_checksum_chain_detects_missing_block(log: LogFixture) -> None:
+def test_checksum_chain_detects_a_missing_block(log: LogFixture) -> None:
     """The missing block's entries were later overwritten, so there is no index gap and only the checksums reveal it."""
     log.append((1, 1, 2, BIG))
     log.append((2, 1, 2, BIG))
@@ -117,7 +117,7 @@ def test_checksum_chain_detects_missing_block(log: LogFixture) -> None:
         log.scan()
 
 
-def test_missing_first_block_is_corruption(log: LogFixture) -> None:
+def test_missing_first_block_is_reported_as_corruption(log: LogFixture) -> None:
     log.append((1, 1, 2, BIG))
     log.append((1, 2, 2, BIG))
     content = log.content(1)
@@ -127,7 +127,7 @@ def test_missing_first_block_is_corruption(log: LogFixture) -> None:
         log.scan()
 
 
-def test_missing_middle_segment_is_corruption(log: LogFixture) -> None:
+def test_missing_middle_segment_is_reported_as_corruption(log: LogFixture) -> None:
     for index in range(1, 9):
         log.append((index, 1, 2, BIG))
     log.files.remove(log.wal._segments[1].path)
@@ -148,7 +148,7 @@ def test_later_block_replaces_conflicting_entries(log: LogFixture) -> None:
 @pytest.mark.parametrize(
     "records", [[(2, 0, 2, b"")], [(3, 0, 2, b"")], [(3, 2, 2, b""), (4, 1, 2, b"")]]
 )
-def test_decreasing_term_is_corruption(log: LogFixture, records: list) -> None:
+def test_decreasing_term_is_reported_as_corruption(log: LogFixture, records: list) -> None:
     log.append((1, 1, 2, b""), (2, 1, 2, b""))
     log.append(*records)
     with pytest.raises(StorageError, match="the term decreases"):
@@ -162,14 +162,14 @@ def test_entry_can_be_replaced_by_one_with_older_term(log: LogFixture) -> None:
     assert log.scan().index.term_starts == ((1, 1), (2, 2), (3, 4))
 
 
-def test_index_gap_is_corruption(log: LogFixture) -> None:
+def test_index_gap_is_reported_as_corruption(log: LogFixture) -> None:
     log.append((1, 1, 2, b""))
     log.append((9, 2, 2, b"x"))
     with pytest.raises(StorageError, match="entries 2 to 8 are missing"):
         log.scan()
 
 
-def test_index_gap_after_restart_record_is_corruption(log: LogFixture) -> None:
+def test_index_gap_after_a_log_reset_record_is_reported_as_corruption(log: LogFixture) -> None:
     log.append((1, 1, 2, b""))
     log.append((8, 2, RESTART, b""))
     assert log.scan().restart_index == 8
@@ -187,7 +187,7 @@ def test_same_entry_can_be_written_twice(log: LogFixture) -> None:
     assert [record[3] for record in log.open().read(2, 3)] == [b"x", b"y"]
 
 
-def test_missing_first_segment_is_corruption(log: LogFixture) -> None:
+def test_missing_first_segment_is_reported_as_corruption(log: LogFixture) -> None:
     """A log of which only the preallocated segment is left must not be mistaken for a new log."""
     log.append((1, 1, 2, b"acknowledged"))
     log.wal.add_spare(log.allocator.make(2))
@@ -208,7 +208,7 @@ def test_corrupt_segment_header_is_detected(log: LogFixture, offset: int) -> Non
         log.scan()
 
 
-def test_truncated_segment_is_corruption(log: LogFixture) -> None:
+def test_truncated_segment_is_reported_as_corruption(log: LogFixture) -> None:
     del log.content(1)[4000:]
     with pytest.raises(StorageError, match="does not match its header"):
         log.scan()

@@ -183,7 +183,7 @@ def test_canceled_snapshot_is_not_published(files: FaultyFiles, store: SnapshotS
     assert len(files.paths()) == 1
 
 
-def test_directory_changes_are_serialized() -> None:
+def test_concurrent_changes_to_the_snapshot_directory_are_serialized() -> None:
     """Without serialization, one thread could remove a file that another has just listed."""
     files = HookedFiles()
     files.make_directory(ROOT)

@@ -138,7 +138,7 @@ fn model_check_detects_responses_delivered_after_the_lock_is_released() {
 
 #[test]
 #[should_panic(expected = "out of order")]
-fn model_check_detects_late_mailbox_read() {
+fn model_check_detects_queued_responses_that_are_collected_too_late() {
     check_response_order(Some(Bug::LateMail));
 }
 

@@ -194,6 +194,6 @@ fn workload_detects_responses_delivered_after_the_lock_is_released() {
 }
 
 #[test]
-fn workload_detects_late_mailbox_read() {
+fn workload_detects_queued_responses_that_are_collected_too_late() {
     assert!(run(Some(Bug::LateMail), ROUNDS_MAX).is_err());
 }

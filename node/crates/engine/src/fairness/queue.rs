@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flows_get_equal_service_and_keep_their_order() {
+    fn queued_flows_are_served_equally_and_each_stays_in_order() {
         let mut queue = FairQueue::default();
         for (cost, item) in [(10, 'A'), (10, 'B'), (10, 'C'), (0, 'D')] {
             queue.push(1, cost, item);

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn table_round_trips_through_encoding() {
+    fn applied_batch_table_round_trips_through_encoding() {
         let mut members = AppliedBatches::default();
         for member in [3, 1, 8] {
             assert_eq!(members.admit(BatchId { member, ..id(1, 9, 1) }), Verdict::Apply);

@@ -271,7 +271,7 @@ mod tests {
 
     /// The expected bytes come from `new Random(…).nextBytes` in Java 17.
     #[test]
-    fn random_bytes_match_java() {
+    fn random_bytes_match_the_java_random_generator() {
         let java = [81, 208, 175, 74, 183, 96, 250, 197, 234, 242, 159, 143, 90, 150, 66, 58];
         assert_eq!(java_random(5 ^ PASSWORD_SEED), java);
     }

@@ -54,6 +54,6 @@ def test_property_that_depends_on_the_environment_is_reported_as_unknown(script:
     assert properties(script) == {"a": None}
 
 
-def test_pasted_flags_are_accepted() -> None:
+def test_jvm_flags_pasted_on_their_own_line_are_accepted() -> None:
     """Administrators often copy Java flags from a service file into java.env."""
     assert properties("JVMFLAGS=-Da=1\n-Db=2 -Dc=3") == {"a": "1", "b": "2", "c": "3"}

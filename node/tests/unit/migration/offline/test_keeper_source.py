@@ -262,7 +262,9 @@ def test_request_with_ambiguous_result_is_rejected(tmp_path: Path, case: str) ->
         convert(tmp_path)
 
 
-def test_request_that_fails_on_every_server_is_accepted(tmp_path: Path) -> None:
+def test_logged_request_that_fails_on_every_implementation_is_replayed_as_a_no_op(
+    tmp_path: Path,
+) -> None:
     write_clickhouse(tmp_path)
     tree = convert(tmp_path)
     append(tmp_path, 6, 14, in_multi(creation("/b"), creation("/queue")))

@@ -87,7 +87,7 @@ def test_zookeeper_member_is_selected_by_epoch_then_zxid(
     check_selection(members, capsys, "epoch 2, zxid 0x100000003")
 
 
-def test_corrupt_member_is_not_ignored(
+def test_corrupt_member_directory_fails_the_conversion(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The corrupt member cannot be skipped, because it may have the most recent data."""
@@ -141,7 +141,7 @@ def test_omitted_log_directory_is_an_error(
         load(directory.parent)
 
 
-def test_missing_log_is_an_error_unless_the_member_is_new(tmp_path: Path) -> None:
+def test_missing_log_of_a_long_running_member_is_an_error(tmp_path: Path) -> None:
     """Only the age of the first snapshot distinguishes a member whose log is elsewhere from a new member."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)

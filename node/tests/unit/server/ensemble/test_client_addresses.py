@@ -39,7 +39,7 @@ def test_address_changes_are_batched_and_offline_members_keep_their_addresses() 
     assert fixture.recorded == ["a:2181", "b:2182", "c:2181"]
 
 
-def test_only_idle_writable_leader_updates_addresses() -> None:
+def test_only_an_idle_writable_leader_updates_client_addresses() -> None:
     fixture = Fixture()
     fixture.core.follow(2, term=2)
     assert not fixture.addresses.tick()

@@ -90,7 +90,7 @@ def test_memory_pressure_on_one_member_raises_the_alarm_until_that_member_stops(
     assert create(nodes, range(1)) == [0]
 
 
-def test_writes_wait_for_a_snapshot_that_falls_behind(nodes: Nodes) -> None:
+def test_writes_are_paused_while_the_snapshot_backlog_exceeds_its_limit(nodes: Nodes) -> None:
     """Writes must wait, because rewriting every znode during a snapshot would otherwise copy the whole tree."""
     create(nodes, range(9))
     engine = nodes.leader.engine

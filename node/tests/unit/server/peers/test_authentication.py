@@ -59,14 +59,14 @@ def test_each_authentication_proof_is_unique() -> None:
 
 @given(st.binary(max_size=60) | st.builds(pack, st.dictionaries(st.text(), st.binary())))
 @pytest.mark.slow
-def test_garbage_is_not_a_valid_proof(body: bytes) -> None:
+def test_garbage_is_rejected_as_an_authentication_proof(body: bytes) -> None:
     try:
         assert not Transcript((OLD,)).is_proven(body, Role.DIALER)
     except CodecError:
         pass
 
 
-def test_too_many_proofs_are_rejected() -> None:
+def test_handshake_with_too_many_authentication_proofs_is_rejected() -> None:
     body = pack({"nonce": b"", "proofs": [b""] * 5})
     with pytest.raises(CodecError):
         Transcript((OLD,)).is_proven(body, Role.DIALER)

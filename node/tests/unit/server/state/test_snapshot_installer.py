@@ -307,7 +307,7 @@ def test_no_new_fetch_while_snapshot_is_loading() -> None:
     assert len(fixture.links.fetches) == 1
 
 
-def test_repair_requests_snapshot_that_reaches_log_start() -> None:
+def test_repair_requests_a_snapshot_that_leaves_no_gap_before_the_log() -> None:
     fixture = Fixture()
     fixture.apply_up_to(60)
     fixture.writer.first_index = 55

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn ip_scheme_adds_nothing_and_invalid_packets_fail() {
+    fn ip_scheme_adds_no_identity_and_invalid_auth_packets_fail() {
         let ids = [ip()];
         assert_eq!(authenticate(&ids, &packet("ip", b"10.9.9.9"), SHA1, ""), Some(ids.to_vec()));
         for scheme in ["world", "auth", "super", "x509", "sasl", ""] {

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_bounded_and_ordered() {
+    fn batches_respect_the_size_limit_and_keep_request_order() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let mut batches = Batches::new(1000, false);
         for xid in 0..10 {

@@ -203,7 +203,7 @@ fn one_response_may_use_most_of_the_memory_budget() {
 }
 
 #[test]
-fn small_reads_between_writes_do_not_split_the_batch() {
+fn small_reads_between_writes_do_not_split_the_write_batch() {
     let mut node = World::new().node;
     let client = node.client();
     let round = [set(1, "/", b"x"), get(2, "/"), read(3, ops::GET_CHILDREN, "/", true), ping()];

@@ -50,7 +50,7 @@ fn response_order_is_kept_across_entries() {
 }
 
 #[test]
-fn all_request_types_wait_behind_a_write() {
+fn requests_of_every_type_wait_for_an_earlier_write() {
     let mut node = Node::new();
     let client = node.client();
     let mut pipelined = create(1, "/a", b"");
@@ -246,7 +246,7 @@ fn errors(response: &Reply) -> Vec<i32> {
 }
 
 #[test]
-fn entry_from_another_process_produces_no_response() {
+fn entry_proposed_by_another_process_produces_no_client_response() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b""));

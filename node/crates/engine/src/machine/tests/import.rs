@@ -175,7 +175,7 @@ fn memory_alarm_rejects_only_records_that_grow_the_state() {
 }
 
 #[test]
-fn invalid_records_change_nothing() {
+fn invalid_import_records_leave_the_state_unchanged() {
     let mut world = superuser();
     world.create_as("/e", 1);
     let (before, long_id) = (world.machine.tree.digest, "x".repeat(70_000));

@@ -110,7 +110,7 @@ fn restored_machine_behaves_like_the_original() {
 }
 
 #[test]
-fn index_seed_does_not_affect_results() {
+fn hash_seed_does_not_affect_results() {
     for seed in 1..=6_u64 {
         let mut rng = Rng::seeded(seed);
         let mut worlds = [World::seeded(seed), World::seeded(seed << 32)];

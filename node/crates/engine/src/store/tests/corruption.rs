@@ -84,7 +84,7 @@ fn valid_records_that_do_not_form_a_tree_are_rejected() {
 }
 
 #[test]
-fn slots_skipped_by_a_restore_are_reused() {
+fn znode_slots_left_unused_by_a_restore_are_reused() {
     let mut slots = Slots::new();
     let slot = Slot { block: 0, parent: NIL, next: NIL, prev: NIL, chain: NIL, tag: 0 };
     let live = [0, 1_023, 5_000, NODES_MAX - 1];
@@ -103,7 +103,7 @@ fn slots_skipped_by_a_restore_are_reused() {
 }
 
 #[test]
-fn high_slot_number_allocates_little_memory() {
+fn restoring_a_high_znode_slot_number_allocates_little_memory() {
     let far = NODES_MAX - 1;
     let records = [record(0, u32::MAX, ""), record(far, 0, "a")];
     let Ok(store) = restored(&records) else { unreachable!() };
