@@ -46,7 +46,8 @@ def convert(
     log_dir: Annotated[
         list[Path] | None,
         typer.Option(
-            help="Transaction log directory, if it is not in the data directory. Repeat for each data directory, in the same order."
+            help="Transaction log directory, if it is not in the data directory. "
+            "Repeat for each data directory, in the same order."
         ),
     ] = None,
     address: Annotated[
