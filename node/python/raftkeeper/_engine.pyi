@@ -368,7 +368,6 @@ class Engine:
         Their requests are served once `index` is applied. Check `pending_work` afterwards.
         """
 
-    # Feature flags, state digests and connection draining
     def clickhouse_features(self) -> list[tuple[str, bool]]:
         """Return (name, enabled) for each ClickHouse Keeper feature flag."""
 
@@ -459,7 +458,8 @@ class Engine:
         """
 
     def reset_metrics(self) -> None: ...
-    # These iterators are lazy. Yield to the event loop periodically while consuming them.
+    # The following methods return lazy iterators. Yield to the event loop periodically while
+    # iterating.
     def connections(self) -> Iterator[dict[str, Any]]:
         """Iterate over the statistics of each connection.
 
@@ -1048,8 +1048,6 @@ class MessageStream:
         Messages that match `route` go to `handler.on_message`, and others to `_on_other_message`.
         Malformed input is reported to `_on_malformed(reason)`.
         """
-
-# Clocks
 
 def monotonic_us() -> int: ...
 def wall_ms() -> int: ...

@@ -12,7 +12,7 @@ def raftkeeper_server() -> Iterator[DevServer]:
     """Run an empty RaftKeeper server for one test. Connect to its `address`."""
     with DevServer() as server:
         yield server
-        print(server.read_log())  # pytest shows it only if the test failed
+        print(server.read_log())  # pytest shows this output only if the test failed
 
 
 @pytest.fixture(scope="session")

@@ -118,8 +118,9 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # Protect authenticated requests from eviction. An unauthenticated one is rejected
-            # before the handler first awaits, so it cannot abuse this protection.
+            # Protect the connection from eviction while an authenticated request is running. An
+            # unauthenticated request cannot abuse this protection, because the handler rejects such
+            # a request before its first await.
             connection.is_protected = self._requires_auth
             return await handler(request)
 
@@ -159,7 +160,7 @@ class _Connection(web.RequestHandler):
         super().__init__(
             server,
             loop=asyncio.get_running_loop(),
-            access_log=None,  # type: ignore[arg-type]  # None disables it
+            access_log=None,  # type: ignore[arg-type]  # None disables the access log
             auto_decompress=False,  # a small compressed body can take arbitrarily long to expand
         )
         self.address = address
@@ -178,8 +179,8 @@ class _Connection(web.RequestHandler):
         """Register the socket with the event loop, and complete the TLS handshake if the port uses TLS."""
         accepted.setblocking(False)
         if tls is not None:
-            # The event loop starts the CPU-intensive TLS handshake as soon as it owns the socket.
-            # Wait for the ClientHello here instead, so that the scheduler decides when the
+            # The event loop starts the CPU-intensive TLS handshake as soon as it is given the
+            # socket. Wait for the ClientHello first, so that the scheduler controls when the
             # handshake runs.
             await wait_readable(accepted)
             await self._scheduler.wait_turn(Lane.HTTP_INPUT, self.address)
@@ -197,8 +198,8 @@ class _Connection(web.RequestHandler):
         if not data:  # aiohttp passes empty data to resume parsing the input that it has buffered.
             super().data_received(data)
         elif self._input is not None:
-            # Give short requests priority over long ones, so that health probes stay fast. A probe
-            # cannot be identified until it is parsed.
+            # Parse short requests before long ones, so that health probes stay fast. Length is the
+            # only criterion available, because a probe cannot be recognized before parsing.
             is_short = not self.owes_response and len(data) <= limits.HTTP_PARSE_BYTES
             self._input_lane = Lane.HTTP_INPUT if is_short else Lane.HTTP_BULK_INPUT
             self.owes_response = True

@@ -85,8 +85,9 @@ async def render_metrics(view: NodeView) -> bytes:
     for count, family in enumerate(NodeCollector(view).collect(), 1):
         chunk = generate_latest(_SingleFamily(family))
         if family.type == "counter":
-            # The library appends `_total` to the HELP and TYPE lines of every counter. They have to
-            # match the sample, whose name is fixed by ZooKeeper.
+            # prometheus_client appends `_total` to a counter's name in the HELP and TYPE lines.
+            # Remove the suffix, so that both lines match the sample name, which must be the same as
+            # in ZooKeeper.
             chunk = chunk.replace(f"{family.name}_total ".encode(), f"{family.name} ".encode(), 2)
         chunks.append(chunk)
         if count % FAMILIES_PER_STEP == 0:

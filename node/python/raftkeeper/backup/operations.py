@@ -185,7 +185,7 @@ def _fetch_from_any(
     statuses = client.statuses()
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["ready"]}
-    # Prefer followers, and among them the most up to date.
+    # Prefer followers to the leader, and try the follower with the highest applied index first.
     for endpoint in sorted(ready, key=lambda e: (_is_leader(ready[e]), -ready[e]["applied_index"])):
         try:
             taken = client.take_snapshot(endpoint)

@@ -69,8 +69,8 @@ def server() -> None:
 
     Every setting is also a flag; `raftkeeper server --help` lists them.
     """
-    # `main` handles this command before Typer is loaded. It is registered here only so that it
-    # appears in shell completion and the generated CLI reference.
+    # `main` handles the `server` command before Typer is loaded. The command is registered here
+    # only for shell completion and the generated CLI reference.
     from raftkeeper.cli.server import run_server
 
     raise typer.Exit(run_server([]))

@@ -76,7 +76,8 @@ def _target(
     ] = None,
 ) -> Server:
     def fetch_token(host: str) -> bytes:
-        # Read the files each time, because they may be rotated during an import that takes days.
+        # Read the token and CA files on every call, because they may be rotated during an import
+        # that takes days.
         token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
         client = AdminClient(Access((), token, build_tls(admin_ca, None, None)))
         response = client.ask(f"{host}:{admin_port}", "POST", "/v1/superuser-token", {})

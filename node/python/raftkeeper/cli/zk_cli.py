@@ -147,7 +147,9 @@ def _execute(client: KazooClient, name: str, options: argparse.Namespace) -> Ite
         case "delete":
             client.delete(path, options.v)
         case "deleteall":
-            client.get_children(path)  # kazoo's recursive delete accepts a missing znode
+            client.get_children(
+                path
+            )  # fail on a missing znode, which kazoo's recursive delete ignores
             client.delete(path, recursive=True)
         case "getAcl":
             for entry in client.get_acls(path)[0]:
@@ -161,7 +163,7 @@ def _execute(client: KazooClient, name: str, options: argparse.Namespace) -> Ite
         case "addauth":
             client.add_auth(options.scheme, options.auth)
         case _:
-            pass  # stat has only the output below
+            pass  # the `stat` command only prints the Stat, which happens below
     if name == "stat" or (name != "create" and getattr(options, "s", False)):
         stat = client.exists(path)
         if stat is None:

@@ -40,7 +40,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _start(file: Path, variant: Variant) -> NoReturn:
-    # Deferred, so that `setup` stays fast.
+    # Import these modules lazily, so that the `setup` command starts quickly.
     from raftkeeper.migration.container.settings import load_settings
     from raftkeeper.migration.container.volume import CONVERT_FROM, Volume
     from raftkeeper.migration.offline.content import ConversionError
@@ -49,7 +49,8 @@ def _start(file: Path, variant: Variant) -> NoReturn:
     from raftkeeper.server.settings.sources import ConfigError
     from raftkeeper.storage import StorageError
 
-    # The directory outlives this function only through exec, because the node reloads its files.
+    # On success, exec replaces this process and the temporary directory is never removed. That is
+    # intended, because the running node reloads files from the directory.
     with tempfile.TemporaryDirectory(prefix="raftkeeper-") as private:
         try:
             settings = load_settings(file, variant, Path(private), _notify)

@@ -255,7 +255,7 @@ def watch(path: PathArgument, *, as_json: JsonOption = False, connection: Connec
             now = datetime.now(UTC).isoformat(timespec="milliseconds")
             record = {"time": now, "type": event.type, "path": event.path}
             print(json.dumps(record) if as_json else f"{now} {event.type} {event.path}", flush=True)
-            client.handler.spawn(set_watches)  # a watch fires only once
+            client.handler.spawn(set_watches)  # set the watches again, because each fires only once
 
         set_watches()
         _wait_for_signal()

@@ -57,7 +57,9 @@ def build_tls(ca: Path | None, certificate: Path | None, key: Path | None) -> ss
 
 
 def _client_context(ca: Path | None) -> ssl.SSLContext:
-    from raftkeeper.server.tls import build_client_context  # slow to import
+    from raftkeeper.server.tls import (
+        build_client_context,
+    )  # imported lazily, because the import is slow
 
     return build_client_context(ca)
 

@@ -62,7 +62,7 @@ class Candidate:
         state, log = self._state, self._state.log
         me, is_pre_vote = state.config.member_id, state.role is Role.PRE_CANDIDATE
         if not (is_pre_vote or state.is_log_durable):
-            return  # `RaftCore.persisted` calls this again once the log is durable
+            return  # `RaftCore.persisted` calls this method again once the log is durable
         voters = state.membership.voters | state.membership.outgoing
         for member in sorted(voters - self._votes.keys() - {me}):
             state.messages.append(

@@ -71,8 +71,6 @@ class RaftCore(Elections):
         """The number of the latest Ready that contained something to persist."""
         self._persisted_number = 0
 
-    # Read-only properties
-
     @property
     def transferee(self) -> MemberId:
         """The target of the leadership transfer in progress, or NO_MEMBER."""

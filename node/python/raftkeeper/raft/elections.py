@@ -125,8 +125,6 @@ class Elections(RaftState):
         This is not persisted, so the member asks again after a restart.
         """
 
-    # Read-only properties
-
     @property
     def may_campaign(self) -> bool:
         """Whether this member is a voter in the committed membership or a later one, or is blocking an election.
@@ -165,7 +163,7 @@ class Elections(RaftState):
         """Return whether this member's vote in an undecided election is still being written to disk."""
         return self.leader_id == NO_MEMBER and self.vote != NO_MEMBER and not self.is_vote_durable
 
-    # Role transitions. Each leaves the core in a state that passes `check_core`.
+    # Role transitions. Each method leaves the core in a state that passes `check_core`.
 
     def _enter_term(self, term: Term, vote: MemberId) -> None:
         self.term, self.vote = term, vote
@@ -184,9 +182,9 @@ class Elections(RaftState):
         self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
-            # Draw a new random election timeout for each new leader. If it were redrawn only when
-            # campaigning, a member with a long timeout would never campaign and would keep it,
-            # until all members had long timeouts.
+            # Draw a new random election timeout for each new leader. If timeouts were redrawn only
+            # when campaigning, a member that drew a long timeout would never campaign and never
+            # redraw. Eventually every member would have a long timeout.
             self.reset_election_timeout = True
         self._set_leader(leader_id)
 
@@ -341,8 +339,8 @@ class Elections(RaftState):
         if election is None:
             return
         result = election.count_vote(member, granted=granted)
-        # A candidate must not lead until its own vote is durable, even if all the others voted for
-        # it.
+        # A candidate must not become leader until its own vote is durable, even if every other
+        # voter has granted a vote.
         if result is VoteResult.WON and election.has_own_vote:
             self._become_leader(election)
         elif result is VoteResult.LOST and self.role is Role.CANDIDATE:
@@ -377,7 +375,7 @@ class Elections(RaftState):
     def _on_pre_vote_request(self, request: PreVoteRequest) -> None:
         """Reply whether this member would vote for the sender."""
         if self._is_persisting_vote():
-            return  # Dropping the request is safe, because the sender repeats it on every tick.
+            return  # Dropping the request is safe, because the sender retries on every tick.
         me, sender = self.config.member_id, request.sender
         is_due = request.term > self.term and not self._has_live_leader()
         granted = is_due and self._is_up_to_date(request)
@@ -397,9 +395,10 @@ class Elections(RaftState):
             # early.
             self.follower.timer.campaign_within(STAGGER_TICKS)
         elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
-            # This member is not a voter, but the sender cannot win without its vote, and its log is
-            # newer. Allow it to campaign at the next timeout to break the deadlock. (A request with
-            # an empty log only asks whether the sender has been removed.)
+            # This member is not a voter in its own membership, but the sender needs this member's
+            # vote and has too old a log to get it. Break the deadlock by letting this member
+            # campaign at the next timeout. (A sender with an empty log is only asking whether it
+            # has been removed.)
             self._set_leader(NO_MEMBER)
             self._blocks_election = True
 

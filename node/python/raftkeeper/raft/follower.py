@@ -77,8 +77,8 @@ class Follower:
             # of the disk and differ from the committed entries.
             state.commit(commit)
         if heartbeat.sequence:
-            # The reply only states that this member has not voted in a later term. That is true even if the current
-            # term is not durable yet, so it does not wait for the disk.
+            # Reply without waiting for the disk. The reply states only that this member has not
+            # voted in a later term, which is true even if the current term is not durable yet.
             me = state.config.member_id
             state.messages.append(
                 HeartbeatReply(me, heartbeat.sender, state.term, heartbeat.sequence)
@@ -114,8 +114,8 @@ class Follower:
         if is_needed:
             state.replace_log(meta)
         else:
-            # The log already has the snapshot's last entry, so it matches up to there. Keep any
-            # later entries.
+            # The log already contains the snapshot's last entry, so the snapshot is not needed.
+            # Commit up to that entry and keep any later entries.
             state.commit(meta.index)
         if state.leader_id != NO_MEMBER:
             self._acknowledge(state.commit_index, state.commit_index)

@@ -143,8 +143,8 @@ class Leader(Replication):
         state = self._state
         if config_index != state.config_index:
             raise ChangeRejected(ChangeRejection.STALE)
-        # A leader must first commit an entry in its own term (thesis 4.1, with the 2015
-        # correction).
+        # A leader must commit an entry in its own term before changing the membership (Raft thesis,
+        # section 4.1, with the 2015 correction).
         if self.change_open or self.transfer.to or not self.has_committed_in_term:
             raise ChangeRejected(ChangeRejection.BUSY)
         membership = decide_change(state.membership, change)
@@ -194,8 +194,8 @@ class Leader(Replication):
     def _send_heartbeats(self) -> None:
         state, me = self._state, self._state.config.member_id
         for member, progress in self.followers.items():
-            # Do not send a commit index beyond the follower's match index, because its log may
-            # differ from the leader's after that point.
+            # Do not send a commit index beyond the follower's match index, because the two logs may
+            # differ after that index.
             commit = min(state.commit_index, progress.match_index)
             state.messages.append(Heartbeat(me, member, state.term, commit, self.sequence))
             progress.sent_commit = max(progress.sent_commit, commit)

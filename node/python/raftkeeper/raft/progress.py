@@ -174,8 +174,8 @@ class Progress:
 
         As long as neither the byte limit nor the message limit is reached, a message of any size may be sent.
         """
-        # A catch-up round ends when `match_index` reaches the target: the log's last index when the
-        # round began.
+        # A catch-up round ends when `match_index` reaches `_round_target`, which is the leader's
+        # last index at the start of the round.
         self._round_target = next_index - 1
         self._round_ticks = 0
         self._rounds = 0

@@ -103,8 +103,9 @@ class RaftState:
         self.reads_granted: list[ReadGrant] = []
         self.reads_failed: list[int] = []
         if self.has_lost_entries:
-            # Move to the next term, so that the leader to which the lost entries were acknowledged
-            # can no longer rely on them. See "Voting with a truncated log" in elections.py.
+            # Move to the next term, so that the current leader can no longer rely on this member's
+            # acknowledgments of the lost entries. See "Voting with a truncated log" in
+            # elections.py.
             self.term += 1
             self.vote = NO_MEMBER
         invariant(
@@ -122,8 +123,6 @@ class RaftState:
             if index > initial.snapshot_index:
                 memberships.append(index, Membership.decode(payload))
         return memberships
-
-    # Read-only properties
 
     @property
     def membership(self) -> Membership:

@@ -293,8 +293,8 @@ class Node:
 
         def on_fatal(error: BaseException) -> None:
             self._fatal = error
-            # A stopped driver no longer drains its wakeup descriptor, so stop polling it or the
-            # event loop would spin.
+            # A stopped driver no longer drains its wakeup descriptor. Stop polling the descriptor,
+            # or the event loop would spin.
             asyncio.get_running_loop().remove_reader(self._wakeups.read_fd)
             stop.request("failure")
 
@@ -374,8 +374,8 @@ class Node:
         if not config.has_peer_port or not (config.admin.enabled or config.http.enabled):
             raise corruption
         self._view.corruption = str(corruption)
-        # Clear the traceback, because it references an engine. The engine must be freed on this
-        # thread, and the garbage collector could run on another.
+        # Clear the traceback now, because it references an engine that must be freed on this
+        # thread. The garbage collector could otherwise free the engine on another thread.
         corruption.__traceback__ = corruption.__cause__ = corruption.__context__ = None
         try:
             for surface, sock in surfaces:

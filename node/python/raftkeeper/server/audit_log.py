@@ -44,7 +44,7 @@ class AuditLog:
         self._task: asyncio.Task[None] | None = None
         self._texts: SimpleQueue[str] = SimpleQueue()
         self._ending = Event()
-        # A daemon thread, so that a hung disk cannot block process exit.
+        # Use a daemon thread, so that a hung disk cannot block process exit.
         self._thread = Thread(target=self._write_all, name="audit", daemon=True)
         self._thread.start()
 

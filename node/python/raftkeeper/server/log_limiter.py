@@ -27,7 +27,8 @@ class LogLimiter:
         """Total number of suppressed lines."""
         self._now_us = now_us
         self._buckets: dict[str, _Bucket] = {}
-        # Reentrant: the garbage collector can run a finalizer that logs while the lock is held.
+        # The lock is reentrant, because the garbage collector can run a finalizer that logs while
+        # the lock is held.
         self._lock = threading.RLock()
 
     def allows(self, event: str) -> bool:

@@ -15,8 +15,8 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.log_limiter import LogLimiter, truncate
 
-# structlog imports rich if it is installed, which costs 4 MB. Hide it during the import, so that
-# structlog falls back to plain tracebacks.
+# structlog imports the rich package if available, which costs 4 MB of memory. Hide rich during the
+# import, so that structlog falls back to plain tracebacks.
 _hidden = {name: sys.modules.get(name) for name in ("rich",)}
 sys.modules["rich"] = None  # type: ignore[assignment]
 try:

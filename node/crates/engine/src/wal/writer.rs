@@ -334,8 +334,8 @@ mod tests {
         assert!(log.add(1, Vec::new(), vec![entry(1, 1, 9)]).is_ok());
         let jobs = log.take_jobs()?;
         assert_eq!(blocks(&jobs, 1), [[1]]);
-        // Writing the first block of a segment also queues an update of the recorded end of the log, which the caller
-        // does not wait for.
+        // Writing the first block of a segment queues a second job, which records the new end of the log. The caller
+        // does not wait for the second job.
         assert_eq!(jobs.iter().map(|job| job.is_awaited).collect::<Vec<_>>(), [true, false]);
         for number in 2..5 {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 9)]).is_ok());

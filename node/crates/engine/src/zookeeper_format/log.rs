@@ -170,7 +170,8 @@ fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
             if !Header::read(&mut Reader::new(entry)).is_ok_and(|header| header.zxid > last) {
                 return false;
             }
-            // Stop searching at the size limit, and report the file as corrupt rather than torn.
+            // If the search for a later valid entry exceeds its byte budget, stop and report the file as corrupt rather
+            // than torn.
             let Some(rest) = left.checked_sub(entry.len()) else { return true };
             left = rest;
             Adler32::of(entry) == checksum

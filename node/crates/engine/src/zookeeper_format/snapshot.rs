@@ -175,7 +175,8 @@ impl SnapshotFormat {
             let before = *reader;
             let (zxid, version, digest) = (reader.i64()?, reader.i32()?, reader.u64()?);
             self.verify_trailer_part(before, reader)?;
-            // Ignore a digest for an earlier zxid: it was copied from the leader at the start of an epoch.
+            // Ignore a digest whose zxid is older than the snapshot, because such a digest was copied from the leader
+            // at the start of an epoch.
             if version == DIGEST_VERSION && zxid >= state.zxid && zxid != 0 {
                 state.expect_digest(zxid, digest)?;
             }

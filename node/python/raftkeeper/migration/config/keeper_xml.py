@@ -36,7 +36,7 @@ def parse_xml(text: str | bytes, name: str) -> Element:
     """Parse XML and return its root element, or raise ConfigError with the position of the error."""
     guard = expat.ParserCreate()
     guard.StartDoctypeDeclHandler = _reject_doctype
-    parser = XMLParser()  # noqa: S314  the guard rejects document types first
+    parser = XMLParser()  # noqa: S314  `guard` rejects DOCTYPE declarations before this parser runs
     try:
         guard.Parse(text, True)
         parser.feed(text)
@@ -130,7 +130,7 @@ def _flatten(element: Element, path: str, values: dict[str, str]) -> None:
             _flatten(child, f"{name}.", values)
         elif child.text and child.text.strip():  # An empty element counts as unset.
             values[name] = child.text.strip()
-        # An empty list of four-letter commands is meaningful, because it disables all of them.
+        # Keep an empty four-letter command list, because it means that all commands are disabled.
         elif child.tag.startswith("four_letter_word"):
             values[name] = ""
 

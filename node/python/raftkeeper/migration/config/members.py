@@ -7,8 +7,8 @@ from typing import NamedTuple
 from raftkeeper.migration.config.translation import Translation
 from raftkeeper.server.settings.config import is_loopback
 
-SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a path
-TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a path
+SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a file path, not a secret
+TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a file path, not a secret
 ID_MAX = 255
 
 ALL_ADDRESSES = frozenset({"::", "0.0.0.0"})

@@ -66,7 +66,8 @@ def put_settings(translation: Translation, file: Path, settings: dict[str, str])
     servers = read_members(reader, translation, file.parent)
     own_number = read_own_number(data_dir)
     own = next((line for line in servers if line.member.number == own_number), None)
-    # Without a myid file, use the first server, as `put_members` does.
+    # If there is no myid file, assume that this node is the first listed server, as `put_members`
+    # does.
     own = own or next(iter(servers), None)
     listen = wildcard_address([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
@@ -247,8 +248,8 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
     algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
     if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
         translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
-        # Read the super digest only so that it is not reported as unknown. No client could use it
-        # while digest authentication is disabled.
+        # Read the superDigest setting only to keep it from being reported as unknown. The setting
+        # has no effect while digest authentication is disabled.
         reader.text(f"{DIGEST}.superDigest")
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")

@@ -80,7 +80,9 @@ class Environment:
         text = f"${{{name}}}{text}" if appends and name in self.variables else text
         used = set(re.findall(r"\$\{?(\w+)", text))
         inherited = {flag for variable, flag in self._conditional if variable in used}
-        for expansion in re.findall(_EXPANSION, text):  # such as ${OPTIONS:--Dname=value}
+        for expansion in re.findall(
+            _EXPANSION, text
+        ):  # a shell expansion can hold flags: ${OPTIONS:--Dname=value}
             inherited.update(_find_flags(expansion))
         self._assign(name, _PART.sub(self._expand, text), is_conditional=is_conditional)
         self._conditional |= {(name, flag) for flag in inherited}
@@ -91,8 +93,8 @@ class Environment:
         if is_conditional:
             changed = _find_flags(before).items() ^ _find_flags(value).items()
             self._conditional |= {(name, flag) for flag, _ in changed}
-            # This assignment runs only under a shell condition, and the variable may later be
-            # expanded inside a -D flag, so mark its value as unknown.
+            # Mark the variable's value as unknown, because this assignment runs only under a shell
+            # condition and the variable may later be expanded inside a -D flag.
             if value != before and not _find_flags(value):
                 value = _UNKNOWN
         else:

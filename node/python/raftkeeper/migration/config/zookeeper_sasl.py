@@ -85,7 +85,7 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
             f"add the user super to {USERS_FILE}, with the password in {SUPER_PROPERTY}"
         )
     # Do not make the SASL user `super` the superuser automatically, because auth.super_user grants
-    # more than ZooKeeper did.
+    # more privileges than that user had in ZooKeeper.
     may_exist = (
         has_password or not _uses_passwords(server) or re.search(r"\buser_super\s*=", server)
     )

@@ -9,7 +9,7 @@ from raftkeeper.migration.container.variants import Variables, write_file
 from raftkeeper.server.peers.authentication import LENGTH_MIN, parse_secrets
 from raftkeeper.server.settings.sources import ConfigError
 
-PEER_SECRET = "RAFTKEEPER_PEER_SECRET"  # noqa: S105  a variable name
+PEER_SECRET = "RAFTKEEPER_PEER_SECRET"  # noqa: S105  a variable name, not a secret
 
 MISSING_PEER_SECRET = (
     f"the members of an ensemble must authenticate each other. Set {PEER_SECRET} to the same random value of at least "

@@ -47,7 +47,7 @@ def _is_this_host(name: str) -> bool:
     try:
         family, kind, _, _, address = socket.getaddrinfo(name, 1, type=socket.SOCK_DGRAM)[0]
         with socket.socket(family, kind) as probe:
-            probe.connect(address)  # only selects a route
+            probe.connect(address)  # connecting a UDP socket selects a route but sends nothing
             return bool(probe.getsockname()[0] == address[0])
     except (OSError, UnicodeError):
         return False

@@ -131,7 +131,9 @@ def _put_ensemble(
 ) -> bool:
     """Complete the membership settings, and return whether this node is part of an ensemble."""
     if dynamic := settings.get("dynamicConfigFile"):
-        (file.parent / dynamic).read_bytes()  # without its list, a member would run standalone
+        (
+            file.parent / dynamic
+        ).read_bytes()  # fail if unreadable, or this member would start standalone
     lines = read_members(SettingReader(str(file), settings), Translation(""), file.parent)
     members = [line.member for line in lines]
     if len(members) < 2:
@@ -178,7 +180,8 @@ def _put_peer_secret(
     has_kerberos = variables.get(variable_name("peer", "kerberos_keytab"))
     if not has_kerberos and (had_sasl or not has_tls):
         raise ConfigError([MISSING_PEER_SECRET])
-    # The translation is validated before the variables apply.
+    # Copy these settings from the environment now, because the translated configuration is
+    # validated before environment variables are applied.
     for key in ("tls_certificate", "tls_ca", "kerberos_keytab", "kerberos_principal"):
         if value := variables.get(variable_name("peer", key)):
             translation.put(f"peer.{key}", value, variable_name("peer", key))

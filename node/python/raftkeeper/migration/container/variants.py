@@ -217,7 +217,8 @@ def _read_file_variables(environment: Variables) -> dict[str, str]:
     values = {}
     for name, path in environment.items():
         plain = name.removesuffix("_FILE")
-        # These variables end in _FILE themselves, and their value is a path.
+        # A name that ends in _FILE usually means "read the value from this file". For these
+        # variables, the suffix is part of the real name and the path itself is the value.
         is_path = plain.endswith(("STORE", "ZOO_CONF", "ZOO_LOG")) or plain.startswith("ZOO_CFG_")
         if plain != name and path and plain.startswith(("ZOO_", "JVMFLAGS")) and not is_path:
             try:

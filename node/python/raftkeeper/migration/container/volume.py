@@ -50,7 +50,7 @@ SUBDIRECTORY = "raftkeeper"
 RECORD = "zookeeper-position"
 """The file that records how far ZooKeeper's data reached when the node took over the volume."""
 
-ADMIN_TOKEN = "admin-token"  # noqa: S105  a file name
+ADMIN_TOKEN = "admin-token"  # noqa: S105  a file name, not a secret
 
 CONVERT_FROM = "RAFTKEEPER_CONVERT_FROM"
 
@@ -100,9 +100,11 @@ class Volume:
         may_bootstrap = False
         if self._has_data():
             self._check_unchanged(source)
-            may_bootstrap = True  # only resumes a bootstrap that this member has begun
+            may_bootstrap = (
+                True  # with existing data, this can only resume an interrupted bootstrap
+            )
         elif ensemble.recovery:
-            pass  # the ensemble exists, and adds this member
+            pass  # the recovered ensemble already exists and will add this member
         elif not (ensemble.members or ensemble.join):
             with respond_to_probes(self.config):
                 self._prepare_standalone(source, root_users, notify)
@@ -130,7 +132,8 @@ class Volume:
 
     def _find_source(self) -> ZookeeperSource | None:
         """Return ZooKeeper's data, or None if there is none or ZooKeeper never executed a transaction."""
-        # ZooKeeper creates both version directories at startup, so a missing one means a missing volume.
+        # ZooKeeper creates version-2 in both its data and log directories at startup, so a missing
+        # version-2 means that a volume is not mounted.
         logs = (self.log_dir or self.data_dir) / VERSION_DIRECTORY
         has_log_volume = logs.is_dir()
         source = ZookeeperSource.find(self.data_dir, logs if has_log_volume else None)
@@ -183,7 +186,8 @@ class Volume:
     ) -> None:
         me = self.config.listed_member_id
         if source is not None and not convert_from:
-            # No probe may pass here, or a rolling update would go on to stop the next ZooKeeper member.
+            # Do not respond to health probes here. A passing probe would let a rolling update stop
+            # the next ZooKeeper member.
             epoch, zxid = self._load(source).position.order
             position = f"Position of this member (ID:epoch:zxid): {me}:{epoch}:0x{zxid:x}"
             if not me:

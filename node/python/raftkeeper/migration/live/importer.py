@@ -116,7 +116,7 @@ class Importer:
             await guard(session)
         status = await _read_status(session)
         # Skip one epoch, because an earlier connection may still have a request in flight that
-        # would start the next one.
+        # starts the next epoch.
         epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
         importer = cls(session, status.request_bytes_max, epoch, guard)
         await importer.advance(source_zxid)
@@ -199,17 +199,17 @@ class Importer:
             epoch = self._epoch
             header = wire.request(wire.IMPORT, epoch.to_bytes(4))
             if self._guard is not None and epoch != self._guarded_epoch:
-                # Start the epoch before checking that this process still owns the import. A process
-                # that takes over after the check then has to start a later epoch, which fences this
-                # one.
+                # Start the epoch before checking that this process still owns the import. Any
+                # process that takes over after the check must then start a later epoch, which
+                # fences off the writes of the current process.
                 await self.session.send_batch([header])
                 await self._guard(self.session)
                 self._guarded_epoch = epoch
             replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:
-                    # Another migration has started a newer epoch. This migration is still
-                    # connected, so it resends the remaining batches in that epoch.
+                    # Another migration has started a newer epoch. Adopt that epoch and resend the
+                    # remaining batches.
                     self._epoch = max(self._epoch, self.session.zxid >> EPOCH_SHIFT)
                     batches = batches[done:]
                     break

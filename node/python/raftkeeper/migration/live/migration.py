@@ -201,7 +201,7 @@ class Migration:
             if self.outcome.cutover is not None:
                 # Clients may be using the target by now, so do not suggest --resume.
                 self._notify(str(error))
-            # a supervised import resumes automatically, without --resume
+            # A supervised import resumes automatically, so do not suggest --resume.
             elif self._guard is not None:
                 raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
@@ -260,8 +260,8 @@ class Migration:
     async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""
         await check_source_and_target(readers, target, self._plan.root, self._option)
-        # Assume that the source has no multiRead. Its version is detected with addWatch, which a
-        # dry run does not send.
+        # Assume that the source does not support multiRead. Detecting the source's version requires
+        # an addWatch request, which a dry run does not send.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
         await count_all(readers, self._plan.root, self.outcome.findings)
@@ -285,9 +285,9 @@ class Migration:
             await check_source_and_target(readers, target, root, self._option)
         else:
             self._notify("a connection was lost; copying all znodes again")
-        # Discard the progress of earlier connections. The target may have lost its data or been
-        # written to since, and the zxids of a RaftKeeper 2.x (C++) source decrease when it
-        # restarts.
+        # Discard the progress made over earlier connections. The target may have lost data or
+        # received writes in the meantime, and a restarted RaftKeeper 2.x (C++) source reports lower
+        # zxids than before.
         self._since, self._ledger = 0, Ledger()
         importer = await Importer.begin(target, source.zxid, self._guard)
         await self._watch_target(target, importer)
@@ -316,8 +316,8 @@ class Migration:
                 raise ConnectionLost
             await self._catch_up(copy, source)
             if now() > advanced + SCAN_INTERVAL_S:
-                # Tell the target again that an import is in progress, because a member that has
-                # loaded a snapshot no longer knows.
+                # Periodically remind the target that an import is in progress, because a member
+                # forgets the import when it loads a snapshot.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):

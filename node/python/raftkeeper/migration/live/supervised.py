@@ -64,7 +64,7 @@ async def import_ensemble(
         return "cutting over" if stopped else phase, migration.znodes, message
 
     async def await_cutover() -> None:
-        while not (migration.is_following and is_cutover_requested()):  # noqa: ASYNC110  a file has no event
+        while not (migration.is_following and is_cutover_requested()):  # noqa: ASYNC110  a file can only be polled
             await asyncio.sleep(POLL_S)
         migration.changes.cut_over()
 

@@ -201,7 +201,7 @@ class TreeCopy:
                 elif path not in found:
                     found.add(path)
                     pending += _children_to_delete(path, body) if error == wire.OK else []
-        # Never delete /zookeeper: the target always has it, but some sources do not.
+        # Never delete /zookeeper from the target, even if the source has no such znode.
         if ZOOKEEPER in found:
             found.remove(ZOOKEEPER)
             self._record_deletion(ZOOKEEPER, wire.OK)

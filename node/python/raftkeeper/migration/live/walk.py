@@ -75,8 +75,8 @@ async def visit_all(
                 return
             done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
-                # Remove each task only when its result is read. If one raises, the cleanup below
-                # still retrieves the exceptions of the others.
+                # Remove each task from `running` only when its result is read. If one task raises,
+                # the `finally` block can then still retrieve the exceptions of the remaining tasks.
                 running.remove(task)
                 task.result()
     finally:

@@ -49,8 +49,8 @@ def check_empty(directory: Path, *allowed: str) -> None:
         if is_swapping(directory):
             names.discard(HARD_STATE)
         for inner in {LOG, SNAPSHOTS}.intersection(allowed):
-            # ClickHouse Keeper uses the same directory names, and its files must not be mixed with
-            # ours.
+            # ClickHouse Keeper uses the same directory names, so check inside these directories for
+            # files that this server did not write.
             names |= {
                 f"{inner}/{path.name}"
                 for path in directory.glob(f"{inner}/*")

@@ -124,8 +124,8 @@ class ZookeeperSource:
             return False
         if zxid % ZXIDS_PER_EPOCH == 0 or zxid // ZXIDS_PER_EPOCH < self._read_epoch():
             return True
-        # A follower rewrites currentEpoch after storing a snapshot from the leader, so a newer
-        # currentEpoch means that the snapshot came from the leader.
+        # A follower rewrites the currentEpoch file after storing a snapshot from the leader. If
+        # that file is newer than the snapshot, the snapshot therefore came from the leader.
         epoch_file = self._epoch_file
         return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
 

@@ -32,7 +32,7 @@ class ClientAddresses:
         try:
             core.change(UpdateClientAddresses(changed), core.config_index)
         except ChangeRejected:
-            # a membership change or leadership transfer is in progress; retry on the next tick
+            # A membership change or leadership transfer is in progress, so retry on the next tick.
             return False
         return True
 

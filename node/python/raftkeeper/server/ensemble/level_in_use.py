@@ -46,6 +46,6 @@ class LevelInUse:
         try:
             core.change(RaiseLevel(level), core.config_index)
         except ChangeRejected:
-            # a membership change or leadership transfer is in progress; retry on the next tick
+            # A membership change or leadership transfer is in progress, so retry on the next tick.
             return False
         return True

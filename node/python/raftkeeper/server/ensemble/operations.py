@@ -98,7 +98,7 @@ class Operations:
         """
         result: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
-        def on_passed(passed: bool) -> None:  # noqa: FBT001  barrier callback
+        def on_passed(passed: bool) -> None:  # noqa: FBT001  callback with a positional argument
             if not result.done():
                 result.set_result(passed)
 

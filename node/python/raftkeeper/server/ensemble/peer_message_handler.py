@@ -33,7 +33,7 @@ class PeerMessageHandler:
         except InvalidMessage as error:
             log.error("peer.invalid_message", member=message.sender, reason=str(error))
             driver.links.drop(message.sender, str(error))
-        except Exception as error:  # noqa: BLE001  as in `StepRunner.guarded`; inlined to save a call
+        except Exception as error:  # noqa: BLE001  inlines `StepRunner.guarded` to save a function call
             driver.runner.fail(error)
 
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:

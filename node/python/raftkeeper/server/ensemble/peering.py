@@ -96,8 +96,6 @@ class Peering:
         """Whether this is the only member."""
         return not self.has_others and bool(self._core.membership.voters)
 
-    # Startup and Raft state changes
-
     def start(self) -> None:
         """Initialize the engine and the links from the core. Call it before the first tick."""
         self._engine.set_quota_enforcement(enabled=self._settings.enforce_quotas)
@@ -192,7 +190,7 @@ class Peering:
         """Queue a follower's batch, and return whether it was accepted."""
         core = self._core
         if core.role is not Role.LEADER or batch.term != core.term:
-            return False  # The follower resends the batch when it learns of the new leader.
+            return False  # The follower resends the batch after learning of the new leader.
         try:
             self._engine.queue_batch(sender, batch.number, batch.data, batch.is_prompt)
         except ValueError as error:
@@ -219,8 +217,6 @@ class Peering:
         self._engine.discard_queued_batches(member)
         if reset:
             self._core.leader_unreachable(member)
-
-    # Private helpers
 
     @property
     def _is_linked_to_leader(self) -> bool:

@@ -100,7 +100,8 @@ def read_alarm(engine: Engine) -> AlarmStatus:
     if not capacities:
         return AlarmStatus("ok", "no limit has been replicated yet", size, 0)
     smallest, limit, _ = min(capacities, key=lambda row: row[1])
-    # The reason omits the current size: it ends up in a cluster condition, which should not change with every write.
+    # Leave the current state size out of the reason. The reason is copied into a Kubernetes status
+    # condition, which should not change with every write.
     capacity = f"the {limit / MIB:.0f} MiB that member {smallest} can hold"
     if size >= limit:
         return AlarmStatus("alarm", f"the state has reached {capacity}", size, limit)

@@ -104,7 +104,7 @@ def ensure_user_secret() -> Path:
         path = path.expanduser()
         path.parent.mkdir(mode=0o700, exist_ok=True)
         if not path.exists():
-            with suppress(FileExistsError):  # another member created it concurrently
+            with suppress(FileExistsError):  # another member created the file concurrently
                 make_secret_file(path)
     except (OSError, RuntimeError) as error:
         # RuntimeError means that the user has no home directory, as in some containers.

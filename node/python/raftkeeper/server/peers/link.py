@@ -183,8 +183,8 @@ class Link(MessageStream, asyncio.Protocol):
             spent_bytes = 0
         if self._queue:
             self._context.metrics.window_waits += 1
-        # `allowance` is 0 while frames are queued, so that a later frame cannot be sent ahead of
-        # them.
+        # `allowance` is 0 while any frame is queued, so that new frames cannot overtake queued
+        # frames.
         self.credit_bytes = max(0, allowance - spent_bytes)
         self._granted_bytes = spent_bytes + self.credit_bytes
 
@@ -230,8 +230,6 @@ class Link(MessageStream, asyncio.Protocol):
         self._window.on_acknowledged(self.received_us)
         self._context.handler.on_contact(self.member_id)
         self._send_queued()
-
-    # Link status and shutdown
 
     @property
     def protocol(self) -> int:
