@@ -123,7 +123,7 @@ class Engine:
         """Remove a closed connection and its watches. The session remains until it expires."""
 
     pending_work: Final[int]
-    """Bit mask of the work that the driver has to do.
+    """Bit mask of the work that is waiting for the event loop.
 
     - 1: writes are ready to be proposed.
     - 2: there are actions to take or responses to send.
@@ -199,7 +199,7 @@ class Engine:
         """
 
     def propose_capacities(self, capacities: Sequence[tuple[int, int, bool]]) -> None:
-        """Add every member's memory capacity to the next entry.
+        """Add the maximum state size that each member has memory for to the next log entry.
 
         Does nothing unless this member is the leader and can write.
 
@@ -208,7 +208,7 @@ class Engine:
         """
 
     def capacities(self) -> list[tuple[int, int, bool]]:
-        """Return the capacities that were applied last, in the format of `propose_capacities`."""
+        """Return the members' memory capacities as last recorded in the log, in the format of `propose_capacities`."""
 
     def state_size(self) -> tuple[int, int]:
         """Return the replicated state size and the bytes that this member has allocated for the tree."""
@@ -306,7 +306,10 @@ class Engine:
         """Set whether the entries that this node builds as leader enforce hard quotas on all members."""
 
     def require_leases(self, required: bool, now_us: int) -> None:
-        """Set whether sessions need leases (ADR 13). A new engine, like a sole member, needs none."""
+        """Set whether serving a session requires a lease from the leader (ADR 13).
+
+        Leases are off in a new engine, and a single-member ensemble needs none.
+        """
 
     def take_touches(self, now_us: int) -> bytes:
         """Return the next report of client activity for the leader.
@@ -328,10 +331,12 @@ class Engine:
         """
 
     def renew_leases(self, grant: bytes, now_us: int) -> bool:
-        """Renew session leases with a grant from `merge_touches`. Return False if it matches no activity report.
+        """Renew session leases with the leader's acknowledgement from `merge_touches`.
+
+        Return False if the acknowledgement matches no activity report in flight.
 
         Raises:
-            ValueError: The grant is malformed.
+            ValueError: The acknowledgement is malformed.
         """
 
     def check_leases(self, now_us: int, grace_us: int) -> None:
@@ -878,7 +883,7 @@ class LogWriter:
         """Append an empty segment for the log to grow into."""
 
     def sync_mark(self, closed: bool = False) -> None:
-        """Sync the record of where the durable log ends (the mark), if it has moved.
+        """Fsync the record of where the durable log ends, if that position has moved.
 
         With `closed`, first write the queued records that fit, and record a clean shutdown.
         """

@@ -16,7 +16,7 @@ use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
 use raftkeeper_engine::wal::writer::{Job, Write};
 
-/// Limit on the fsync durations buffered between two calls of `fsync_us`.
+/// Maximum number of fsync latency samples that are buffered until `fsync_us` collects them.
 const DURATIONS_MAX: usize = 4096;
 
 /// Requested scheduler time slice. The thread runs for tens of microseconds at a time, and a short slice gets it
@@ -29,7 +29,7 @@ struct State {
     queue: VecDeque<Job>,
     issued: u64,
     done: u64,
-    /// Message and errno of the failure that stopped the thread.
+    /// Message and errno of the I/O error that stopped the disk thread.
     failure: Option<(String, i32)>,
     closing: bool,
     fsync_us: Vec<u64>,
@@ -166,7 +166,7 @@ fn request_time_slice(slice_ns: u64) {
     }
 }
 
-/// Waits for the next job. Returns `None` once the thread is closing and the queue is empty.
+/// Waits for the next disk job. Returns `None` once the disk thread is shutting down and its queue is empty.
 fn next_job(shared: &Shared) -> Option<Job> {
     let mut state = shared.lock();
     loop {

@@ -14,7 +14,7 @@ pub fn crc32c(data: &[u8], seed: u32) -> u32 {
     frame::crc32c(data, seed)
 }
 
-/// The fields of `Mark`: (`end`, `last`, `lost_tail`, `closed`).
+/// The durable end of the log as passed to Python: the `end`, `last`, `lost_tail` and `closed` fields of `Mark`.
 pub type MarkFields = ((u64, u64), (u64, u64), (u64, u64), bool);
 
 pub const fn from_fields((end, last, lost_tail, closed): MarkFields) -> Mark {

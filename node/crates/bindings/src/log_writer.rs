@@ -105,7 +105,7 @@ impl LogWriter {
         self.write_waiting(py)
     }
 
-    /// Collects completed jobs. Disk failures and segment allocation are delegated to the subclass.
+    /// Collects completed disk jobs. The Python subclass handles disk failures and allocates log segments.
     fn poll(slf: &Bound<'_, Self>) -> PyResult<Option<u64>> {
         let (py, mut writer) = (slf.py(), slf.borrow_mut());
         // Drain the wakeup descriptor first, so that a job that completes after this point wakes the event loop again.
@@ -141,7 +141,8 @@ impl LogWriter {
         self.write_waiting(py)
     }
 
-    /// Lets Python collect cycles through the writer. A simulated disk refers to the whole simulation.
+    /// Lets Python's garbage collector find reference cycles through the writer. In tests, the fake disk creates such a
+    /// cycle by referring to the whole simulation.
     #[allow(clippy::needless_pass_by_value)] // signature required by PyO3
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.disk)?;

@@ -185,7 +185,7 @@ impl MessageStream {
         self.sent_bytes.load(Relaxed)
     }
 
-    /// Lets Python collect the cycles through the transport and the handler.
+    /// Lets Python's garbage collector find reference cycles through the transport and the message handler.
     #[allow(clippy::needless_pass_by_value)] // signature required by PyO3
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.transport)?;

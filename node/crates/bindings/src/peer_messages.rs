@@ -32,10 +32,10 @@ pub fn frame_body<'py>(py: Python<'py>, body: &[u8]) -> PyResult<Bound<'py, PyBy
     build_frame(py, body, &[])
 }
 
-/// The content of a long field, and the offset in the buffered body at which it belongs.
+/// A message field that is too large to buffer: the offset in the message body at which to insert it, and its content.
 type LongField<'py> = (usize, Bound<'py, PyBytes>);
 
-/// Returns the frame whose body is `buffered` with the long fields inserted.
+/// Builds a frame from the message body in `buffered`, inserting the fields that were too large to buffer.
 fn build_frame<'py>(
     py: Python<'py>,
     buffered: &[u8],

@@ -198,7 +198,8 @@ pub fn uncompress_snappy<'py>(py: Python<'py>, block: &[u8]) -> PyResult<Bound<'
         .map_err(|_| PyValueError::new_err("corrupt Snappy block"))
 }
 
-/// (czxid, mzxid, pzxid, ctime, mtime, version, child creation count, aversion, owner, ACL)
+/// The metadata of an imported znode: (czxid, mzxid, pzxid, ctime, mtime, version, child creation count, aversion,
+/// owner, ACL).
 type Stat = (i64, i64, i64, i64, i64, i32, i32, i32, i64, u32);
 
 const fn to_meta(stat: Stat) -> Meta {

@@ -67,7 +67,7 @@ impl Acceptor {
         }
     }
 
-    /// Returns whether `run` has work to do.
+    /// Returns whether `run` should be called, because a listener may have connections to accept.
     pub fn is_ready(&self) -> bool {
         self.paused_until.is_none() && self.ports.iter().any(|port| port.is_ready)
     }

@@ -40,14 +40,14 @@ pub enum Stage {
 pub struct Connection {
     pub stream: Stream,
     pub peer: SocketAddr,
-    /// Identifies this socket in `ConnectionLimits` and `HandshakeSlots`. Never reused.
+    /// A unique ID that identifies this socket in `ConnectionLimits` and `HandshakeSlots`. Never reused.
     pub ticket: u64,
     /// Whether the engine has responded to the client's session request.
     pub has_session: bool,
-    /// Bytes of output that have reached this thread since the last `SocketReport`, and were charged to the memory
-    /// budget while in transit.
+    /// Response bytes that this thread has received from the engine since the last `SocketReport`. The engine counts
+    /// them against the memory budget until they are reported.
     pub arrived_bytes: usize,
-    /// The unsent bytes and TLS bytes in the last `SocketReport` to the engine.
+    /// The sizes of the unsent output and of the TLS buffers, as last reported to the engine in a `SocketReport`.
     reported: (usize, usize),
     pub stage: Stage,
     pub identity: Option<Identity>,
@@ -70,12 +70,12 @@ pub struct Connection {
     pub has_new_input: bool,
     /// Whether the peer has closed its end. This is remembered because the event fires only once.
     pub has_eof: bool,
-    /// When the current stage began, or when the client last consumed output.
+    /// When the socket entered its current protocol stage, or when the client last read some output.
     pub since_us: i64,
     pub reason: Reason,
 }
 
-/// The action to take after a write.
+/// What to do with a socket after writing to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     Nothing,

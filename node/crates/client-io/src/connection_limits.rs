@@ -22,7 +22,7 @@ struct Slot {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Admitted {
     pub ticket: u64,
-    /// The thread and ticket of the connection that must be closed to make space for the new one, if any.
+    /// The connection that must be closed to make space for the new one, as (I/O thread number, socket ID).
     pub evicted: Option<(usize, u64)>,
 }
 
@@ -32,7 +32,7 @@ pub struct ConnectionLimits {
     total_max: usize,
     /// Maximum number of connections per client address. 0 means unlimited.
     per_address_max: usize,
-    /// The ticket of the newest connection. Tickets increase, so an address's lowest ticket is its oldest connection.
+    /// The ID of the newest connection. IDs increase, so the lowest ID of an address belongs to its oldest connection.
     last_ticket: u64,
     slots: HashMap<u64, Slot>,
     all: Ranking<IpAddr>,
@@ -81,7 +81,8 @@ impl ConnectionLimits {
         }
     }
 
-    /// Frees a slot. Returns the thread of its connection, or `None` if it was already evicted.
+    /// Stops counting a connection toward the limits. Returns the number of its I/O thread, or `None` if the connection
+    /// was already evicted.
     pub fn release(&mut self, ticket: u64) -> Option<usize> {
         let slot = self.slots.remove(&ticket)?;
         self.all.update(slot.address, ticket, 1, 0);

@@ -12,11 +12,11 @@ use raftkeeper_engine::fairness::{FairQueue, Ranking};
 
 use crate::limits::SLOT_GRACE_US;
 
-/// Slots and the sockets that wait for one, both identified by ticket.
+/// Limits the number of concurrent TLS handshakes, and queues the sockets that wait to start one.
 #[derive(Debug, Default)]
 pub struct HandshakeSlots {
     count: usize,
-    /// For each socket that holds a slot: its client address, and when it acquired the slot.
+    /// The client address and start time of each TLS handshake in progress, by socket ID.
     holders: BTreeMap<u64, (IpAddr, i64)>,
     ranking: Ranking<IpAddr>,
     waiting: FairQueue<IpAddr, (u64, IpAddr)>,
@@ -31,12 +31,12 @@ impl HandshakeSlots {
         self.holders.len() >= self.count
     }
 
-    /// Queues a socket for a slot.
+    /// Queues a socket until it may start its TLS handshake.
     pub fn request(&mut self, ticket: u64, address: IpAddr) {
         self.waiting.push(address, 1, (ticket, address));
     }
 
-    /// Gives a free slot to the next waiting socket, and returns its ticket.
+    /// Lets the next waiting socket start its TLS handshake, if the concurrency limit allows. Returns that socket's ID.
     pub fn grant(&mut self, now_us: i64) -> Option<u64> {
         if self.is_full() {
             return None;
@@ -47,7 +47,7 @@ impl HandshakeSlots {
         Some(ticket)
     }
 
-    /// Frees the slot of a socket, if it has one.
+    /// Stops counting a socket toward the limit on concurrent TLS handshakes.
     pub fn release(&mut self, ticket: u64) {
         if let Some((address, _)) = self.holders.remove(&ticket) {
             self.ranking.update(address, ticket, 1, 0);
@@ -59,7 +59,7 @@ impl HandshakeSlots {
         self.waiting.retain(|&(ticket, _)| is_open(ticket));
     }
 
-    /// Frees a slot for a waiting socket by evicting a stalled handshake, if possible. Returns the ticket of the
+    /// Evicts a stalled TLS handshake, if possible, so that a waiting socket can start its own. Returns the ID of the
     /// evicted socket, which the caller must close.
     pub fn evict(&mut self, now_us: i64) -> Option<u64> {
         if self.waiting.is_empty() || !self.is_full() {

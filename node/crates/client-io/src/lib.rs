@@ -28,7 +28,7 @@ mod shared_engine;
 mod stream;
 mod tls;
 
-/// The model check of `shared_engine.rs` substitutes loom's locks and atomics for these.
+/// Synchronization primitives, which the model check of `shared_engine.rs` replaces with those of `loom`.
 mod sync {
     pub use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
     pub use std::sync::{Mutex, MutexGuard};

@@ -28,9 +28,11 @@ pub const ENGINE_BYTES_MAX: usize = 64 * 1024;
 /// The number of bytes that a disconnect counts as toward `ENGINE_BYTES_MAX`. Disconnects must count because each takes
 /// a few microseconds, and all clients may disconnect together.
 pub const DISCONNECT_BYTES: usize = 1024;
-/// Steps of work after which a thread releases the engine lock (see the engine's `machine/work.rs`).
+/// The amount of work after which an I/O thread releases the engine lock, in steps of about 10 ns (see the engine's
+/// `machine/work.rs`).
 pub const ENGINE_STEPS_MAX: u64 = 20_000;
-/// Steps of work after which a thread postpones unfinished requests and polls its sockets again: about a millisecond.
+/// The amount of work after which an I/O thread postpones unfinished requests and polls its sockets again: about a
+/// millisecond, in steps of about 10 ns.
 pub const ROUND_STEPS_MAX: u64 = 100_000;
 /// Extra work that a thread may spend on input that it has already read, after reaching `ROUND_STEPS_MAX`. The unit is
 /// the work limit of one engine call. With input from 64 sockets, each socket still gets about a hundred small reads.
@@ -65,8 +67,8 @@ pub const TLS_BUFFER_STEP_BYTES: usize = 4 * 1024;
 pub const TLS_RECORD_BYTES_MAX: usize = 18 * 1024;
 /// The most that the TLS library buffers in each direction.
 pub const TLS_BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// How much output the engine may hand to the I/O threads at a time without charging it to the memory budget while in
-/// transit. This saves small responses a second engine call to release the charge.
+/// Maximum output that the engine hands to the I/O threads at a time without counting it against the memory budget.
+/// Output that is counted needs a second engine call to confirm its arrival, which is too costly for small responses.
 pub const UNCHARGED_MAIL_BYTES: usize = 32 * 1024;
 /// High watermark: above this many unsent bytes, a connection is not read.
 pub const UNSENT_HIGH_BYTES: usize = 16 * 1024;
@@ -80,7 +82,7 @@ pub const SENT_PREFIX_BYTES_MAX: usize = 64 * 1024;
 
 // Limits on notifications to the Python event loop
 
-/// Maximum queued notices. Further notices that would only be logged are dropped.
+/// Maximum number of notices queued for the event loop. Beyond this, notices that would only be logged are dropped.
 pub const NOTICES_MAX: usize = 1000;
 /// Maximum length of a certificate subject, which is replicated with every batch that contains the client's writes.
 pub const SUBJECT_BYTES_MAX: usize = 4096;

@@ -38,7 +38,7 @@ pub enum Mail {
     Act { socket: u32, conn: u64, action: Action, reason: Reason },
     /// A new socket for this thread.
     Accepted(Accepted),
-    /// The connection slot with this ticket was given to another client.
+    /// Close the socket with this ID, because it was evicted to admit another client.
     Evict { ticket: u64 },
     /// A chunk of a four-letter command's output. An empty chunk ends it.
     CommandOutput { socket: u32, serial: u32, chunk: Vec<u8> },
@@ -88,10 +88,10 @@ struct Route {
     port: u16,
 }
 
-/// The state that the engine lock protects.
+/// The engine and the table that maps its connections to I/O threads and sockets. Protected by the engine lock.
 pub struct RoutedEngine {
     pub front: Front,
-    /// Indexed by connection slot, which is the lower half of the connection ID.
+    /// The I/O thread and socket of each connection, indexed by the lower half of the connection ID.
     routes: Vec<Route>,
     connected: usize,
     /// Whether new clients are accepted.
@@ -211,8 +211,8 @@ impl RoutedEngine {
     }
 }
 
-/// Wraps client output in a `Mail::Write`. `mailed_bytes` is the running total of the output being handed over. Once it
-/// exceeds `UNCHARGED_MAIL_BYTES`, output is charged to the memory budget while in transit.
+/// Wraps client output in a message for an I/O thread. `mailed_bytes` is the running total of the output being handed
+/// over. Output beyond `UNCHARGED_MAIL_BYTES` counts against the memory budget until the thread receives it.
 fn write_mail(
     front: &mut Front,
     socket: u32,

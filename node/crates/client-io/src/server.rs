@@ -32,19 +32,19 @@ pub struct Settings {
     pub super_subject: String,
 }
 
-/// Counters and gauges.
+/// Counters and gauges of the client I/O threads.
 #[derive(Debug, Default)]
 pub struct Metrics {
     /// Connections rejected by a connection limit.
     pub rejected: AtomicU64,
     /// Connections closed because they sent nothing, or stalled during a four-letter command.
     pub idle_timeouts: AtomicU64,
-    /// Connections that lost their connection slot or handshake slot to another client.
+    /// Connections that were closed to make space for another client's connection or TLS handshake.
     pub evicted: AtomicU64,
     /// TLS handshakes in progress.
     pub handshakes: AtomicU64,
     pub handshakes_failed: AtomicU64,
-    /// Handshakes that had to wait for a slot.
+    /// TLS handshakes that were delayed by the limit on concurrent handshakes.
     pub handshakes_queued: AtomicU64,
 }
 
@@ -164,7 +164,7 @@ impl Server {
         *self.common.tls.lock().unwrap_or_else(PoisonError::into_inner) = Some(config);
     }
 
-    /// Returns the notices queued since the last call.
+    /// Returns the log events and four-letter command requests that the I/O threads have queued since the last call.
     pub fn take_notices(&self) -> Vec<Notice> {
         self.common.notices.take()
     }

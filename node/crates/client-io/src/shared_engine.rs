@@ -83,7 +83,7 @@ struct Threads<M> {
 
 struct State<E: Routing> {
     engine: E,
-    /// Scratch space for grouping mail by thread. Empty whenever the lock is free.
+    /// Scratch space for grouping messages by destination thread. Empty whenever the engine lock is free.
     sorted: Vec<Vec<E::Mail>>,
     /// Bit mask of the pending work that the event loop has already seen, or for which a wakeup is already requested.
     announced: u8,

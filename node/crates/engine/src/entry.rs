@@ -81,13 +81,13 @@ pub struct Request<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchId {
     pub member: u32,
-    /// Identifies one gapless sequence of batches, called a run. Increases each time the member restarts its batch
+    /// Identifies one gapless sequence of the member's batches. Increases each time the member restarts its batch
     /// numbering.
     pub run: u32,
     /// A random number that identifies the process.
     pub origin: u64,
-    /// The batch's number within its run, starting at 1. 0 marks a batch that the leader generated itself, which is not
-    /// deduplicated.
+    /// The batch's sequence number, which restarts at 1 whenever `run` changes. 0 marks a batch that the leader
+    /// generated itself, which is not deduplicated.
     pub sequence: u64,
 }
 

@@ -5,12 +5,12 @@
 
 use core::cell::Cell;
 
-/// Bytes that are copied in one step.
+/// The number of bytes whose copying counts as one unit of work.
 const COPIED_BYTES_PER_STEP: usize = 32;
-/// Bytes that are parsed, validated or hashed in one step.
+/// The number of bytes whose parsing, validation or hashing counts as one unit of work.
 const PROCESSED_BYTES_PER_STEP: usize = 8;
 
-/// A running total of steps. It does not overflow: 2^64 steps take thousands of years.
+/// A running total of work, in units of about 10 ns. It does not overflow: 2^64 units take thousands of years.
 #[derive(Debug, Default)]
 pub struct Meter(Cell<u64>);
 
@@ -24,13 +24,13 @@ impl Meter {
         self.0.set(self.0.get().wrapping_add(steps as u64));
     }
 
-    /// Charges for copying `bytes`.
+    /// Counts the work of copying `bytes`.
     #[inline]
     pub fn charge_copy(&self, bytes: usize) {
         self.charge(bytes / COPIED_BYTES_PER_STEP);
     }
 
-    /// Charges for parsing, validating or hashing `bytes`.
+    /// Counts the work of parsing, validating or hashing `bytes`.
     #[inline]
     pub fn charge_processing(&self, bytes: usize) {
         self.charge(bytes / PROCESSED_BYTES_PER_STEP);

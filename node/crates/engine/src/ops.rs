@@ -53,7 +53,7 @@ pub const ERROR: i32 = -1;
 /// Log only: makes a connection the owner of an existing session. Body: an optional new timeout, i32.
 pub const ATTACH_SESSION: i32 = -1001;
 /// Log only: expires sessions. Body: a vector of (session i64, origin u64, conn u64), where origin and conn identify
-/// the owner at the time of the decision.
+/// the process and connection that owned the session when the leader decided to expire it.
 pub const EXPIRE_SESSIONS: i32 = -1002;
 /// Log only: the first request of a new cluster. Body: cluster ID buf(16), secret buf(32), first session ID i64.
 pub const BOOTSTRAP: i32 = -1003;

@@ -27,7 +27,7 @@ class HttpCommand(NamedTuple):
     word: str
     """The four-letter command that reveals the same information.
 
-    This command is enabled only if that one is in the whitelist.
+    The HTTP command is enabled only if this four-letter command is in the whitelist.
     """
     aliases: tuple[str, ...]
     report: Report

@@ -1,7 +1,7 @@
-"""Passes a socket's input to the HTTP parser in small scheduled steps.
+"""Passes a socket's input to the HTTP parser in small pieces, so that parsing does not block the event loop.
 
-The loop delivers up to 256 KiB per read. As pipelined requests or one-byte chunks, that takes tens of milliseconds to
-parse, before any handler or middleware runs.
+The loop delivers up to 256 KiB per read. As pipelined requests or one-byte chunks, that takes tens
+of milliseconds to parse, before any handler or middleware runs.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from raftkeeper.server.scheduler import Cancel
 
 
 class ScheduledTransport:
-    """A transport wrapper that passes input to aiohttp's parser in small scheduled steps.
+    """A transport wrapper that passes input to aiohttp's parser in small pieces, yielding between them.
 
     The socket is not read while unparsed input is waiting.
     """

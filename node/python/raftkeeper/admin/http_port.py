@@ -152,7 +152,7 @@ class HttpPort:
 
 
 class _Connection(web.RequestHandler):
-    """aiohttp's protocol for one socket, with scheduled input. Closing it cancels its queued work."""
+    """aiohttp's protocol for one socket, with input parsed in small pieces. Closing it cancels its queued work."""
 
     def __init__(
         self, port: HttpPort, server: web.Server, scheduler: Scheduler, address: str

@@ -52,8 +52,8 @@ Result = dict[str, Any]
 class NewMember:
     """A member to add.
 
-    Without an incarnation, the node at `address` is queried for its incarnation and for any zone or
-    priority that is None. With one, the defaults are no zone and priority 1.
+    If `incarnation` is not given, the node at `address` is queried for its incarnation and for any
+    zone or priority that is None. If it is given, the defaults are no zone and priority 1.
     """
 
     address: str

@@ -135,7 +135,7 @@ class Operations(Protocol):
         """Disconnect up to `count` clients without rejecting new ones, and return how many."""
 
     def shed_rounds(self) -> Sequence[ShedRound]:
-        """Return the recent requests to shed connections, oldest first."""
+        """Return the recent requests to disconnect clients for load balancing, oldest first."""
 
 
 class Discovery(Protocol):

@@ -298,7 +298,7 @@ class ReconfigCommand:
 
 
 def open_reconfig(view: NodeView) -> Callable[[bytes, Callable[[int], None]], None]:
-    """Return the driver's reconfig handler, which takes a request body and an error code callback."""
+    """Return the node's reconfig handler, which takes a request body and a callback for the error code."""
     node = NodeAccess(view)
     running: set[asyncio.Task[None]] = set()
 

@@ -1,4 +1,4 @@
-"""zkCli.sh of the image variants: the znode commands, with the syntax and output of ZooKeeper's shell."""
+"""The image variants' replacement for zkCli.sh: znode commands with the syntax and output of ZooKeeper's shell."""
 
 import argparse
 import os
@@ -34,7 +34,7 @@ ERRORS = {
     exceptions.InvalidACLError: "Acl is not valid : ",
     exceptions.NoChildrenForEphemeralsError: "Ephemerals cannot have children: ",
 }
-"""ZooKeeper's wording, which scripts search for."""
+"""The messages of ZooKeeper's shell, reproduced exactly because scripts search for them."""
 
 COMMANDS = {
     "ls": "-s -R path",

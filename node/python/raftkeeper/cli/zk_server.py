@@ -1,4 +1,4 @@
-"""The Python side of the image variants: `setup` for their entrypoints, and `start FILE` for zkServer.sh."""
+"""Commands of the drop-in ZooKeeper images: `setup` for their entrypoints, and `start FILE` for zkServer.sh."""
 
 import os
 import sys
@@ -12,11 +12,14 @@ from raftkeeper.migration.container.variants import VARIANTS, Variant
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
 
 VARIANT_VARIABLE = "RAFTKEEPER_IMAGE_VARIANT"
-"""Set by the image. The two images give the same variables different meanings, so the variant is never guessed."""
+"""The environment variable that names the ZooKeeper image to emulate.
+
+The two images give the same variables different meanings, so the variant is never guessed.
+"""
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run a step and return its exit code. A successful `start` replaces this process with the node."""
+    """Run `setup` or `start` and return the exit code. A successful `start` replaces this process with the node."""
     variant_type = VARIANTS.get(os.environ.get(VARIANT_VARIABLE, ""))
     if variant_type is None:
         _notify(f"{VARIANT_VARIABLE} must be one of: {', '.join(VARIANTS)}")

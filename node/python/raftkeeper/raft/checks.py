@@ -75,7 +75,7 @@ def _check_role(core: RaftCore) -> None:
 
 
 def _check_ready(core: RaftCore) -> None:
-    """Check that pending work sets `may_have_ready`. Otherwise the driver would not see it until the next tick."""
+    """Check that pending work sets `may_have_ready`. Otherwise the caller would not see it until the next tick."""
     leader = core.leader
     has_reads = (
         leader.reads.waiting and leader.has_committed_in_term

@@ -1,6 +1,6 @@
-"""`RaftCore`, the driver's interface to one member. No call blocks.
+"""`RaftCore`, the interface to one member's consensus logic. No call blocks.
 
-This module dispatches messages to the current role and tracks what has been passed to the driver in
+This module dispatches messages to the current role and tracks what has been passed to the caller in
 each `Ready`.
 """
 
@@ -247,7 +247,10 @@ class RaftCore(Elections):
         return index
 
     def release_notices(self) -> None:
-        """Send the commit notices that `propose(in_stream=True)` deferred. Call this if no further proposal came."""
+        """Send followers the commit index updates that `propose(in_stream=True)` deferred.
+
+        Call this if no further proposal came.
+        """
         if self.leader is not None and self.leader.holds_notices:
             self.leader.release_notices()
             self.may_have_ready = True

@@ -1,4 +1,4 @@
-"""Election timing and leader preference. The driver supplies the ticks and the randomized timeouts.
+"""Election timing and leader preference. The caller supplies the ticks and the randomized timeouts.
 
 Priority never decides a vote. A lower-priority member only waits slightly longer before its first
 campaign, so the ensemble still elects a leader when the preferred members are down.
@@ -19,13 +19,13 @@ It is long enough for one request and its reply.
 """
 
 ELECTION_PARTS = 5
-"""The divisor of the minimum timeout that gives the time reserved for the election itself.
+"""The minimum election timeout divided by this value is the time reserved for the election itself.
 
 A silent leader is thus replaced within two minimum timeouts.
 """
 
 PRIORITY_DELAY_PARTS = 4
-"""The divisor of the minimum timeout that gives the extra wait per preference rank.
+"""The minimum election timeout divided by this value is the extra wait per leader preference rank.
 
 A member waits for at most two ranks, since a longer wait would cost more than a later transfer.
 """

@@ -86,7 +86,7 @@ every second for eight years, or 268 forced recoveries of a million terms each.
 """
 
 YIELDS_MAX = 3
-"""How often per term a pre-candidate yields to a preferred rival.
+"""How many times per term a pre-candidate defers to a rival that is preferred as leader.
 
 The limit is needed because the rival may be unable to receive replies, and would then never win.
 """
@@ -114,7 +114,9 @@ class Elections(RaftState):
         """This member's undecided election in the current term. It stays open during the next pre-vote."""
         self._yields = 0
         self._blocks_election = False
-        """Whether this member has rejected a pre-candidate that considers it a voter. Reset once it has a leader.
+        """Whether this member has rejected a pre-candidate that considers it a voter and may need its vote.
+
+        Reset once this member has a leader.
         """
         self.leader: Leader | None = None
         self.reset_election_timeout = False

@@ -98,7 +98,7 @@ class Follower:
             self.fetch_due = True
 
     def take_fetch(self) -> SnapshotFetch | None:
-        """Return the snapshot fetch that the driver must start."""
+        """Return the snapshot fetch that the caller must start."""
         self.fetch_due = False
         return self.fetch
 

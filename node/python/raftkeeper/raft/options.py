@@ -14,7 +14,7 @@ class RaftConfig:
     election_ticks: int = 10
     """The minimum and initial election timeout, in ticks.
 
-    The driver draws later timeouts at random, up to `longest_timeout_ticks`. A leader that loses
+    The caller draws later timeouts at random, up to `longest_timeout_ticks`. A leader that loses
     contact with its quorum steps down after this long.
     """
     heartbeat_ticks: int = 1
@@ -42,7 +42,7 @@ class RaftConfig:
     level_max: int = BASE_LEVEL
     """The highest feature level that this member supports. A higher one raises MembershipTooNew."""
     nonce: int = field(kw_only=True)
-    """A random number below 2**62, new for each start, so that read replies meant for an earlier run are ignored.
+    """A random number below 2**62, new for each start, so that read replies meant for an earlier process are ignored.
     """
 
 

@@ -58,7 +58,7 @@ class FollowerState(Enum):
 
 
 PROBE, REPLICATE, SNAPSHOT = FollowerState
-"""Aliases for the hot path, like `NOOP, BATCH, CONFIG` in messages.py."""
+"""Module-level aliases that avoid slow enum lookups on the hot path."""
 
 
 class FollowerStatus(NamedTuple):

@@ -45,10 +45,10 @@ class ReadRound(NamedTuple):
 
 
 class LeaderReads:
-    """The leader's pending reads, both local and from followers.
+    """The leader's pending linearizable reads, both local and from followers.
 
-    Tokens are not bounded here: each belongs to a request that the engine has admitted within its
-    own limits.
+    Local reads are not bounded here, because the engine already limits the number of outstanding
+    requests.
     """
 
     __slots__ = ("_confirmed", "_state", "rounds", "waiting")
@@ -67,14 +67,14 @@ class LeaderReads:
             self.waiting.append(request)
 
     def begin_round(self, sequence: int) -> None:
-        """Start a confirmation round for all waiting reads."""
+        """Assign all waiting reads to a new round of heartbeats that confirms leadership."""
         read_index = self._state.commit_index
         self.rounds.append(ReadRound(sequence, read_index, tuple(self.waiting)))
         self.waiting.clear()
         self.confirm(self._state.config.member_id, sequence)
 
     def confirm(self, member: MemberId, sequence: int) -> None:
-        """Record that `member` confirmed round `sequence`, and grant the rounds that now have a quorum."""
+        """Record the reply of `member` to heartbeat round `sequence`, and release the reads that now have a quorum."""
         if not self.rounds:
             return
         membership, me = self._state.membership, self._state.config.member_id

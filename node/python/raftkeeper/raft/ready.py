@@ -1,4 +1,4 @@
-"""`Ready`, the batch of work that the core hands to its driver."""
+"""`Ready`, the batch of work that the Raft core hands to its caller."""
 
 from typing import NamedTuple
 
@@ -88,7 +88,7 @@ class Ready:
     """Whether any of the fields below is set. This is False during steady-state replication."""
 
     reads: tuple[ReadGrant, ...] = ()
-    """Granted reads. Each may be served once its index is applied, which may already be the case."""
+    """Linearizable reads with a confirmed read index. Each may be served as soon as that index is applied."""
 
     reads_failed: tuple[int, ...] = ()
     """Tokens of reads that timed out or whose leader changed.

@@ -64,9 +64,9 @@ class Replication:
         It starts at 1, because 0 marks a heartbeat that needs no reply.
         """
         self.appends_due = False
-        """Whether there may be appends or commit notices to send."""
+        """Whether there may be appends or commit index updates to send."""
         self.holds_notices = False
-        """Whether commit notices are deferred for followers with no waiting clients."""
+        """Whether commit index updates are deferred for followers whose clients are not waiting for an entry."""
         self.update_followers()
 
     def update_followers(self) -> None:
@@ -81,7 +81,7 @@ class Replication:
         self.appends_due = bool(self.followers)
 
     def drop_removed_followers(self) -> None:
-        """Stop tracking members whose removal is committed, and send each a final commit notice."""
+        """Stop tracking members whose removal is committed, and send each the final commit index."""
         state = self._state
         for removed in sorted(self.followers.keys() - state.members):
             commit = min(state.commit_index, self.followers.pop(removed).match_index)
@@ -89,7 +89,7 @@ class Replication:
             state.messages.append(Heartbeat(state.config.member_id, removed, state.term, commit, 0))
 
     def send_appends(self) -> None:
-        """Send each follower the entries that its window allows, and a commit notice if it needs one."""
+        """Send each follower the entries that its window allows, and the new commit index if it needs that."""
         self.appends_due = False
         state, last_index = self._state, self._state.log.last_index
         commit_index = state.commit_index
@@ -115,12 +115,12 @@ class Replication:
                 self._notify_commit(member, progress)
 
     def release_notices(self) -> None:
-        """Stop deferring commit notices."""
+        """Stop deferring commit index updates to followers."""
         self.holds_notices = False
         self.appends_due = True
 
     def _notify_commit(self, member: MemberId, progress: Progress) -> None:
-        """Send a commit notice, capped at the follower's match index."""
+        """Send a follower the commit index, capped at its match index."""
         state = self._state
         commit = progress.sent_commit = min(state.commit_index, progress.match_index)
         state.messages.append(Heartbeat(state.config.member_id, member, state.term, commit, 0))

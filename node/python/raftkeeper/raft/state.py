@@ -87,12 +87,12 @@ class RaftState:
         self.persisted_index: Index = initial.last_index
         """The index of the last entry that is durable locally."""
         self.persisting_index: Index = initial.last_index
-        """The index of the last entry passed to the driver to persist."""
+        """The index of the last entry that was passed in a Ready to be persisted."""
         self._persisting: deque[tuple[int, HardState | None, Index]] = deque()
         """The number, hard state and last log index of each Ready that is not yet durable."""
         self.commit_index: Index = initial.snapshot_index
         self.applying_index: Index = initial.snapshot_index
-        """The index of the last entry passed to the driver to apply."""
+        """The index of the last entry that was passed in a Ready to be applied."""
         self.applied_index: Index = initial.snapshot_index
         self.memberships = self._recover_memberships(initial)
         self.restored_snapshot: SnapshotMeta | None = None
@@ -246,7 +246,7 @@ class RaftState:
     def _drop_acknowledgements(self, index: Index) -> None:
         """Drop queued acknowledgements of entries from `index` onward, which are being truncated.
 
-        Those entries may never have been passed to the driver, and so may never have reached the
+        Those entries may never have been included in a Ready, and so may never have reached the
         disk.
         """
         self.messages_after_persist = [

@@ -104,7 +104,7 @@ class Clients:
             engine: The engine that handles requests.
             commands: The four-letter commands.
             connections_max: The connection limit.
-            work_fd: The descriptor that wakes the driver.
+            work_fd: The descriptor that wakes the event loop.
         """
         client = self._config.client
         self._commands = commands

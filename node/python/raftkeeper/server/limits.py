@@ -35,7 +35,7 @@ HTTP_IDLE_TIMEOUT_S: Final = 75.0
 """Idle timeout on the HTTP and admin ports. Most monitoring systems scrape at least once a minute."""
 
 HTTP_PARSE_BYTES: Final = 1024
-"""Bytes of HTTP input parsed in one scheduler step.
+"""Bytes of HTTP input that are parsed before yielding to other work.
 
 A typical request fits, but only a few dozen pipelined requests do.
 """
@@ -48,9 +48,10 @@ without waiting behind such work.
 """
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
-"""Maximum time that the scheduler charges to one kind of work (a lane) for a single step.
+"""Maximum time that one callback counts toward the scheduler's share for its kind of work.
 
-A longer step means that the process was descheduled, which should not count against that lane.
+A longer callback means that the process was descheduled, which should not count against that kind
+of work.
 """
 
 SPARE_DESCRIPTORS: Final = 256
@@ -178,10 +179,10 @@ Watch events on followers can be delayed this much.
 """
 
 INTERNAL_BARRIERS_MAX: Final = 1_000
-"""Maximum number of pending internal read barriers."""
+"""Maximum number of pending read barriers that the node has started for itself rather than for clients."""
 
 SLOW_TICK_S: Final = 0.25
-"""Interval of the slow tick, which handles session expiry and maintenance."""
+"""Interval of the maintenance timer (the slow tick), which handles session expiry and other periodic work."""
 
 RECONFIG_TIMEOUT_S: Final = 3.0
 """How long a follower waits for the result of a forwarded reconfig.
@@ -260,14 +261,13 @@ SNAPSHOT_FETCH_RETRY_S: Final = 3.0
 """Delay before retrying a failed snapshot fetch. The sender may need time to take a snapshot."""
 
 DRAIN_PER_TICK: Final = 64
-"""Clients disconnected per slow tick while draining: 2,000 in 8 s, which avoids a reconnect storm."""
+"""Clients disconnected every 250 ms while draining: 2,000 in 8 s, which avoids a reconnect storm."""
 
 SHED_CONNECTIONS_MAX: Final = 500
-"""Connections that one request may shed. Their clients all reconnect at the same time."""
+"""Maximum connections that one load balancing request may close. Their clients all reconnect at the same time."""
 
 SHED_ROUNDS_KEPT: Final = 32
-"""Number of recent requests to shed connections that the status reports, so that callers can check their effect.
-"""
+"""Number of recent load balancing requests that the status reports, so that callers can check their effect."""
 
 FOLLOWER_LOG_FACTOR: Final = 8
 """The log is retained for active followers up to this multiple of snapshot.every_log_bytes.
@@ -279,10 +279,10 @@ DISCONNECT_POLL_S: Final = 0.005
 """Polling interval while waiting for client connections to close before the state is replaced."""
 
 CATCH_UP_ENTRY_COST_BYTES: Final = 512
-"""Minimum size charged to the catch-up rate limit for one entry: a disk sector."""
+"""Minimum size that one entry counts toward the catch-up rate limit: a disk sector."""
 
 CATCH_UP_PAUSE_MIN_S: Final = 0.001
-"""Minimum catch-up delay, so that a deficit of a few bytes does not make the loop spin."""
+"""Minimum delay between catch-up reads, so that exceeding the rate limit by a few bytes does not spin the loop."""
 
 CATCH_UP_PAUSE_MAX_S: Final = 0.025
 """Maximum delay between catch-up reads before the rate allowance is recomputed, since new writes increase it."""

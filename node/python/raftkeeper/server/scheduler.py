@@ -28,7 +28,7 @@ from raftkeeper.server.clock import Clock
 T = TypeVar("T")
 
 Cancel = Callable[[], None]
-"""Removes a step from its queue. Does nothing if the step has already run."""
+"""Removes a callback from the scheduler's queue. Does nothing if the callback has already run."""
 
 
 class Lane(Enum):
@@ -46,7 +46,7 @@ class Lane(Enum):
 
 @dataclass(slots=True)
 class _Queue:
-    """The queued work of one lane (one kind of work)."""
+    """The scheduler's queue for one kind of work."""
 
     by_address: OrderedDict[str, OrderedDict[object, Callable[[], None]]] = field(
         default_factory=OrderedDict
@@ -56,7 +56,10 @@ class _Queue:
 
 
 class Scheduler:
-    """The scheduler of one node. Call it only from the loop's thread."""
+    """Shares event loop time fairly among the work that remote requests trigger.
+
+    Call it only from the loop's thread.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self.waiting_count = 0
@@ -65,15 +68,18 @@ class Scheduler:
         self._clock = clock
         self._queues = {lane: _Queue() for lane in Lane}
         self._floor_us = 0
-        """The `used_us` of the lane that ran last.
+        """The time used so far (`used_us`) by the kind of work that ran last.
 
-        An idle lane resumes from this value, so it cannot accumulate credit.
+        A kind of work that was idle resumes from this value, so that it cannot accumulate credit.
         """
         self._slice_us = 0
         self._is_scheduled = False
 
     def submit(self, lane: Lane, address: str, step: Callable[[], None]) -> Cancel:
-        """Queue a short callback in `lane` on behalf of a remote IP address, and return a function that cancels it."""
+        """Queue a short callback on behalf of a remote IP address, and return a function that cancels it.
+
+        `lane` is the kind of work whose share of time the callback uses.
+        """
         queue, key = self._queues[lane], object()
         queue.by_address.setdefault(address, OrderedDict())[key] = step
         self.waiting_count += 1
@@ -81,7 +87,7 @@ class Scheduler:
         return partial(self._remove, queue, address, key)
 
     async def wait_turn(self, lane: Lane, address: str) -> None:
-        """Wait until the work that this address has already queued in `lane` has run."""
+        """Wait until the scheduler has run the work of kind `lane` that this address has already queued."""
         turn = asyncio.Event()
         cancel = self.submit(lane, address, turn.set)
         try:
@@ -99,7 +105,7 @@ class Scheduler:
         return await self._drive(lane, address, work().__await__())
 
     def pause(self, lane: Lane) -> None:
-        """Hold back the work queued in `lane` until `resume`, for example while its worker thread is busy."""
+        """Hold back the queued work of kind `lane` until `resume`, for example while its worker thread is busy."""
         self._queues[lane].is_paused = True
 
     def resume(self, lane: Lane) -> None:

@@ -52,7 +52,10 @@ class StartupResponder:
                 await loop.sock_sendall(connection, self._response_to(received[:WORD_BYTES]))
 
     def _response_to(self, word: bytes) -> bytes:
-        """Return nothing for a session request, so that the client tries its next server."""
+        """Return the response to a connection's first four bytes.
+
+        A session request gets an empty response, so that the client tries its next server.
+        """
         if word == b"ruok" and self._allows_ruok:
             return b"imok"
         if word == b"isro":

@@ -1,4 +1,4 @@
-"""Builds a driver and its components. Real nodes, the simulator and in-memory test nodes all use `build_driver`."""
+"""Builds the `Driver`, which runs a node's write path, for real nodes, the simulator and in-memory test nodes."""
 
 import random
 from collections.abc import Callable

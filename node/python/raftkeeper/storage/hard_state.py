@@ -49,9 +49,9 @@ _MAGIC = b"RKHS"
 SLOT_OFFSETS = (0, 4096)
 """File offsets of the two copies of the term and vote. They are in different pages, so no write touches both."""
 MARK_OFFSET = 8192
-"""File offset of the durability mark.
+"""File offset of the record of where the durable log ends (`LogMark`).
 
-The mark has its own page, so writing it without an fsync cannot corrupt the term or vote.
+That record has its own page, so writing it without an fsync cannot corrupt the term or vote.
 """
 
 
@@ -129,7 +129,7 @@ class HardStateFile:
         self.fd = fd
         self.state = state
         self.mark = mark
-        """The durability mark as read at startup. The writer advances the copy on disk with each block."""
+        """The durable end of the log, as read at startup. The writer advances the copy on disk with each block."""
 
     @classmethod
     def create(cls, files: Files, path: Path, term: int = 0) -> None:

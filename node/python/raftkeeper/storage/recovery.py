@@ -148,7 +148,8 @@ def _build_result(
 def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
     """Prepare the log for appends.
 
-    If its tail was lost, record the loss and move the durable mark back to the log's end.
+    If its tail was lost, record the loss and move the recorded durable position back to the log's
+    actual end.
     """
     image, hard_state = recovered.log, recovered.hard_state_file
     mark = hard_state.mark._replace(closed=False)

@@ -55,7 +55,7 @@ class StorageOptions:
     large_write_bytes_max: int = 0
     """The maximum size of one large ClickHouse write. The log reserves space for it in case the disk fills up."""
     mark_ticks: int = 4
-    """The interval, in writer ticks of 250 ms, between fsyncs of the log's durability mark; 0 disables them.
+    """The interval, in ticks of 250 ms, between fsyncs of the record of where the durable log ends; 0 disables them.
 
     With the default, a power failure can hide truncation of at most the last second of the log.
     """

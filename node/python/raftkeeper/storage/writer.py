@@ -6,7 +6,7 @@ handles failures. It runs on the event loop and never blocks; the disk and files
 `WakeupChannel`.
 
 A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in advance, so if that
-fails, accepted writes still fit and the driver can reject new ones.
+fails, accepted writes still fit and the server can reject new ones.
 """
 
 import logging
@@ -133,7 +133,7 @@ class Writer(LogWriter):
     # Periodic maintenance
 
     def tick(self) -> None:
-        """Collect finished segment operations, retry failed ones, and periodically sync the log mark.
+        """Collect finished segment operations, retry failed ones, and periodically fsync the log's durable position.
 
         Raises:
             StorageFailed: A write, fsync or segment operation has failed.

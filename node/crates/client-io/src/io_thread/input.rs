@@ -102,7 +102,7 @@ impl IoThread {
         }
     }
 
-    /// Starts the handshakes of waiting sockets while slots are free.
+    /// Starts the TLS handshakes of waiting sockets, up to the limit on concurrent handshakes.
     pub(super) fn start_handshakes(&mut self) {
         while let Some(ticket) = self.handshakes.grant(self.now_us) {
             let Some(&socket) = self.by_ticket.get(&ticket) else {

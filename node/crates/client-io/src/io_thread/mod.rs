@@ -67,11 +67,11 @@ pub struct IoThread {
     /// Reports of socket memory usage. They are passed to the engine before any request, so that admission control sees
     /// the current usage.
     reports: Vec<(u64, SocketReport)>,
-    /// Whether a socket report may have freed memory, so that the connections waiting for memory still need to be
-    /// resumed.
+    /// Whether the connections that wait for memory should be resumed, because a socket has reported usage that may
+    /// have freed some.
     needs_resume: bool,
     mail: Vec<Mail>,
-    /// Sent buffers, to return to the engine for reuse.
+    /// Output buffers that are fully sent and can be returned to the engine for reuse.
     spent: Vec<Vec<u8>>,
     /// The bytes read in this iteration of the poll loop. Requests refer to ranges of this buffer.
     input: Box<[u8]>,

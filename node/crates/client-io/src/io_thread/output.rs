@@ -58,7 +58,7 @@ impl IoThread {
         }
     }
 
-    /// Queues output of the engine, if the socket still belongs to `conn`.
+    /// Queues response bytes for sending, unless the socket no longer belongs to connection `conn`.
     pub(super) fn queue_response(
         &mut self,
         socket: u32,
@@ -78,7 +78,7 @@ impl IoThread {
         self.queue(socket, &stage, bytes);
     }
 
-    /// Queues output for a socket, if the socket is still in `stage`.
+    /// Queues output for a socket, unless the socket has left the protocol stage `stage`.
     pub(super) fn queue(&mut self, socket: u32, stage: &Stage, bytes: Vec<u8>) {
         if !self.is_at(socket, stage) {
             return;
@@ -208,7 +208,7 @@ impl IoThread {
         }
     }
 
-    /// Closes the socket with this ticket, because another client needs its connection slot or handshake slot.
+    /// Closes the socket with this ID, to make space for another client's connection or TLS handshake.
     pub(super) fn evict(&mut self, ticket: u64, reason: &'static str) {
         if let Some(&socket) = self.by_ticket.get(&ticket) {
             self.common.metrics.evicted.fetch_add(1, Relaxed);
@@ -344,8 +344,8 @@ fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// The bound is needed because a thread that serves only four-letter commands never returns its buffers to the
-    /// engine.
+    /// Without a bound, a thread that serves only four-letter commands would accumulate buffers, because it never
+    /// returns them to the engine.
     #[test]
     fn recycled_output_buffers_use_bounded_memory() {
         let mut spent = Vec::new();

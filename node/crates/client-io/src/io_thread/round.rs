@@ -11,19 +11,21 @@ use crate::routed::Request;
 #[derive(Debug, Default)]
 pub struct Round {
     pub steps: u64,
-    /// How many requests were still waiting when the round reached `ROUND_STEPS_MAX`.
+    /// The number of requests that were still waiting when this poll loop iteration reached its work limit
+    /// (`ROUND_STEPS_MAX`).
     left: Option<usize>,
 }
 
 impl Round {
-    /// Returns the number of requests among which the work limit of one engine call is divided. `waiting` is the number
-    /// of requests left in this round. The result is 1 until the round reaches `ROUND_STEPS_MAX`.
+    /// Returns how many requests must share the work limit of one engine call. This is 1 until the poll loop iteration
+    /// reaches its own work limit (`ROUND_STEPS_MAX`). `waiting` is the number of requests left in the iteration.
     pub fn sharers(&mut self, waiting: usize) -> usize {
         if self.is_over() { self.left.get_or_insert(waiting).div_ceil(ROUND_FULL_TURNS) } else { 1 }
     }
 
-    /// Once the round has reached `ROUND_STEPS_MAX`, moves the requests that only continue earlier work to the front of
-    /// `next`. Requests with new input stay, because they may be cheap and the next round reuses their buffer.
+    /// Once this poll loop iteration has reached its work limit, defers the requests that only continue earlier work,
+    /// by moving them to the front of `next`. Requests with new input are not deferred, because they may be cheap and
+    /// the next iteration reuses their input buffer.
     pub fn defer_continuations(&self, requests: &mut Vec<Request>, next: &mut Vec<Request>) {
         if self.is_over() {
             let is_continuation = |request: &mut Request| match request {

@@ -5,9 +5,11 @@ use super::{IoKey, MutexGuard, Routing, SharedEngine, State, lock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Violates rule 1 of `shared_engine.rs`: responses are put into mailboxes after the lock is released.
+    /// Reorders responses by putting them into the mailboxes after the engine lock is released (rule 1 of
+    /// `shared_engine.rs`).
     LateDelivery,
-    /// Violates rule 2 of `shared_engine.rs`: the mailbox is emptied after the engine is used.
+    /// Reorders responses by emptying the mailbox after using the engine instead of before (rule 2 of
+    /// `shared_engine.rs`).
     LateMail,
 }
 

@@ -17,7 +17,7 @@ use crate::tls::{ClientAuth, TlsConfig};
 
 const IO_THREADS: usize = 3;
 const CLIENTS: usize = 8;
-/// Short-lived connections per client, before the one that stays until the drain.
+/// The number of short-lived connections that each client makes before its final one, which stays open until shutdown.
 const SHORT_CONNECTIONS: usize = 12;
 /// Requests per pipelined burst.
 const PIPELINED: i32 = 50;

@@ -18,7 +18,8 @@ use loom::thread;
 use shared_engine::bugs::Bug;
 use shared_engine::{Routing, SharedEngine};
 
-/// Preemption bound. Higher values take hours and have found nothing more.
+/// The maximum number of thread preemptions that `loom` explores. Higher values take hours and have found no further
+/// bugs.
 const SWITCHES_MAX: usize = 3;
 
 /// A fake engine that numbers its responses.

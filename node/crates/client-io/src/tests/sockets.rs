@@ -33,7 +33,7 @@ fn event_loop_is_woken_once_per_write_batch_and_never_for_reads() {
     }
 }
 
-/// Each pipeline is too long for one engine call, so most connections are deferred between two polls of the sockets.
+/// Each pipeline needs several engine calls, so most connections are deferred to a later iteration of the poll loop.
 #[test]
 fn many_long_pipelines_get_all_responses_in_order() {
     let node = Node::start(1, None, settings());
@@ -95,8 +95,8 @@ fn abort_disconnects_clients_and_rejects_new_ones_until_admission_resumes() {
     assert!(Client::connect(node.address).is_ok());
 }
 
-/// Here the unsent output consists of watch events caused by another client. These must also count toward the unsent
-/// output limit.
+/// The unsent output consists of watch events caused by another client. These must also count toward the unsent output
+/// limit.
 #[test]
 fn client_that_never_reads_is_disconnected_at_the_output_buffer_limit() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 * 1024, ..settings() });

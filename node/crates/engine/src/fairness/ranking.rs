@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 struct Host {
     total: usize,
-    /// The connections of this address, as (usage, connection ID). Ties go to the lowest connection ID.
+    /// The connections of this address, as (usage, connection ID). Among equal usages, the lowest connection ID ranks
+    /// highest.
     members: BTreeSet<(usize, Reverse<u64>)>,
 }
 

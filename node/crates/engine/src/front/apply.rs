@@ -40,8 +40,8 @@ struct Progress {
     is_publishing: bool,
 }
 
-/// The number of applied entry bytes per step of memory compaction. Compacting in proportion to entry
-/// size ensures that neither a fast writer nor log replay fragments memory faster than it is compacted.
+/// One unit of memory compaction work is done for every this many bytes of applied entries. Compacting in proportion to
+/// entry size ensures that neither a fast writer nor log replay fragments memory faster than it is compacted.
 const ENTRY_BYTES_PER_STEP: usize = 4;
 
 /// The work limit for one slice of compaction: about a millisecond.
@@ -53,11 +53,11 @@ pub struct ApplyState {
     progress: Option<Progress>,
     /// The result of `Front::digest` before the partially applied entry.
     digest_before: Option<(u64, i64, u64)>,
-    /// The effects of the current request. Its buffers are reused.
+    /// The response and state changes produced by the request being applied. Its buffers are reused.
     effects: Effects,
     /// Connections to resume when the partially applied request is finished.
     postponed: BTreeSet<u64>,
-    /// How long writes have been blocked by suspended reads, in steps of work. Reset when writes proceed.
+    /// How long writes have been blocked by long-running reads, measured in units of work. Reset when writes proceed.
     overdue_steps: u64,
     snapshot_backlog_bytes_max: usize,
 }
@@ -432,7 +432,7 @@ impl Front {
         }
     }
 
-    /// Enforces the memory limit on the old znode versions that are kept for suspended reads. Returns whether writes
+    /// Enforces the memory limit on the old znode versions that are kept for long-running reads. Returns whether writes
     /// may proceed in this call.
     ///
     /// At the limit, the oldest read is continued instead of applying writes, so that writes do not starve it. A
@@ -498,7 +498,8 @@ impl Front {
         self.machine.compact((entry_bytes / ENTRY_BYTES_PER_STEP).min(COMPACTION_STEPS_MAX));
     }
 
-    /// Bounds the copy-on-write records of a snapshot in progress. Unbounded by default.
+    /// Limits the memory for the old znode values that are saved while a snapshot is being written. Unlimited by
+    /// default.
     pub const fn limit_snapshot_backlog(&mut self, bytes_max: usize) {
         self.applying.snapshot_backlog_bytes_max = bytes_max;
     }

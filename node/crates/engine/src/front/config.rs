@@ -18,7 +18,7 @@ pub struct Config {
     pub max_session_timeout_ms: i32,
     pub frame_bytes_max: usize,
     pub batch_bytes_max: usize,
-    /// The number of outstanding requests on one connection at which its socket is no longer read.
+    /// The number of outstanding requests at which the node stops reading from a connection.
     pub connection_outstanding_max: usize,
     /// The limit on outstanding requests across all connections.
     pub outstanding_max: usize,
@@ -35,7 +35,7 @@ pub struct Config {
     /// The names accepted by the `ensemble` auth scheme. Empty to disable the scheme.
     pub ensemble_names: Vec<String>,
     pub skip_acl: bool,
-    /// Whether the driver supports SASL authentication.
+    /// Whether SASL authentication is enabled.
     pub sasl_enabled: bool,
     pub reconfig_enabled: bool,
     pub ttl_enabled: bool,
@@ -47,7 +47,8 @@ pub struct Config {
     pub linearizable_reads: bool,
     /// Whether clients that opt in may read while this node has no leader.
     pub read_only_mode: bool,
-    /// The steps of work (see `machine::work`) after which `apply` yields. Must be at least 1.
+    /// The amount of work after which `apply` yields, in steps of about 10 ns (see `machine::work`). Must be at least
+    /// 1.
     pub apply_steps_max: usize,
 }
 

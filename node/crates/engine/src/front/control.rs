@@ -1,4 +1,5 @@
-//! Driver calls that are not triggered by client input: ticks, leadership, batches, barriers, leases and settings.
+//! The engine's entry points that are not triggered by client input: ticks, leadership changes, write batches, read
+//! barriers, leases and settings.
 
 use std::collections::VecDeque;
 
@@ -77,14 +78,14 @@ impl Front {
         bootstrap_entry(self.config.origin, cluster_id, secret, first_session, now_ms)
     }
 
-    /// On the leader: proposes the removal of some empty containers and expired TTL znodes. Returns whether the scan
-    /// is unfinished, in which case the driver should call again soon.
+    /// On the leader: proposes the removal of some empty containers and expired TTL znodes. Returns whether the scan is
+    /// unfinished, in which case this should be called again soon.
     pub fn collect(&mut self, wall_ms: i64) -> bool {
         self.proposals.collect(&self.config, &mut self.machine, wall_ms, self.turn.now_us())
     }
 
-    /// Adds the members' capacities to the next entry. Does nothing unless this member is the leader and accepts
-    /// writes.
+    /// Proposes a log entry that records the maximum state size that each member has memory for. Does nothing unless
+    /// this member is the leader and accepts writes.
     pub fn propose_capacities(&mut self, capacities: &[Capacity]) {
         if self.proposals.is_leading() && self.proposals.can_decide() {
             self.proposals.decide(ops::SET_CAPACITIES, &Capacity::encode(capacities));
@@ -328,7 +329,8 @@ impl Front {
         self.sessions.renew_leases(grant, &mut self.connections, &self.config, now_us)
     }
 
-    /// Sets whether sessions need leases, which they do whenever the ensemble has another member.
+    /// Sets whether this member may serve a session only while it holds a lease from the leader. Leases are needed
+    /// whenever the ensemble has another member.
     pub fn require_leases(&mut self, required: bool, now_us: i64) {
         self.observe(now_us);
         self.sessions.require_leases(required, &mut self.connections, now_us);

@@ -353,8 +353,8 @@ impl Front {
         self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
 
-    /// Passes a SASL token to the driver. As in ZooKeeper, the client gets a null token if SASL is disabled, and is
-    /// disconnected if its token is malformed.
+    /// Queues a SASL token for verification outside the engine. As in ZooKeeper, the client gets a null token if SASL
+    /// is disabled, and is disconnected if its token is malformed.
     fn on_sasl(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         let Ok(Some(token)) = Reader::new(body).buf() else {
             return self.close(id, Action::Close, "SASL request has no token");
@@ -386,7 +386,7 @@ impl Front {
         self.complete_driver_request(id, ops::SASL, (ops::SASL, kind), now_us);
     }
 
-    /// Passes a `reconfig` request to the driver, if the client may write `/zookeeper/config`.
+    /// Queues a `reconfig` request for processing outside the engine, if the client may write `/zookeeper/config`.
     ///
     /// Membership changes have their own log entries and bypass the state machine. The connection accepts no further
     /// requests until `complete_reconfig`.
@@ -421,7 +421,8 @@ impl Front {
         self.complete_driver_request(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
     }
 
-    /// Replaces the queued request `op` that the driver has completed with `response`, and resumes the connection.
+    /// Completes the request `op` that was processed outside the engine: queues `response` in its place and resumes the
+    /// connection.
     fn complete_driver_request(
         &mut self,
         id: u64,

@@ -13,11 +13,11 @@ pub const AUTH_IDS_BYTES_MAX: usize = 4096;
 /// Maximum number of full batches waiting for the log. At this limit, the node stops reading from clients that write.
 /// Two batches keep the disk busy, and two more absorb a slow fsync.
 pub const BATCHES_WAITING_MAX: usize = 4;
-/// A client counts as prompt if it sends its next write within this time of its last response. A batch waits this long
-/// for the writes of prompt clients (`BATCH_SPACING_US`).
+/// A client that sends its next write within this time of its last response is considered to be writing continuously. A
+/// batch waits this long for the next writes of such clients (`BATCH_SPACING_US`).
 pub const PROMPT_US: i64 = 3_000;
-/// Maximum advance of the session clock per tick, equal to the driver's longest tick interval. This keeps a stalled
-/// node from counting the stall against its sessions.
+/// Maximum advance of the session expiry clock per tick, equal to the server's longest tick interval. This keeps a
+/// stalled node from counting the stall against its sessions.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;
 /// Width of one bucket of the session timer wheel. A session expires late by at most this time plus one tick.
 pub const BUCKET_US: i64 = 100_000;
@@ -50,20 +50,20 @@ pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 pub const STOPPED_CHECKED_MAX: usize = 256;
 /// Maximum capacity retained by an empty request queue. A larger allocation is left over from a burst and is freed.
 pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
-/// Steps of work that a read may use even after `STEPS_MAX` is reached. Suspending a small read costs more than
-/// finishing it.
+/// The amount of work that a read may do even after the engine call has reached `STEPS_MAX`. Suspending a small read
+/// costs more than finishing it.
 pub const STEPS_MIN: u64 = 500;
 /// Work limit, in steps, for each resumption of a suspended read. It is small because other clients may have to wait
 /// this long at every stage of their requests.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
-/// Old values that are saved for suspended reads may use an eighth of `memory_bytes_max`.
+/// The old znode values that are kept for long-running reads may use an eighth of `memory_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
 /// A response is streamed once it exceeds a sixteenth of `memory_bytes_max`. Streaming takes twice the CPU time.
 pub const BUFFERED_SHARE: usize = 16;
-/// Steps for which writes wait for suspended reads once `HISTORY_SHARE` is exhausted: about 0.2 s, enough to list a
-/// million znodes.
+/// How long writes wait for long-running reads once the memory for old znode values (`HISTORY_SHARE`) is exhausted, in
+/// steps of about 10 ns. This is about 0.2 s, enough to list a million znodes.
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
-/// Steps of work per call to `apply`: about 4 ms. A typical batch needs only one call.
+/// The work limit of one call to `apply`, in steps of about 10 ns: about 4 ms. A typical batch needs only one call.
 pub const APPLY_STEPS_MAX: usize = 400_000;
 /// If the leader stops renewing leases, a member keeps a connection open for 1/n of its session timeout after the grace
 /// period. A client is idle for at most a third of the timeout, which leaves it another third to move to a healthy
@@ -137,7 +137,8 @@ pub const STALLED_PERIODS_MAX: usize = 64;
 pub const CONTENTION_US: i64 = 10_000_000;
 /// Number of znodes that a connection's in-flight writes may scan before its next write waits: a few milliseconds.
 pub const SCANNED_ZNODES_MAX: u64 = 100_000;
-/// The last eighth of a batch is always filled by fair queuing, so that a late small write still joins it.
+/// The last eighth of a batch is always filled by fair queuing, so that a small write that arrives late can still join
+/// the batch.
 pub const BATCH_RESERVE_PARTS: usize = 8;
 /// Memory overhead of a watched path: its table entry, its link in the index, and allocator overhead.
 pub const WATCHED_PATH_BYTES: usize = 120;

@@ -74,7 +74,7 @@ pub struct Metrics {
     pub sessions_expired: u64,
     pub sessions_revalidated: u64,
     pub reads_behind_writes: u64,
-    /// Reads that were suspended because they needed more than one engine call.
+    /// Reads that were too large to finish in one engine call and were continued later.
     pub reads_suspended: u64,
     pub reads_streamed: u64,
     pub reads_aborted: u64,

@@ -64,7 +64,7 @@ use watch::Watches;
 
 use crate::machine::Machine;
 
-/// An operation that the driver must perform on a connection's socket.
+/// An operation that an I/O thread must perform on a connection's socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Close the socket after flushing its output.
@@ -127,7 +127,7 @@ impl Front {
         self.sessions.observe(now_us);
     }
 
-    /// Starts a new work limit. Called at the start of each call from the driver.
+    /// Resets the work limit. Called at the start of each call into the engine.
     pub fn begin_turn(&mut self) {
         self.turn.begin(&self.machine);
     }

@@ -57,17 +57,18 @@ impl Front {
         self.connections.has_dirty()
     }
 
-    /// Returns whether `take_actions` has any actions.
+    /// Returns whether `take_actions` has any socket operations to return.
     pub fn wants_actions(&self) -> bool {
         self.connections.has_actions()
     }
 
-    /// Takes the pending actions, in order. The caller must write pending output before performing them.
+    /// Takes the pending socket operations, in order. The caller must write pending output before performing them.
     pub fn take_actions(&mut self) -> Vec<(u64, Action, Cow<'static, str>)> {
         self.connections.take_actions()
     }
 
-    /// Serves queued requests up to the next write, pending barrier or driver request.
+    /// Serves queued requests up to the next write, pending read barrier, or request that is processed outside the
+    /// engine.
     ///
     /// Stops early if the responses are large or the work limit is reached, unless a write is queued: requests ahead of
     /// a write must be served before that write is applied.
@@ -325,7 +326,7 @@ impl Front {
         }
     }
 
-    /// Charges the buffers that an I/O thread holds for a connection. May close connections.
+    /// Counts the buffers that an I/O thread holds for a connection against the memory budget. May close connections.
     ///
     /// Reports must arrive in order. Call `resume_memory_waiters` after the last one.
     pub fn report_socket(&mut self, id: u64, report: SocketReport, now_us: i64) {
@@ -378,7 +379,7 @@ impl Front {
         }
     }
 
-    /// Asks the driver to close a connection, and stops producing output for it.
+    /// Asks the I/O thread to close a connection, and stops producing output for it.
     pub(super) fn close(&mut self, id: u64, action: Action, reason: impl Into<Cow<'static, str>>) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.cancel_suspended(&mut self.machine);

@@ -171,7 +171,7 @@ impl Front {
         self.watches.data_counts()
     }
 
-    /// Returns the members' capacities as last recorded in the log.
+    /// Returns the maximum state size that each member has memory for, as last recorded in the log.
     pub fn capacities(&self) -> &[Capacity] {
         self.machine.capacities()
     }

@@ -1,14 +1,14 @@
-//! Bounds the work done in one call from the driver, so that no client delays the others for long.
+//! Bounds the work done in one call into the engine, so that no client delays the others for long.
 
 use super::limits::{STEPS_MAX, STEPS_MIN};
 use crate::machine::{Machine, Turn};
 
-/// The current time and the work limit of the current call from the driver.
+/// The current time and the work limit of the engine call in progress.
 #[derive(Debug, Default)]
 pub struct CurrentTurn {
     /// The latest reading of the monotonic clock.
     now_us: i64,
-    /// The state machine's step count when the current call began.
+    /// The state machine's total work counter when the current engine call began.
     steps_before: u64,
 }
 
@@ -25,7 +25,7 @@ impl CurrentTurn {
         self.steps_before = machine.steps();
     }
 
-    /// Starts a new work limit, equal to the usual limit divided by `count`.
+    /// Resets the work limit for a new engine call, to the usual limit divided by `count`.
     pub fn begin_shared(&mut self, machine: &Machine, count: usize) {
         let share = (STEPS_MAX / count as u64).max(STEPS_MIN);
         self.steps_before = machine.steps().wrapping_sub(STEPS_MAX - share);

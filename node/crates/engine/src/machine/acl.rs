@@ -37,7 +37,7 @@ const LISTS_MAX: usize = 1 << 24;
 const LIST_OVERHEAD_BYTES: usize = 16 + 36 + 84;
 /// ACLs longer than this get an index. Shorter ones are just as fast to scan.
 const INDEXED_BYTES_MIN: usize = 256;
-/// Steps of work for removing a list from the table.
+/// The cost of removing an ACL from the table, counted toward the work limit of an engine call.
 const SWEEP_STEPS: usize = 50;
 
 #[derive(Debug)]
@@ -78,7 +78,7 @@ pub struct AclTable {
     pub(super) used_bytes: u64,
     /// The state size of the ACLs that became unused during the current request.
     pub(super) released_bytes: u64,
-    /// Removed ACLs that pinned versions of the store may still refer to.
+    /// Removed ACLs that are kept because reads in progress may still see them in an older version of the store.
     retired: Versions<u32, List>,
     pub(super) meter: Meter,
     /// The maximum number of ACLs: `LISTS_MAX`, or less in a test.
@@ -235,7 +235,7 @@ impl AclTable {
         }
     }
 
-    /// Removes all unused ACLs. No version of the store may be pinned.
+    /// Removes all unused ACLs. Must not be called while a read in progress retains an older version of the store.
     pub fn sweep(&mut self) {
         while self.sweep_one(None) {}
     }
@@ -263,7 +263,7 @@ impl AclTable {
         self.retired.bytes()
     }
 
-    /// Frees a bounded number of removed ACLs that no pinned version needs. Returns whether it freed any.
+    /// Frees a bounded number of removed ACLs that no read in progress can still see. Returns whether it freed any.
     pub fn prune_history(&mut self, oldest_pin: Option<Version>) -> bool {
         self.retired.prune(oldest_pin)
     }
@@ -284,7 +284,7 @@ impl AclTable {
         self.granted_at(None, id, auth)
     }
 
-    /// Like `granted`, for the ACL that had this ID at a pinned version.
+    /// Like `granted`, for the ACL that had this ID at an older version of the store.
     pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
         if id == OPEN || auth.iter().any(|identity| &*identity.scheme == "super") {
             return ALL;

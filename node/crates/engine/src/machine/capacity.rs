@@ -67,7 +67,8 @@ impl Capacity {
 }
 
 impl Machine {
-    /// Returns the replicated capacities. Empty until a leader has set them.
+    /// Returns the maximum state size that each member has memory for. Empty until a leader has replicated these
+    /// values.
     pub fn capacities(&self) -> &[Capacity] {
         &self.capacities
     }
@@ -77,7 +78,8 @@ impl Machine {
         self.tree.state_bytes()
     }
 
-    /// Returns the smallest capacity in bytes, or `None` if the state is unlimited.
+    /// Returns the state size limit, which is the smallest memory capacity of any member, or `None` if there is no
+    /// limit.
     pub fn state_limit_bytes(&self) -> Option<u64> {
         self.capacities.iter().map(|capacity| capacity.state_bytes_max).min()
     }
@@ -93,7 +95,7 @@ impl Machine {
         self.tree.memory_rejections
     }
 
-    /// Compacts the store for about `steps` steps. Returns whether work remains. Call only between requests.
+    /// Compacts the store, doing about `steps` units of work. Returns whether work remains. Call only between requests.
     pub fn compact(&mut self, steps: usize) -> bool {
         self.reading.is_none() && self.tree.store.compact(steps)
     }

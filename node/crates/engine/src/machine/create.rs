@@ -17,7 +17,7 @@ use super::quota;
 use super::stat::{self, Kind, TTL_MS_MAX};
 use super::tree::{Tree, data_length};
 
-/// Create modes, as `flags` of the request.
+/// The `flags` value of a create request for an ephemeral znode.
 const EPHEMERAL: i32 = 1;
 const SEQUENTIAL: i32 = 2;
 const EPHEMERAL_SEQUENTIAL: i32 = 3;

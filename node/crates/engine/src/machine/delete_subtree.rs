@@ -36,8 +36,8 @@ impl<'a> DeleteSubtree<'a> {
         Ok(Self { path: body.path()?, znodes_max: body.u32()? })
     }
 
-    /// Continues the delete until the work limit `turn` is reached, taking at least one step. Returns true if it is
-    /// finished, and otherwise saves `progress`.
+    /// Continues the recursive delete until the work limit `turn` is reached, always making some progress. Returns true
+    /// if it is finished, and otherwise saves `progress`.
     pub fn resume(
         &self,
         tree: &mut Tree,

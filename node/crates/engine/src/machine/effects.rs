@@ -54,7 +54,8 @@ pub struct Attached {
     pub session: i64,
     pub timeout_ms: i32,
     pub password: [u8; 16],
-    /// The (origin, connection) that owned the session before, if different.
+    /// The connection that previously owned the session, as (random process ID, connection ID), if it was a different
+    /// one.
     pub previous_owner: Option<(u64, u64)>,
 }
 

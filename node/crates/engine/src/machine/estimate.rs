@@ -1,7 +1,7 @@
 //! Estimates the size of a response and the work of a write in advance, in bounded time.
 //!
-//! The estimate only decides whether a request waits. It can be wrong, because the tree may change: memory is always
-//! charged at its real size. An operation that is not listed here is assumed to return the whole tree.
+//! An estimate only decides whether a request waits. It can be wrong, because the tree may change, so the memory budget
+//! always counts the real size. An operation that is not listed here is assumed to return the whole tree.
 
 use super::multi::{Operation, next_operation};
 use super::{Listing, Machine, path, quota, read_header};
@@ -15,7 +15,7 @@ const FIXED_BYTES: usize = 100;
 const SAMPLED_ZNODES: usize = 8;
 /// The assumed length of a parent's path. Measuring it takes time proportional to its depth.
 const PARENT_PATH_BYTES: usize = 100;
-/// The largest multiRead that is inspected, enough for a few hundred operations.
+/// The size of the largest multiRead request that is inspected to estimate its response: a few hundred operations.
 const INSPECTED_BYTES_MAX: usize = 16 * 1024;
 /// The estimate for a response that is assumed to be large. It exceeds every threshold that estimates are compared
 /// with, and is small enough to sum without overflow.

@@ -28,7 +28,7 @@ use super::{delete, path, quota};
 
 /// Delete the znode, which must have no children.
 pub const DELETE: u8 = 1;
-/// Fail with `BAD_VERSION` unless the znode has the given stamp, a checksum of its path and versions.
+/// Fail with `BAD_VERSION` unless the checksum of the znode's path and versions matches the one in the import record.
 pub const CONDITIONAL: u8 = 2;
 /// Append to the data. A value that fits into a setData request may not fit into one record with its metadata.
 pub const APPEND: u8 = 4;
@@ -172,7 +172,7 @@ impl Import {
         reader.is_empty()
     }
 
-    /// Applies one record. Returns what changed, and the znode if it exists afterwards.
+    /// Applies one import record. Returns what changed, and the znode if it exists afterwards.
     fn apply(
         &self,
         record: &Record<'_>,
@@ -203,7 +203,7 @@ impl Import {
         }
     }
 
-    /// Validates the metadata of a record, and returns it with the id of its ACL.
+    /// Validates the metadata of an import record, and returns that metadata with its ACL ID filled in.
     fn checked_meta(
         &self,
         path: &str,

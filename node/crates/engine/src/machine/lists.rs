@@ -92,7 +92,7 @@ impl Children {
         matches!(self.pass, Pass::Stats | Pass::Data)
     }
 
-    /// Handles one child, or starts the next pass. Returns whether the list is complete.
+    /// Adds one child to the response, or starts the next pass over the children. Returns whether the list is complete.
     #[inline]
     pub fn step(
         &mut self,
@@ -193,7 +193,7 @@ impl Descendants {
         self.parent_path.capacity() + self.parents.capacity() * size_of::<(NodeId, Range<u32>)>()
     }
 
-    /// Handles one znode. Returns whether the list is complete.
+    /// Adds the next descendant to the response. Returns whether the list is complete.
     pub fn step(
         &mut self,
         context: &mut ReadContext<'_>,
@@ -247,7 +247,7 @@ impl Ephemerals {
         self.prefix.len()
     }
 
-    /// Handles one znode. Returns whether the list is complete.
+    /// Checks the session's next ephemeral znode against the prefix. Returns whether the list is complete.
     pub fn step(&mut self, context: &ReadContext<'_>, out: &mut Vec<u8>) -> bool {
         let ReadContext { machine, store, viewer, start, .. } = *context;
         if out.len() == start {

@@ -97,8 +97,8 @@ pub use work::{
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
-/// The largest lag of an entry's timestamp behind the state's time that is tolerated. An entry that lags by more sets
-/// the state's time back.
+/// How far an entry's timestamp may lag behind the state machine's time without resetting that time. An entry that lags
+/// by more sets the time back.
 ///
 /// Synchronized clocks differ by much less, so a larger difference means that one clock is wrong. A timestamp from a
 /// clock that ran far ahead must not persist for days. A leader whose clock lags by less than this limit advances entry
@@ -238,7 +238,7 @@ impl Machine {
         self.rules = rules;
     }
 
-    /// Decides whether to apply a batch. Call once per batch, in order.
+    /// Decides whether to apply a batch or to skip it, for example as a duplicate. Call once per batch, in order.
     pub fn admit(&mut self, id: BatchId) -> Verdict {
         self.members.admit(id)
     }

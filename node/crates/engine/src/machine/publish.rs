@@ -23,14 +23,14 @@ pub enum Published {
 
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
-    /// Number of `Effects::events` and `Effects::detached` items already processed.
+    /// The number of items in `Effects::events` that have been published so far.
     events: usize,
     detached: usize,
     subtree: Option<Position>,
     /// The pending `ChildrenChanged` event for the parent of the most recently freed znode.
     parent_event: Option<Event>,
-    /// Number of `Effects::sessions_closed` items processed, counting both passes of `delete_next_ephemeral`, and the
-    /// ID of the next ephemeral znode to delete.
+    /// The number of items in `Effects::sessions_closed` whose ephemeral znodes have been processed. Each session
+    /// counts once for each of the two passes of `delete_next_ephemeral`.
     sessions: usize,
     next_ephemeral: u32,
 }

@@ -116,7 +116,7 @@ impl Read {
     }
 }
 
-/// The inputs of one step of a read.
+/// The state that a read needs while it processes one znode.
 pub(super) struct ReadContext<'a> {
     pub machine: &'a Machine,
     pub store: StoreView<'a>,
@@ -282,7 +282,8 @@ impl Machine {
         Ok(is_finished)
     }
 
-    /// Keeps the current state readable until `unpin`. Must not be called while a request is unfinished.
+    /// Retains the current version of the state for a long-running read, until `unpin`. Must not be called while a
+    /// request is partially applied.
     pub fn pin(&mut self, owner: u64) -> Version {
         self.tree.store.pin(owner)
     }
@@ -291,12 +292,12 @@ impl Machine {
         self.tree.store.unpin(version);
     }
 
-    /// Returns the memory of the old values that were saved for pinned versions.
+    /// Returns the memory used by the old znode values that are kept for reads in progress.
     pub const fn history_bytes(&self) -> usize {
         self.tree.store.history_bytes() + self.tree.acls.history_bytes()
     }
 
-    /// Frees a bounded number of old values that no pinned version needs. Returns whether it freed any.
+    /// Frees a bounded number of old znode values that no read in progress needs. Returns whether it freed any.
     pub fn prune_history(&mut self) -> bool {
         let oldest = self.tree.store.oldest_pin().map(|(version, _)| version);
         self.history_bytes() > 0

@@ -25,7 +25,7 @@ pub struct SessionView {
     /// The longest timeout that this session had before a reconnect shortened it (0 if none did). An earlier connection
     /// may still hold a lease of that duration.
     pub former_timeout_ms: i32,
-    /// The connection that owns the session, as (process origin, connection ID).
+    /// The connection that owns the session, as (random process ID, connection ID).
     pub owner: (u64, u64),
 }
 
@@ -222,7 +222,8 @@ impl Sessions {
     }
 }
 
-/// The origin of imported sessions that have not reconnected yet. No process has this origin.
+/// The process ID recorded as the owner of imported sessions that have not reconnected yet. No real process has this
+/// ID.
 pub(super) const IMPORTED_ORIGIN: u64 = 0;
 /// The `superSecret` constant from which ZooKeeper derives session passwords.
 const PASSWORD_SEED: i64 = 0xB341_5C00;

@@ -40,7 +40,7 @@ const FRAME_HEADER_BYTES: usize = 5;
 /// A frame holds about one requested chunk, or one znode. A larger length indicates corruption.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
-/// The byte offset and the reason at which restoring a snapshot failed.
+/// A corrupt snapshot: the byte offset at which the restore failed, and the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Corrupt {
     pub offset: u64,

@@ -116,7 +116,7 @@ impl Tree {
         self.find_at(None, path)
     }
 
-    /// Like `find`, in a pinned version.
+    /// Like `find`, but in an older version of the state that is retained for a read in progress.
     pub fn find_at(&self, version: Option<Version>, path: &str) -> Result<NodeId, ErrorCode> {
         if path.is_empty() || path == "/" {
             return Ok(ROOT);

@@ -9,11 +9,11 @@ use crate::error::ErrorCode;
 use crate::meter::Meter;
 use crate::store::SubtreeSize;
 
-/// Steps for decoding one read or path and setting a watch.
+/// The cost of decoding one read or path and setting a watch, in units of about 10 ns.
 pub const PATH: usize = 20;
-/// Steps for decoding one write operation and encoding its result, excluding store accesses.
+/// The cost of decoding one write operation and encoding its result, excluding store accesses, in units of about 10 ns.
 pub(super) const OPERATION: usize = 40;
-/// Steps for finding the watches of one event, and for sending it to one watcher.
+/// The cost of finding the watches of one event, or of sending it to one watcher, in units of about 10 ns.
 pub const EVENT: usize = 10;
 pub const EVENT_SENT: usize = 20;
 
@@ -51,7 +51,7 @@ impl WriteSize {
     }
 }
 
-/// A work limit: the step count at which the current slice of work must yield.
+/// A work limit: the value of the work counter at which the state machine must yield.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Turn(u64);
 
@@ -70,17 +70,17 @@ impl Tree {
 }
 
 impl Machine {
-    /// Returns the steps counted so far. A restore resets the count.
+    /// Returns the total work done so far, in units of about 10 ns. A restore resets the count.
     pub const fn steps(&self) -> u64 {
         self.tree.steps()
     }
 
-    /// Returns the work meter, so that the `front` module can add its own work to the same step count.
+    /// Returns the work counter, so that the `front` module can add its own work to the same total.
     pub const fn meter(&self) -> &Meter {
         self.tree.store.meter()
     }
 
-    /// Returns a work limit that is reached after `steps` more steps.
+    /// Returns a work limit that is reached after `steps` more units of work.
     pub const fn turn(&self, steps: u64) -> Turn {
         Turn(self.steps().saturating_add(steps))
     }

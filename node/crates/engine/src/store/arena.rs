@@ -114,7 +114,7 @@ impl Page {
     }
 }
 
-/// A large block; `next` links the free entries.
+/// A separately allocated large block. For an unused entry, `next` links to the next unused one.
 #[derive(Clone)]
 struct Large {
     bytes: Box<[u8]>,
@@ -248,7 +248,7 @@ impl Arena {
         self.pages_end
     }
 
-    /// Starts draining a partly used page if the other pages of its class can absorb its blocks.
+    /// Starts emptying a partly used page, if the other pages of its size class have space for its blocks.
     pub(super) fn drain_if_redundant(&mut self, id: u32) {
         let Some(page) = self.pages.get_mut(id) else { return };
         let class = page.class as usize;
@@ -263,7 +263,8 @@ impl Arena {
         }
     }
 
-    /// Moves a block out of a draining page. Returns its new handle and size, or `None` if the block stays.
+    /// Moves a block out of a page that compaction is emptying. Returns its new handle and size, or `None` if the block
+    /// stays.
     pub(super) fn relocate(&mut self, handle: u32, scratch: &mut Vec<u8>) -> Option<(u32, usize)> {
         if handle & LARGE != 0 {
             return None;

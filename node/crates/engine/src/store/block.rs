@@ -138,7 +138,7 @@ pub(super) fn name(block: &[u8]) -> &[u8] {
     varint(&mut reader).and_then(|length| reader.take(length as usize)).unwrap_or_default()
 }
 
-/// Returns a block's child links, or `None` if it has no DIR section.
+/// Returns a block's child links, or `None` if the block has no child metadata (the DIR section).
 #[inline]
 pub(super) fn links(block: &[u8]) -> Option<Links> {
     let flags = block.first()?;
@@ -149,7 +149,7 @@ pub(super) fn links(block: &[u8]) -> Option<Links> {
     Some(Links { first: reader.u32().ok()?, count: reader.u32().ok()? })
 }
 
-/// Updates the child links of a block that has a DIR section.
+/// Updates the child links of a block that has child metadata (the DIR section).
 pub(super) fn set_links(block: &mut [u8], links: Links) {
     if let Some(field) = block.get_mut(LINKS_AT..LINKS_AT + LINKS_BYTES) {
         field[..4].copy_from_slice(&links.first.to_be_bytes());
@@ -157,7 +157,7 @@ pub(super) fn set_links(block: &mut [u8], links: Links) {
     }
 }
 
-/// Updates pzxid and creates in a block that has a DIR section.
+/// Updates the pzxid and the child creation count of a block that has child metadata (the DIR section).
 pub(super) fn set_child_changes(block: &mut [u8], pzxid: i64, creates: i32) {
     if let Some(field) = block.get_mut(CHILD_CHANGES_AT..CHILD_CHANGES_AT + CHILD_CHANGES_BYTES) {
         field[..8].copy_from_slice(&pzxid.to_be_bytes());

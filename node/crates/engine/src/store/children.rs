@@ -125,7 +125,7 @@ impl Store {
         self.set_links(slot.parent, links);
     }
 
-    /// Sets a znode's child links, rewriting its block if it has no DIR section yet.
+    /// Sets a znode's child links, first rewriting its block if it has no child metadata (the DIR section) yet.
     pub(super) fn set_links(&mut self, id: u32, links: Links) {
         let handle = self.slots.get(id).block;
         if handle == NIL {

@@ -10,7 +10,7 @@
 use super::Store;
 use super::slots::CHUNK;
 
-/// Cost of one update that probably misses the CPU cache. A step is about ten nanoseconds.
+/// The cost of one update that probably misses the CPU cache, in units of about 10 ns.
 const STEPS_PER_UPDATE: usize = 8;
 const BYTES_PER_STEP: usize = 32;
 /// Minimum number of deleted znodes that justifies a compaction pass. Fewer waste too little of the slot table and
@@ -35,7 +35,7 @@ enum Phase {
 }
 
 impl Store {
-    /// Compacts for about `steps` steps of work, if enough memory is wasted. Returns whether work remains.
+    /// Does about `steps` units of compaction work, if enough memory is wasted. Returns whether work remains.
     pub fn compact(&mut self, mut steps: usize) -> bool {
         while let Some(phase) = self.compaction.phase.or_else(|| self.begin_compaction()) {
             let (next, cost) = self.compact_once(phase);
@@ -57,7 +57,7 @@ impl Store {
         is_due.then(|| Phase::SelectPages(self.arena.pages_end()))
     }
 
-    /// Handles one page, slot or bucket. Returns the next phase and the cost in steps.
+    /// Compacts one page, slot or index bucket. Returns the next phase and the amount of work done.
     fn compact_once(&mut self, phase: Phase) -> (Option<Phase>, usize) {
         match phase {
             Phase::SelectPages(0) => (Some(Phase::MoveBlocks(0)), 1),

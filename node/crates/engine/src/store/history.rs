@@ -12,12 +12,12 @@ use super::slots::NIL;
 use super::versions::{Version, Versions};
 use super::{ACCESS_STEPS, NodeId, ROOT, Store, Znode};
 
-/// Steps for one search among the saved values.
+/// The cost of one search among the saved old values, in units of about 10 ns.
 const SEARCH_STEPS: usize = 10;
 
 #[derive(Default)]
 pub(super) struct History {
-    /// The pinned versions, and the owner of each.
+    /// The versions of the store that are retained for reads in progress, and the owner of each.
     pins: BTreeMap<Version, u64>,
     last_version: u64,
     /// Old znodes by slot. `None` means that the slot was free.
@@ -33,7 +33,8 @@ struct Saved {
 }
 
 impl Store {
-    /// Keeps the current state readable until `unpin`. `owner` is opaque, and is returned by `oldest_pin`.
+    /// Retains the current version of the store for a reader, until `unpin`. `owner` is opaque, and is returned by
+    /// `oldest_pin`.
     pub fn pin(&mut self, owner: u64) -> Version {
         self.history.last_version += 1;
         let version = Version(self.history.last_version);
@@ -62,18 +63,19 @@ impl Store {
         self.history.znodes.bytes() + self.history.names.bytes()
     }
 
-    /// Frees a bounded number of copies that no reader needs. Returns whether it freed any.
+    /// Frees a bounded number of old znode copies that no reader needs. Returns whether it freed any.
     pub fn prune_history(&mut self) -> bool {
         let oldest = self.oldest_pin().map(|(version, _)| version);
         self.history.znodes.prune(oldest) | self.history.names.prune(oldest)
     }
 
-    /// Returns a view of a pinned version, or of the current state for `None`.
+    /// Returns a view of a version that was retained by `pin`, or of the current state for `None`.
     pub const fn at(&self, version: Option<Version>) -> StoreView<'_> {
         StoreView { store: self, version }
     }
 
-    /// Saves a live znode before its block, its parent or its next sibling changes.
+    /// Saves a copy of a znode for readers of older versions, before its content, its parent or its next sibling
+    /// changes.
     #[inline]
     pub(super) fn save_for_readers(&mut self, id: u32) {
         let Some(newest) = self.newest_pin() else { return };
@@ -97,7 +99,7 @@ impl Store {
         self.history.names.save((self.slots.get(id).parent, name), newest, bytes, || id);
     }
 
-    /// Records that a slot was free until now, so that readers of pinned versions do not see its new znode.
+    /// Records that a slot was free until now, so that readers of older versions do not see its new znode.
     pub(super) fn hide_from_readers(&mut self, id: u32) {
         if let Some(newest) = self.newest_pin() {
             self.history.znodes.save(id, newest, 0, || None);
@@ -105,7 +107,7 @@ impl Store {
     }
 }
 
-/// Read access to one version of the store. Every method charges its work to the store's `Meter`.
+/// Read access to one version of the store. Every method adds its work to the store's `Meter`.
 #[derive(Clone, Copy)]
 pub struct StoreView<'a> {
     store: &'a Store,

@@ -38,13 +38,13 @@ impl Index {
         if wide < self.buckets { wide } else { tag & (self.base - 1) }
     }
 
-    /// Returns the first slot in the chain for this tag.
+    /// Returns the first slot in the hash chain for the hash `tag`.
     #[inline]
     pub(super) fn first(&self, tag: u32) -> u32 {
         self.heads.get(self.bucket(tag)).copied().unwrap_or(NIL)
     }
 
-    /// Inserts a slot whose tag is set. Adds a bucket if there are now more znodes than buckets.
+    /// Inserts a slot whose hash (`tag`) is already set. Adds a bucket if there are now more znodes than buckets.
     pub(super) fn insert(&mut self, slots: &mut Slots, slot: u32) {
         self.push(slots, self.bucket(slots.get(slot).tag), slot);
         if slots.live() > self.buckets {

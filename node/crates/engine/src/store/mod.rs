@@ -57,7 +57,7 @@ pub const ROOT: NodeId = NodeId(0);
 /// The largest scratch buffer that is kept for reuse.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
 
-/// Steps of work for reading one znode, and for adding, rewriting or removing one.
+/// The cost of reading one znode, in units of about 10 ns.
 const ACCESS_STEPS: usize = 2;
 const CHANGE_STEPS: usize = 16;
 
@@ -240,7 +240,7 @@ impl Store {
         }
     }
 
-    /// Replaces a znode's data and metadata, in place if they fit its cell.
+    /// Replaces a znode's data and metadata, in place if they fit its current allocation.
     ///
     /// # Errors
     /// Fails if the znode does not exist.
@@ -374,7 +374,7 @@ impl Store {
         self.slots.edit(id, |slot| slot.block = handle);
     }
 
-    /// Stores the block in `scratch`, reusing the cell of `old` if it fits.
+    /// Stores the block that is encoded in `scratch`, reusing the allocation of the block `old` if it fits.
     fn store_scratch(&mut self, old: u32) -> u32 {
         self.meter.charge(CHANGE_STEPS);
         self.meter.charge_copy(2 * self.scratch.len());

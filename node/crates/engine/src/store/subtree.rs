@@ -37,7 +37,7 @@ impl Scan {
         self.next.is_none()
     }
 
-    /// Takes one constant-time step. Returns the znode, if the step visited a new one.
+    /// Advances the traversal by one constant-time step. Returns the znode, if the step visited a new one.
     pub fn step<'a>(&mut self, store: &'a Store) -> Option<Znode<'a>> {
         let step = self.next?;
         self.next = store.at(None).next_step(self.top, step);

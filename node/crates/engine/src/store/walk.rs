@@ -29,7 +29,8 @@ use std::collections::VecDeque;
 use super::Store;
 use super::block;
 
-/// The backlog is stored in chunks of about this size, so that growing it never copies records.
+/// The old records that are saved during a snapshot are stored in chunks of about this size, so that adding more never
+/// copies them.
 pub(super) const ASIDE_BYTES: usize = 64 * 1024;
 /// Maximum number of slots visited per call. Free slots and slots that are already saved produce no output, but still
 /// take time.
@@ -40,7 +41,8 @@ pub(super) struct Walk {
     at: u32,
     /// One past the highest slot number that was in use when the walk began.
     end: u32,
-    /// One bit per slot, set if its original znode is in the backlog or the slot was free.
+    /// One bit per slot, set if the snapshot can skip it because its original znode is already saved or the slot was
+    /// free.
     done: Vec<u64>,
     backlog: VecDeque<Vec<u8>>,
     backlog_bytes: usize,
@@ -77,7 +79,7 @@ impl Walk {
 }
 
 impl Store {
-    /// Starts a walk over the current state, aborting any walk in progress.
+    /// Starts iterating over the current state for a snapshot, aborting any iteration in progress.
     pub fn walk_begin(&mut self) {
         let end = self.slots.end();
         let done = vec![0; end.div_ceil(64) as usize];
@@ -123,12 +125,12 @@ impl Store {
         self.walk.as_ref().map_or(0, |walk| walk.backlog_bytes)
     }
 
-    /// Aborts the walk and frees its backlog.
+    /// Aborts the snapshot iteration and frees its copy-on-write records.
     pub fn walk_abort(&mut self) {
         self.walk = None;
     }
 
-    /// Saves a znode that is about to change to the backlog, if the walk still needs it.
+    /// Saves a copy of a znode that is about to change, if the snapshot in progress has not written it yet.
     pub(super) fn save_for_walk(&mut self, id: u32) {
         let Some(walk) = &mut self.walk else { return };
         if !walk.is_ahead(id) || walk.is_done(id) {

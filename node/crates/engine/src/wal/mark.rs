@@ -27,7 +27,7 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// Advances the mark past a new block. Clears `lost_tail` once the log has caught up with it.
+    /// Advances the durable position past a new block. Clears `lost_tail` once the log has caught up with it.
     pub fn advance(&mut self, end: (u64, u64), last: (u64, u64)) {
         let lost_tail = if last >= self.lost_tail { (0, 0) } else { self.lost_tail };
         *self = Self { end, last, lost_tail, closed: false };
@@ -49,7 +49,8 @@ impl Mark {
         out
     }
 
-    /// Decodes a mark. Returns `None` if it is truncated, corrupt or of another version.
+    /// Decodes the stored durable position of the log. Returns `None` if it is truncated, corrupt or of another
+    /// version.
     #[must_use]
     pub fn decode(data: &[u8]) -> Option<Self> {
         let (body, crc) = data.split_at_checked(CHECKSUM_AT)?;

@@ -95,7 +95,7 @@ pub struct LogWriter<P> {
     previous: u32,
     mark: Mark,
     synced_mark: Mark,
-    /// The file descriptor and offset at which the durability mark is written.
+    /// The file descriptor and offset at which the log's durable position (`Mark`) is stored.
     mark_position: (i32, u64),
     waiting: VecDeque<QueuedBlock<P>>,
     pub waiting_bytes: u64,
@@ -248,7 +248,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Some(number)
     }
 
-    /// Returns a job that syncs the durability mark, if it has changed. No log write waits for this job.
+    /// Returns a job that syncs the stored durable position of the log (`Mark`), if it has changed. No log write waits
+    /// for this job.
     ///
     /// The preceding blocks are durable by the time it runs, because the disk thread stops at the first failure.
     pub fn sync_mark(&mut self, closed: bool) -> Option<Job> {

@@ -8,7 +8,7 @@ use crate::jute::{Writer, patch_i32};
 use crate::machine::{Machine, OPEN_ACL};
 use crate::store::{NodeId, ROOT, Store};
 
-/// The next part to write.
+/// The part of the ZooKeeper snapshot to write next.
 #[derive(Clone, Copy, Debug, Default)]
 enum Stage {
     #[default]

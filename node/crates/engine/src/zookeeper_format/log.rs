@@ -33,7 +33,7 @@ const SEARCH_BYTES_MAX: usize = 1 << 30;
 /// A zxid is an epoch followed by a counter of this many bits.
 const COUNT_BITS: u32 = 32;
 
-/// The next part to read.
+/// The part of the transaction log to read next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
     #[default]

@@ -31,7 +31,7 @@ pub use snappy::uncompress as uncompress_snappy;
 /// request limit is 1 MB.
 const RECORD_BYTES_MAX: usize = 256 << 20;
 
-/// The byte offset and the reason at which reading a file failed.
+/// A corrupt source file: the byte offset at which reading failed, and the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Corrupt {
     pub offset: u64,

@@ -28,7 +28,7 @@ const LAST_ZXID_BYTES: usize = 8 + CHECKSUM_BYTES;
 /// The ID that ZooKeeper uses for the open ACL.
 pub const OPEN: i64 = -1;
 
-/// The next part to read.
+/// The part of the ZooKeeper snapshot to read next.
 #[derive(Clone, Copy, Debug, Default)]
 enum Stage {
     #[default]

@@ -115,7 +115,10 @@ def _decode_integer(translation: Translation, name: str, value: str) -> str | No
 
 
 def _normalize(translation: Translation, name: str, value: str) -> str | None:
-    """Return a boolean as `true` or `false`, an integer in decimal, and None for a value that ZooKeeper ignores."""
+    """Normalize a setting's value: booleans to `true` or `false`, integers to decimal.
+
+    Return None for a value that ZooKeeper ignores.
+    """
     if _matches(name, INTEGERS):
         return _decode_integer(translation, name, value)
     pattern = next((true for names, true in BOOLEANS.items() if _matches(name, names)), None)

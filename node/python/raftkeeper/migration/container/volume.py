@@ -48,7 +48,7 @@ SUBDIRECTORY = "raftkeeper"
 """The node's data directory within ZooKeeper's dataDir, which may be the only directory that is mounted."""
 
 RECORD = "zookeeper-position"
-"""The file that records how far ZooKeeper's data reached when the node took over the volume."""
+"""The name of the file that records the position of ZooKeeper's data when the node took over the volume."""
 
 ADMIN_TOKEN = "admin-token"  # noqa: S105  a file name, not a secret
 
@@ -280,7 +280,11 @@ class Volume:
 
 
 def _encode_record(source: ZookeeperSource, loaded: Loaded) -> bytes:
-    """Allow snapshots up to the last zxid, because ZooKeeper takes one at startup without changing any data."""
+    """Encode the position of ZooKeeper's data, so that later changes to that data can be detected.
+
+    Snapshots up to the last zxid are allowed, because ZooKeeper takes one at startup without
+    changing any data.
+    """
     zxid = max(loaded.state.zxid, source.newest_snapshot_zxid)
     return json.dumps({"log": source.describe_log_end(), "snapshot_zxid": zxid}).encode()
 

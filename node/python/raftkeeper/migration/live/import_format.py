@@ -11,9 +11,9 @@ DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER = 1, 2, 4, 8, 16
 UNCHANGED, CREATED, UPDATED, DELETED = range(4)
 
 STAMP_SHIFT: Final = 32
-"""Bit position of the stamp in a znode's digest.
+"""Bit position of the version checksum (the stamp) in a znode's digest.
 
-A digest is a stamp, which identifies one version of a znode, followed by a checksum of all its
+A digest is the stamp, which identifies one version of a znode, followed by a checksum of all its
 fields.
 """
 
@@ -67,8 +67,8 @@ def encode_deletion(path: str) -> Record:
 def encode_options(flags: int, stamp: int | None = None) -> bytes:
     """Encode the flags of an import record.
 
-    With a `stamp`, the record applies only to that version of the znode. A stamp of 0 requires that
-    the znode does not exist.
+    If `stamp` (a znode's version checksum) is given, the record applies only to that version of the
+    znode. A stamp of 0 requires that the znode does not exist.
     """
     return bytes([flags]) if stamp is None else bytes([flags | CONDITIONAL]) + _STAMP.pack(stamp)
 

@@ -42,7 +42,7 @@ _STATUS = struct.Struct(">?i")
 _STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
 
 Write = tuple[bytes, Record]
-"""A record and its encoded options."""
+"""The encoded options of an import record, and the record."""
 Guard = Callable[[RequestSender], Awaitable[object]]
 """A linearizable check on the target that raises MigrationError if this process may no longer import."""
 

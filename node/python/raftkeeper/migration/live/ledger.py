@@ -13,9 +13,9 @@ from typing import Final
 from raftkeeper.migration.live.import_format import STAMP_SHIFT
 
 CHANGED_MAX: Final = 200_000
-"""Number of pending changes (about 100 bytes each) at which they are merged into the ledger's compact arrays."""
+"""Number of pending digest updates (about 100 bytes each) at which they are merged into the compact arrays."""
 BUCKETS: Final = 1 << 16
-"""Number of checksum buckets used to compare the ledger with a scan of the source."""
+"""Number of checksum buckets used to compare the recorded znode digests with a scan of the source."""
 SMALL_BYTES: Final = 2048
 """Znodes up to this size can be read in bulk without first reading their Stat to learn their size."""
 _MODULUS: Final = 1 << 64
@@ -78,7 +78,7 @@ class Ledger:
     def estimate_size(self) -> int:
         """Estimate the number of znodes.
 
-        A large ledger ignores pending changes, because merging them takes linear time.
+        If there are many, pending updates are ignored, because merging them takes linear time.
         """
         return len(self) if len(self._hashes) < CHANGED_MAX else len(self._hashes)
 

@@ -45,9 +45,11 @@ async def find_late(
     """Find the source znodes that changed after they were copied.
 
     Returns:
-        The znodes whose stamps differ from the ledger, the number of copied znodes that are gone,
-        and the znodes whose children changed after the zxid `since`. The last are separate because
-        stamps do not cover sequence counters.
+        The znodes whose versions differ from those copied, the number of copied znodes that no
+        longer
+        exist, and the znodes whose children changed after the zxid `since`. The last group is
+        separate
+        because version checksums do not cover sequence counters.
     """
     sums = array("Q", bytes(8 * BUCKETS))
     parents: list[str] = []
@@ -83,7 +85,7 @@ async def _read_heads(
 ) -> dict[str, ZnodeMetadata | int]:
     """Return the ACL and Stat of each znode. With a `ledger`, the ACL of a copied znode may be a placeholder.
 
-    That ACL need not be read again, because the stamp in the ledger covers the ACL version.
+    That ACL need not be read again, because the recorded version checksum covers the ACL version.
     Skipping it allows the use of multiRead, which is several times faster but does not support
     getACL.
     """

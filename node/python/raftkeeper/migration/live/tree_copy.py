@@ -21,7 +21,7 @@ from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
 
 
 class TreeCopy:
-    """Copies the subtree at `root`. The ledger and the findings are kept across reconnects."""
+    """Copies the subtree at `root`. The recorded digests and the migration report are kept across reconnects."""
 
     def __init__(
         self,
@@ -98,7 +98,7 @@ class TreeCopy:
         return conflicts
 
     async def _visit(self, walk: Walk, visits: Sequence[Visit], since: int) -> None:
-        """Copy one chunk of a walk, and add its children to the walk."""
+        """Copy one chunk of znodes, and queue their children for the traversal."""
         heads = await self._read_source([visit.path for visit in visits])
         changed = {
             path: heads[path]

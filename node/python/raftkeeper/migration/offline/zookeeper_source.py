@@ -48,7 +48,7 @@ This is far above a typical initLimit.
 """
 
 SESSIONS_MAX = 1 << 30
-"""A limit on listed sessions that is high enough to include all of them."""
+"""A limit on the number of listed sessions that is high enough to include all of them."""
 
 LOG_HEADER_BYTES, ENTRY_HEADER_BYTES = 16, 12
 _ENTRY = struct.Struct(">8xi12xq")

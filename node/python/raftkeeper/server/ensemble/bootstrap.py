@@ -117,9 +117,9 @@ async def find_identity(
 async def resume_bootstrap(
     config: "Config", identity: Identity, transport: Discovery | None
 ) -> Membership | None:
-    """Rebuild the initial membership of a founder that stopped before its first entry was durable.
+    """Rebuild the initial membership if this node created the ensemble but stopped before the first entry was durable.
 
-    This is safe because a founder contacts other members only after that entry is durable.
+    This is safe because such a node contacts other members only after that entry is durable.
 
     Returns:
         The membership, or None if a listed node has joined another ensemble in the meantime.
@@ -140,7 +140,7 @@ def parse_members(items: tuple[str, ...]) -> dict[int, str]:
 
 
 def _as_waiting(directory: DataDirectory, known: Identity | None, epoch: int) -> Identity:
-    """Persist a waiting identity in the current recovery epoch.
+    """Persist the identity of a node that is waiting to be added, under the current forced recovery epoch.
 
     The node will receive its data from the recovered ensemble, so that data must not be moved aside
     at the next start.

@@ -87,7 +87,7 @@ class CatchUpReads:
         self._runner.schedule()
 
     def _pause_s(self) -> float:
-        """Return the delay before the next read. At most one read's worth of unused rate limit is carried over."""
+        """Return the delay before the next read. Unused rate allowance accumulates only up to the size of one read."""
         if not self._bytes_per_s:
             return 0.0
         now_us, logged = self._clock.now_us(), self._writer.bytes_written

@@ -71,7 +71,7 @@ class ConsistencyCheck:
         self._schedule_next()
 
     def pass_index(self) -> None:
-        """Compare digests now that the engine has reached index `at`."""
+        """Compare state digests, now that the engine has applied the log index scheduled in `at`."""
         self.at += self._every_entries
         self._compare()
 

@@ -16,7 +16,7 @@ SLOW_DISK = "its disk is much slower than the other voters' disks"
 
 
 class LeaderPlacement:
-    """Decides whether to transfer leadership. Runs on the slow tick, four times a second."""
+    """Decides whether to transfer leadership. Runs four times a second."""
 
     def __init__(self, core: RaftCore, clock: Clock) -> None:
         self.leaving = False

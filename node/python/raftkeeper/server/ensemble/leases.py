@@ -26,7 +26,10 @@ log = get_logger(__name__)
 
 
 class Leases:
-    """The member's and the leader's side of lease renewal. A leader renews its own leases like any other member."""
+    """Renews session leases: reports client activity to the leader and, as the leader, acknowledges such reports.
+
+    A leader renews its own leases like any other member.
+    """
 
     def __init__(
         self,
@@ -73,7 +76,7 @@ class Leases:
             self._report(now_us)
 
     def apply_storage_health(self, now_us: int) -> None:
-        """Act on the latest sample of `StorageHealth`. Called on every slow tick, before sessions expire."""
+        """Act on the latest sample of `StorageHealth`. Called four times a second, before sessions are expired."""
         self._engine.suspend_leases(bool(self._health.behind))
         if self._health.halted:
             # Extend the sessions, because clients cannot reconnect while the log makes no progress.
@@ -102,7 +105,7 @@ class Leases:
             self._deferred.append((sender, term, touches))
 
     def on_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
-        """Renew the leases that `grant` covers. It stays valid if the leader has changed since."""
+        """Renew the session leases that the leader has acknowledged. `grant` stays valid even after a leader change."""
         try:
             if self._engine.renew_leases(grant.data, self._clock.now_us()):
                 self._health.on_grant(grant)

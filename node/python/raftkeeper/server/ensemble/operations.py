@@ -15,7 +15,7 @@ from raftkeeper.server.write_path.driver import Driver
 
 @dataclass(frozen=True, slots=True)
 class ShedRound:
-    """One request to shed connections."""
+    """One request to disconnect clients for load balancing."""
 
     number: int
     """The sequence number of this request within the process, starting at 1."""
@@ -31,7 +31,7 @@ class Operations:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._shed_rounds: deque[tuple[int, ShedRound]] = deque(maxlen=limits.SHED_ROUNDS_KEPT)
-        """The recent requests to shed connections, each with the time at which it ran."""
+        """The recent requests to disconnect clients for load balancing, each with the time at which it ran."""
 
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
         """Change the membership, and wait until the change is committed and no longer joint.
@@ -144,7 +144,7 @@ class Operations:
         return shed
 
     def shed_rounds(self) -> list[ShedRound]:
-        """Return the recent requests to shed connections, oldest first."""
+        """Return the recent requests to disconnect clients for load balancing, oldest first."""
         now_us = self._driver.clock.now_us()
         return [replace(done, age_ms=(now_us - at_us) // 1000) for at_us, done in self._shed_rounds]
 
@@ -153,7 +153,7 @@ class Operations:
 
 
 async def wait_until(driver: Driver, done: Callable[[], bool], timeout_s: float) -> None:
-    """Wait until `done` returns True, checking after each driver step. Raise TimeoutError on timeout."""
+    """Wait until `done` returns True, checking whenever Raft makes progress. Raise TimeoutError on timeout."""
     future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def finish() -> None:

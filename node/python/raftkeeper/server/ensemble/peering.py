@@ -36,7 +36,7 @@ log = get_logger(__name__)
 
 
 class Peering:
-    """Keeps the batcher, the engine and the peer links in step with the Raft core."""
+    """Propagates the Raft core's role and membership to the write batcher, the engine and the peer links."""
 
     def __init__(
         self,
@@ -161,7 +161,7 @@ class Peering:
             )
 
     def send_eligibility(self, ineligible: str) -> None:
-        """Tell the leader whether this member may lead. Repeated on every slow tick, since messages can be lost."""
+        """Tell the leader whether this member may lead. Repeated four times a second, since messages can be lost."""
         if self._is_linked_to_leader:
             self.links.send_eligibility(self._core.leader_id, self._core.term, ineligible)
 

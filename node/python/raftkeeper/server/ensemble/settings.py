@@ -1,4 +1,4 @@
-"""Settings of the driver and its components."""
+"""Settings for replication, elections and consistency checks."""
 
 from dataclasses import dataclass
 

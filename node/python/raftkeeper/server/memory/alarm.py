@@ -21,7 +21,10 @@ The member's capacity is kept, because it must be able to hold the state when it
 """
 
 PROPOSAL_RETRY_US: Final = 2_000_000
-"""Delay before a capacity table that was not applied is proposed again. A leader with a full disk discards it."""
+"""Delay before the members' memory capacities are proposed again if the proposal was not applied.
+
+A leader with a full disk discards such a proposal.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +39,7 @@ class AlarmStatus:
 
 
 class MemoryAlarm:
-    """Reports this member's capacity and, on the leader, replicates the capacities of all members."""
+    """Reports how much state this member has memory for and, on the leader, replicates that value for all members."""
 
     def __init__(
         self, engine: Engine, core: RaftCore, links: PeerLinks, clock: Clock, capacity_bytes: int
@@ -50,7 +53,7 @@ class MemoryAlarm:
         self._clock = clock
         self._term = 0
         self._reports: dict[MemberId, tuple[int, bool, int]] = {}
-        """Capacity, pressure and time of each member's last report in `_term`."""
+        """Each member's last report in the current term, as (memory capacity, under memory pressure, time)."""
         self._proposed: list[tuple[int, int, bool]] = []
         self._retry_at_us = 0
 
@@ -71,7 +74,7 @@ class MemoryAlarm:
             self._propose_if_changed()
 
     def on_report(self, sender: MemberId, report: Capacity) -> None:
-        """Record a member's report, if this member is the leader of its term."""
+        """Record a member's memory capacity report, if this member is the leader of the report's term."""
         term, capacity_bytes, under_pressure = report
         if self._core.role is not Role.LEADER or term != self._core.term:
             return

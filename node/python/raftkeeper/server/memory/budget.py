@@ -83,7 +83,7 @@ class MemoryBudget:
 
     @property
     def is_overcommitted(self) -> bool:
-        """Whether the other shares leave less than the minimum for the state."""
+        """Whether the other parts of the memory budget leave less than the minimum for the znode tree."""
         return self._available_bytes < self.state_bytes
 
     @property

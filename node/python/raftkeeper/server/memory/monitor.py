@@ -90,7 +90,7 @@ class MemoryMonitor:
             on_fatal(error)
 
     def record(self, limit: system.MemoryLimit, used_bytes: int) -> None:
-        """Update this member's capacity and memory pressure from one measurement."""
+        """Update this member's maximum state size and its memory pressure flag from one measurement."""
         self.limit, self.used_bytes = limit, used_bytes
         if limit.limit_bytes != self.budget.limit_bytes:
             # The container was resized in place. Buffers keep their sizes until a restart.

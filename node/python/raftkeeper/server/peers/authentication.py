@@ -209,10 +209,14 @@ class Tickets(Protocol):
     principal: str
 
     async def get_ticket(self, principal: str) -> tuple[bytes, Sign]:
-        """Return a ticket for the peer's principal, and the dialer's next step."""
+        """Return a Kerberos ticket for the peer's principal, and the function that later signs the handshake."""
 
     def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
-        """Verify that the ticket belongs to a member. Return the mutual authentication token and the next step."""
+        """Verify that the Kerberos ticket belongs to a member.
+
+        Return the mutual authentication token, and the function that later verifies the dialer's
+        signature.
+        """
 
 
 @dataclass(slots=True)

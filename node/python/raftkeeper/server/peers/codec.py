@@ -65,7 +65,7 @@ class DiskReport(NamedTuple):
 
 
 class Fragment(NamedTuple):
-    """A piece of the bulk messages that flow control has queued. The receiver reassembles the pieces in order."""
+    """A piece of the queued appends and batches on a peer link. The receiver reassembles the pieces in order."""
 
     data: bytes
 

@@ -174,7 +174,7 @@ class Link(MessageStream, asyncio.Protocol):
     def _send_queued(self) -> None:
         """Send as many fragments as the send window allows.
 
-        Once the queue is empty, renew the credit for direct sends.
+        Once the queue is empty, allow small messages to bypass it again.
         """
         now_us = self._context.now_us()
         spent_bytes = self._granted_bytes - self.credit_bytes

@@ -1,6 +1,6 @@
 """Maintains at most one link to each other member.
 
-It decides whom to dial, which of two competing connections to keep, and when to notify the driver.
+It decides whom to dial, which of two competing connections to keep, and when to report link changes.
 """
 
 import asyncio
@@ -55,7 +55,10 @@ class LinkEntry:
 
 
 class LinkTable:
-    """The links to all peers. The handler is called only from the event loop, never from within a driver call."""
+    """The links to all peers.
+
+    The handler is called only from event loop callbacks, never from within a call that the write path makes.
+    """
 
     def __init__(
         self,

@@ -15,7 +15,7 @@ from raftkeeper.server.peers import link_limits
 
 
 class SendWindow:
-    """Limits the unacknowledged bytes on one connection. Fragments are acknowledged individually, in order."""
+    """Limits the unacknowledged bytes on one peer connection. Fragments are acknowledged individually, in order."""
 
     def __init__(self) -> None:
         self.in_flight_bytes = 0

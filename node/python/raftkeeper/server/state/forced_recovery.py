@@ -35,9 +35,9 @@ SECRET_BYTES = 32
 """Size of the cluster secret from which session passwords are derived."""
 
 TERMS_SKIPPED = 1_000_000
-"""Term increment for the successor, larger than any term that the lost members could have reached.
+"""The amount by which a forced recovery advances the term, beyond any term that the lost members could have reached.
 
-It only keeps logs unambiguous; the two ensembles never communicate.
+It only keeps logs unambiguous; the old and new ensembles never communicate.
 """
 
 

@@ -129,7 +129,7 @@ class Applier:
         self._waiting.clear()
 
     def block(self, *, blocked: bool) -> None:
-        """Pause or resume applying. The applier is paused while the engine's state is being replaced."""
+        """Pause or resume applying entries. Applying is paused while the engine's state is being replaced."""
         self.blocked = blocked
         self._work_soon()
 

@@ -54,14 +54,15 @@ from raftkeeper.storage import Writer
 log = get_logger(__name__)
 
 WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_SASL
-"""Bit mask of the kinds of pending engine work other than writes."""
+"""Bit mask of the engine's pending work other than writes: socket actions, read barriers, reconfigs and SASL."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Driver:
-    """Moves writes through one node. `wiring.build_driver` creates it.
+    """Drives the Raft core and the engine of one node. `wiring.build_driver` creates it.
 
-    It runs on every tick, on every peer message, and when a client thread or the log writer wakes the loop.
+    It runs on every tick, on every peer message, and when a client thread or the log writer wakes
+    the loop.
     """
 
     engine: Engine
@@ -72,7 +73,7 @@ class Driver:
     clock: Clock
     runner: StepRunner
     peering: Peering
-    """The component that tracks this member's Raft role and holds the batcher for it."""
+    """The component that tracks this member's Raft role and selects how write batches are submitted in that role."""
     applier: Applier
     metrics: DriverMetrics
 

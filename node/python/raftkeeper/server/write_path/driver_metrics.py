@@ -43,7 +43,7 @@ class DriverMetrics:
 
     batches: int = 0
     replayed: int = 0
-    """Number of entries applied from the applier's backlog, such as during replay at startup."""
+    """Number of committed entries that were queued before being applied, such as during replay at startup."""
     bytes_replayed: int = 0
     late_ticks: int = 0
     fsync: Histogram = field(default_factory=Histogram.for_durations)
@@ -54,7 +54,7 @@ class DriverMetrics:
     commit: Histogram = field(default_factory=Histogram.for_durations)
     """Time from a leader's proposal until the entry is applied."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
-    """Sizes of the entries that were applied immediately rather than from the applier's backlog."""
+    """Sizes of the entries that were applied as soon as they were committed, without being queued."""
 
     @property
     def bytes_applied(self) -> int:

@@ -155,7 +155,7 @@ class PeerLinks(Protocol):
         """
 
     def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        """Send a lease grant in response to a member's session activity report."""
+        """Acknowledge a member's session activity report, which renews that member's session leases."""
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
         """Tell the leader whether this member may lead.

@@ -20,7 +20,10 @@ class StepRunner:
         self._is_scheduled = False
 
     def schedule(self) -> None:
-        """Run the driver in the next loop iteration. Call it after giving the core or the engine any input."""
+        """Schedule processing for the next loop iteration.
+
+        Call it after giving the Raft core or the engine any input.
+        """
         if not self._is_scheduled:
             self._is_scheduled = True
             self._loop.call_soon(self._run_scheduled)
@@ -35,7 +38,7 @@ class StepRunner:
             self.fail(error)
 
     def stop(self) -> None:
-        """Stop running driver work. The log writer still completes writes in flight."""
+        """Stop running work on the Raft core and the engine. The log writer still completes writes in flight."""
         self.stopped = True
 
     def fail(self, error: BaseException) -> None:

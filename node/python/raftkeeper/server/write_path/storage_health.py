@@ -90,7 +90,7 @@ class StorageHealth:
         return ""
 
     def on_grant(self, grant: LeaseGrant) -> None:
-        """Record the commit index and log health that the leader reported in a lease grant."""
+        """Record the commit index and log health that the leader reported with its latest session lease renewal."""
         self._leader_commit = max(self._leader_commit, grant.commit_index)
         self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
 

@@ -14,7 +14,7 @@ log = get_logger(__name__)
 
 
 class Ticker:
-    """Runs a driver's periodic work until the driver stops."""
+    """Runs a node's Raft ticks and periodic maintenance until the node stops."""
 
     def __init__(self, driver: Driver, loop: Loop, clock: Clock) -> None:
         self._driver = driver
@@ -24,7 +24,7 @@ class Ticker:
         self._slow_due_us = 0
 
     def start(self) -> None:
-        """Start the driver and run the first tick immediately."""
+        """Start the node's write path and run the first tick immediately."""
         self._driver.peering.start()
         self._due_us = self._clock.now_us()
         self._tick()

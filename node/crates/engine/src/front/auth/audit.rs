@@ -16,7 +16,7 @@ use crate::jute::Reader;
 use crate::machine::{CONFIG_PATH, Create, Effects, Event, EventKind, SetAcl, read_header};
 use crate::ops;
 
-/// The steps of work charged for one audit line (see `machine::work`).
+/// The cost of writing one audit line, counted toward the work limit of an engine call (see `machine::work`).
 pub const STEPS_PER_LINE: usize = 30;
 
 /// The names of the create modes, indexed by mode number.
@@ -33,7 +33,7 @@ const MODES: [&str; 7] = [
 /// Permissions in the order in which ZooKeeper writes them.
 const PERMISSIONS: [(i32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (16, 'a')];
 
-/// Audit lines that the driver has not taken yet.
+/// The buffer of audit lines that the server has not yet collected for writing.
 #[derive(Default)]
 pub struct Audit {
     /// The timestamp that prefixes new lines.

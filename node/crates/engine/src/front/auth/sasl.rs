@@ -1,4 +1,5 @@
-//! SASL authentication: passes tokens between clients and the driver, which implements the mechanisms.
+//! SASL authentication: passes tokens between clients and the Python server (the driver), which implements the
+//! mechanisms.
 //!
 //! Tokens are opaque here. A connection accepts no further requests while the driver processes its token, so every
 //! request after a successful exchange runs with the new identity. That identity is replicated with each write, like
@@ -16,7 +17,7 @@ use crate::front::limits::AUTH_IDS_MAX;
 
 const SCHEME: &str = "sasl";
 
-/// The result of the driver's evaluation of a client token.
+/// The result of evaluating a client's SASL token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SaslStep {
     /// The exchange continues, and the client must respond to this token.
@@ -31,18 +32,18 @@ pub enum SaslStep {
     Failed,
 }
 
-/// SASL exchanges in progress. A token stays here until the driver is ready to verify it, so that closing its
+/// SASL exchanges in progress. A token stays here until the server is ready to verify it, so that closing its
 /// connection frees it.
 #[derive(Debug, Default)]
 pub struct SaslExchanges {
-    /// The open exchanges by connection, each with the token that the driver has not taken yet.
+    /// The SASL exchanges in progress by connection, each with the token that is waiting to be verified.
     open: BTreeMap<u64, Option<Box<[u8]>>>,
     /// Connections that have sent a token or closed since the last `take_sasl_events`.
     changed: BTreeSet<u64>,
 }
 
 impl Authenticator {
-    /// Stores a client's token until the driver takes it.
+    /// Stores a client's SASL token until the server collects it for verification.
     pub fn submit_sasl_token(&mut self, id: u64, token: &[u8]) {
         self.exchanges.open.insert(id, Some(token.into()));
         self.exchanges.changed.insert(id);
@@ -76,7 +77,7 @@ impl Authenticator {
         self.exchanges.open.get_mut(&id)?.take()
     }
 
-    /// Applies the driver's verdict on a token, and returns the response for the client.
+    /// Applies the result of verifying a SASL token, and returns the response for the client.
     pub fn complete_sasl_step(
         &mut self,
         id: u64,

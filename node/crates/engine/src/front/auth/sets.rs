@@ -26,7 +26,7 @@ struct AuthSet {
     index: u16,
 }
 
-/// The reference-counted lists that are in use.
+/// The interned, reference-counted lists of client identities.
 #[derive(Debug)]
 pub struct AuthSets {
     sets: Vec<AuthSet>,
@@ -87,7 +87,8 @@ impl AuthSets {
         }
     }
 
-    /// Returns the index of a list in the batch `epoch`, or `None` if that batch does not contain it.
+    /// Returns the index of an identity list within the batch numbered `epoch`, or `None` if that batch does not
+    /// contain the list.
     pub fn index_in(&self, set: AuthSetId, epoch: u64) -> Option<u16> {
         let entry = &self.sets[set.0 as usize];
         (entry.epoch == epoch).then_some(entry.index)

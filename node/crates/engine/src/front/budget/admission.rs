@@ -117,7 +117,8 @@ impl Admission<'_> {
         }
     }
 
-    /// Returns whether a response of the given size must wait until the next `feed` call for its connection.
+    /// Returns whether a response of the given size is too large to produce now, and must wait until the connection's
+    /// input is next processed by `feed`.
     pub fn must_defer(&self, bytes: impl FnOnce() -> usize) -> bool {
         self.budget.defers_large && bytes() > SMALL_BYTES
     }
@@ -170,7 +171,7 @@ impl Admission<'_> {
         self.budget.usage.queued + self.proposals.bytes()
     }
 
-    /// Returns the bytes that are not part of any connection's `Usage`.
+    /// Returns the client memory that is not attributed to any single connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
         // Watches, version history and proposals have their own limits, and closing connections does not free their
@@ -179,7 +180,7 @@ impl Admission<'_> {
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 
-    /// Returns the bytes that are charged to the budget.
+    /// Returns the total number of bytes that count against the client memory budget.
     pub fn used_bytes(&self) -> usize {
         self.budget.usage.total() + self.shared_bytes()
     }

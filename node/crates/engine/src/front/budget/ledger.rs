@@ -10,7 +10,7 @@ struct Account {
     conn: u64,
     address: u64,
     amount: usize,
-    /// The connection's usage as last recorded in the ranking.
+    /// The connection's usage when the ranking of the largest consumers was last updated.
     ranked: usize,
     is_stale: bool,
 }

@@ -47,7 +47,7 @@ pub struct Usage {
     pub partial: usize,
     /// Input and queued reads that are blocked by backpressure.
     pub blocked: usize,
-    /// Queued requests that wait for the log or the driver.
+    /// Bytes of queued requests that wait to be committed, or to be processed outside the engine.
     pub queued: usize,
     /// Identities and TLS state.
     pub overhead: usize,
@@ -78,7 +78,8 @@ impl Usage {
 /// An I/O thread's report on the buffers of one socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SocketReport {
-    /// Bytes passed to `charge_in_transit` that have reached the thread since its last report.
+    /// Bytes of output that the I/O thread has received since its last report, and that `charge_in_transit` had counted
+    /// against the memory budget.
     pub arrived_bytes: usize,
     /// Bytes that are buffered for sending.
     pub unsent_bytes: usize,
@@ -88,7 +89,7 @@ pub struct SocketReport {
     pub has_progressed: bool,
 }
 
-/// The memory charged to one connection.
+/// The memory of one connection that counts against the client memory budget.
 #[derive(Debug, Default)]
 pub struct Charge {
     usage: Usage,
@@ -108,8 +109,8 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// Releases all memory charged to the connection, because its socket is closing. Returns false if it was already
-    /// released.
+    /// Stops counting the connection's memory against the budget, because its socket is closing. Returns false if this
+    /// was already done.
     pub const fn release(&mut self) -> bool {
         !core::mem::replace(&mut self.is_released, true)
     }
@@ -124,7 +125,7 @@ impl Charge {
         self.has_progressed |= report.has_progressed;
     }
 
-    /// Charges the memory of a watch event before the event is written.
+    /// Reserves memory in the budget for a watch event that is about to be written.
     pub const fn reserve(&mut self, bytes: usize) {
         self.reserved_bytes = bytes;
     }
@@ -134,19 +135,19 @@ impl Charge {
     }
 }
 
-/// The usage of all connections.
+/// Tracks the memory used by all client connections, and the connections that wait for memory.
 #[derive(Debug, Default)]
 pub struct Budget {
     usage: Usage,
     ledger: Ledger,
-    /// The session clock at the last tick, in units of `STALL_PERIOD_US`.
+    /// The time of the last tick on the session expiry clock, in units of `STALL_PERIOD_US`.
     period: i64,
     /// When a large transfer last made progress, or when the first of the currently waiting connections started to wait
     /// for memory.
     progress_us: i64,
     /// (connection, deadline) of the connections that wait for memory, in the order of resumption.
     waiters: VecDeque<(u64, i64)>,
-    /// The waiter that is being resumed although memory is short.
+    /// The connection that is being resumed even though memory is still short.
     exempt: Option<u64>,
     /// Whether large responses have to wait until the next `feed` call for their connection.
     defers_large: bool,
@@ -199,7 +200,7 @@ impl Budget {
         self.ledger.largest()
     }
 
-    /// Records that a large transfer has advanced.
+    /// Records that a large request or response has made progress on its socket.
     pub const fn note_progress(&mut self, now_us: i64) {
         self.progress_us = now_us;
     }

@@ -12,8 +12,8 @@ use crate::front::config::Config;
 use crate::front::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES};
 
 impl Connections {
-    /// Pauses a connection until the driver next calls `feed` for it. Does not notify the driver if the connection is
-    /// already paused, because the driver calls `feed` once per notification.
+    /// Pauses a connection until its I/O thread next calls `feed` for it. Does not notify the thread if the connection
+    /// is already paused, because the thread calls `feed` once per notification.
     pub fn pause(&mut self, id: u64, pause: Pause) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
         if pause == Pause::Responses {
@@ -24,7 +24,7 @@ impl Connections {
         }
     }
 
-    /// Ends the pause of a connection, and returns what was paused.
+    /// Unpauses a connection, and returns which kind of work was deferred.
     pub fn unpause(&mut self, id: u64) -> Option<Pause> {
         let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
         let pause = core::mem::replace(&mut connection.pause, Pause::None);
@@ -43,7 +43,7 @@ impl Connections {
         self.actions.push((id, Action::StopReading, "".into()));
     }
 
-    /// Asks the driver to stop reading from a connection if it has reached a limit.
+    /// Asks the I/O thread to stop reading from a connection that has reached a flow control limit.
     pub fn stop_when_full(&mut self, id: u64, config: &Config, full: bool) {
         let Some(connection) = self.get(id) else { return };
         if connection.state == State::Closed || connection.stopped {

@@ -39,7 +39,8 @@ impl Connections {
         self.write_connect_response(id, response);
     }
 
-    /// Returns the next connection that has missed its handshake deadline. `clock_us` is the time on the session clock.
+    /// Returns the next connection that has missed its handshake deadline. `clock_us` is the time on the session expiry
+    /// clock.
     pub fn next_late_handshake(&mut self, clock_us: i64) -> Option<u64> {
         while let Some(&(_, id)) = self.handshakes.front().filter(|(due_us, _)| *due_us <= clock_us)
         {
@@ -51,7 +52,8 @@ impl Connections {
         None
     }
 
-    /// Discards a connection's input and queue, and asks the driver to close it. Returns false if already closed.
+    /// Discards a connection's input and queued requests, and asks its I/O thread to close it. Returns false if it is
+    /// already closed.
     pub fn close(&mut self, id: u64, action: Action, reason: Cow<'static, str>) -> bool {
         let connection = find_mut(&mut self.slots, &mut self.changed, id);
         let Some(connection) = connection.filter(|c| c.state != State::Closed) else {
@@ -115,7 +117,8 @@ impl Connections {
         self.draining = false;
     }
 
-    /// Returns the reason to log when a connection with a live session is closed by a drain or by shedding.
+    /// Returns the reason to log when a connection with a live session is closed to drain the node or to rebalance
+    /// clients.
     pub const fn closing_reason(&self) -> &'static str {
         if self.draining { "the node is being drained" } else { "clients are being rebalanced" }
     }

@@ -32,18 +32,19 @@ pub enum State {
     /// Waiting for the log to create or attach the session. Input is buffered meanwhile.
     Opening,
     Open,
-    /// Waiting for the driver to complete a `reconfig` or a SASL step. Input is buffered meanwhile.
+    /// Waiting for the server to process a `reconfig` request or a SASL token outside the engine. Input is buffered
+    /// meanwhile.
     AwaitingDriver,
     /// Further input is discarded, but queued requests still get responses.
     Draining,
     /// Like `Draining`, and the connection is closed after the last response.
     Closing,
-    /// The driver has been asked to close the socket. No more output is produced.
+    /// The I/O thread has been asked to close the socket. No more output is produced.
     Closed,
 }
 
-/// The work of a paused connection that is deferred until the next `feed` call. The driver makes that call as soon as
-/// the socket can take more output, with no data if none has arrived.
+/// The kind of work that a paused connection defers until the next `feed` call. Its I/O thread makes that call as soon
+/// as the socket can take more output, even if no data has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
     None,
@@ -96,11 +97,11 @@ pub struct LocalRequest {
 pub enum PendingKind {
     /// A write that has not been applied yet.
     Write,
-    /// A local request that also waits for the barrier with this token.
+    /// A request that is served locally once the read barrier with this token has completed.
     Barrier(u64, LocalRequest),
-    /// A `reconfig` or a SASL step that the driver is processing. Always last in its queue.
+    /// A `reconfig` request or a SASL token that is being processed outside the engine. Always last in its queue.
     Driver,
-    /// A local request that waits only for the requests ahead of it.
+    /// A request that is served locally as soon as the requests ahead of it are complete.
     Local(LocalRequest),
     /// A SASL response that is ready to send.
     Token(SaslResponse),
@@ -148,11 +149,11 @@ pub struct Connection {
     pub receiving_bytes: usize,
     /// Whether the connection is in the budget's queue of memory waiters.
     pub waits_for_memory: bool,
-    /// Output that has not been handed to the driver yet.
+    /// Output that has not been handed to the I/O thread yet.
     pub out: Vec<u8>,
-    /// Whether the connection is in `Connections::dirty`.
+    /// Whether the connection is in `Connections::dirty`, the list of connections with pending output.
     pub dirty: bool,
-    /// Whether the driver has been asked to stop reading.
+    /// Whether the I/O thread has been asked to stop reading from the socket.
     pub stopped: bool,
     pub pause: Pause,
     /// Reads that are still producing their responses. The output in `out` is sent after those responses, and the
@@ -162,8 +163,8 @@ pub struct Connection {
     pub has_read_only: bool,
     /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
-    /// The `PromptClients` round in which this connection last got a write response. Reset to 0 when the client sends
-    /// another write.
+    /// The batching interval (see `PromptClients`) in which this connection last got a write response. Reset to 0 when
+    /// the client sends another write.
     pub response_round: u32,
     /// Whether the connection is served in read-only mode, where it cannot write and needs no lease.
     pub read_only: bool,
@@ -171,7 +172,7 @@ pub struct Connection {
     pub timeout_ms: i32,
     pub auth: AuthSetId,
     /// The queued requests, in arrival order. Invariant: if the queue is neither empty nor paused, the first request is
-    /// a write, or waits for a barrier, the driver or memory.
+    /// a write, or waits for a read barrier, for memory, or for processing outside the engine.
     pub queue: VecDeque<PendingRequest>,
     /// The estimated size of the responses to the queued reads.
     pub queued_response_bytes: usize,
@@ -183,13 +184,13 @@ pub struct Connection {
     /// The estimated number of znodes scanned by the writes that this connection has sent since its queue was last
     /// empty.
     pub scanned_znodes: u64,
-    /// The size of the last request. In state `AwaitingDriver` the driver holds a copy of it.
+    /// The size of the last request. In state `AwaitingDriver`, a copy of that request is held outside the engine.
     pub last_request_bytes: usize,
     pub write_events: EventCount,
     pub charge: Charge,
-    /// Whether the connection is in `Connections::changed`.
+    /// Whether the connection is in `Connections::changed`, so that its memory usage will be measured again.
     is_changed: bool,
-    /// The time of the client's last activity, on the session clock.
+    /// The time of the client's last activity, on the session expiry clock.
     pub touched_us: i64,
     pub lease: SessionLease,
     pub metrics: ConnectionMetrics,
@@ -265,7 +266,8 @@ impl Connection {
     }
 }
 
-/// (connection, action, reason), in the order in which the driver must perform them.
+/// Socket operations for the I/O threads, as (connection, action, reason), in the order in which they must be
+/// performed.
 pub type Actions = Vec<(u64, Action, Cow<'static, str>)>;
 
 struct Slot {
@@ -282,7 +284,7 @@ pub struct Connections {
     changed: Vec<u32>,
     /// The number of outstanding requests on all connections.
     outstanding: usize,
-    /// Actions that the driver has not taken yet.
+    /// Socket operations that the I/O threads have not collected yet.
     actions: Actions,
     /// Connections with pending output, without duplicates.
     dirty: Vec<u64>,
@@ -398,7 +400,7 @@ impl Connections {
         Some(connection)
     }
 
-    /// Returns the next connection that is marked as changed, and clears the mark.
+    /// Returns the next connection whose memory usage may have changed, and clears its `is_changed` flag.
     pub fn next_changed(&mut self) -> Option<&mut Connection> {
         let mut slots = core::iter::from_fn(|| self.changed.pop());
         let slot = slots.find(|&slot| self.slots[slot as usize].connection.is_some())?;

@@ -1,4 +1,5 @@
-//! Requests that the leader issues itself: session expiries, removal of containers and TTL znodes, and capacities.
+//! Requests that the leader issues itself: session expiries, removal of containers and TTL znodes, and updates of the
+//! members' memory capacities.
 
 use super::Proposals;
 use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};

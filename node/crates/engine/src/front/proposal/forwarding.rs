@@ -14,17 +14,18 @@ use crate::front::auth::sets::AuthSets;
 use crate::front::config::Config;
 use crate::machine::Machine;
 
-/// The sequence numbers of this process's batches. A run is a gapless sequence, and a new run starts after a batch is
-/// lost.
+/// The sequence numbers of this process's batches. A run is one gapless sequence of numbers. Numbering restarts in a
+/// new run after a batch is lost.
 #[derive(Debug, Default)]
 pub struct Numbering {
-    /// The current run, or 0 until its first batch is numbered.
+    /// Identifies the current gapless sequence of batch numbers. 0 until its first batch is numbered.
     run: u32,
-    /// Batches numbered in this run.
+    /// The number of batches created since batch numbering last restarted.
     sequence: u64,
-    /// The number of batches in earlier runs of this process, all of them applied or abandoned.
+    /// The number of batches that this process created before batch numbering last restarted. All of them are applied
+    /// or abandoned.
     before: u64,
-    /// The latest run that this process has started. It may not be in the log yet.
+    /// The highest `run` value that this process has used. It may not appear in the log yet.
     latest_run: u32,
 }
 
@@ -39,7 +40,7 @@ pub struct PendingBatches {
 }
 
 impl Proposals {
-    /// Returns whether a batch of the current run has been numbered.
+    /// Returns whether any batch has been created since batch numbering last restarted.
     pub const fn has_started_run(&self) -> bool {
         self.numbering.run != 0
     }
@@ -114,12 +115,12 @@ impl Proposals {
         self.batches.finish(id, out);
     }
 
-    /// Returns whether a batch belongs to the current run of this process.
+    /// Returns whether this process created the batch after it last restarted its batch numbering.
     pub fn is_current(&self, id: BatchId, config: &Config) -> bool {
         (id.member, id.run, id.origin) == (config.member, self.numbering.run, config.origin)
     }
 
-    /// Abandons the pending batches. The next batch begins a new run.
+    /// Abandons the pending batches, and restarts batch numbering with the next batch.
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);

@@ -38,7 +38,7 @@ pub struct Proposals {
     /// The number of `COLLECT` requests that are not applied yet. No new scan for empty containers and expired TTL
     /// znodes starts until there are none.
     collecting: usize,
-    /// (connection, request body) of the `reconfig` requests that the driver has not taken yet.
+    /// (connection, request body) of the `reconfig` requests that the server has not yet collected for processing.
     reconfigs: Vec<(u64, Box<[u8]>)>,
     leading: bool,
     entry_time: EntryTime,

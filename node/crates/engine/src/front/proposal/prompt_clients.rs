@@ -19,13 +19,14 @@ const ALL: i32 = 1 << 16;
 
 #[derive(Debug)]
 pub struct PromptClients {
-    /// The number of the current round, which is the time between two batches. Never 0.
+    /// The number of the current interval between two batches. Never 0.
     round: u32,
-    /// The number of connections that got a write response in this round.
+    /// The number of connections that got a write response since the previous batch.
     responded: usize,
-    /// The number of those connections that have sent another write since.
+    /// The number of connections that got a write response since the previous batch and have already sent another
+    /// write.
     returned: usize,
-    /// The moving average of the fraction of prompt writes, scaled to `ALL`.
+    /// The moving average of the fraction of writes that were sent immediately after a response. `ALL` represents 100%.
     prompt: i32,
 }
 
@@ -45,8 +46,8 @@ impl PromptClients {
     /// Records a write that was sent `pause_us` after the connection's last response. `latency_us` is the latency of
     /// that response.
     ///
-    /// High latency means that CPUs are busy, which also delays prompt clients. So the longest pause that counts as
-    /// prompt grows with the latency.
+    /// High latency means that CPUs are busy, which also delays clients. So the longest pause that still counts as an
+    /// immediate follow-up grows with the latency.
     pub const fn note_write(&mut self, response_round: &mut u32, pause_us: i64, latency_us: i64) {
         let prompt = if pause_us <= PROMPT_US || pause_us <= latency_us { ALL } else { 0 };
         self.prompt += (prompt - self.prompt) >> WEIGHT_BITS;
@@ -61,7 +62,7 @@ impl PromptClients {
         (self.responded, self.returned) = (0, 0);
     }
 
-    /// Returns whether more than three quarters of recent writes were prompt.
+    /// Returns whether more than three quarters of recent writes were sent immediately after the previous response.
     pub const fn are_prompt(&self) -> bool {
         self.prompt > ALL / 4 * 3
     }

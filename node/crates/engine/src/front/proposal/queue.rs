@@ -45,7 +45,8 @@ pub struct ProposalQueue {
     /// Members whose clients are expected to write again immediately after the last entry, and that have not sent
     /// another batch yet.
     awaited: Vec<u32>,
-    /// Whether the last entry held writes of prompt clients (see `prompt_clients.rs`).
+    /// Whether the last entry held writes from clients that write again as soon as they get a response (see
+    /// `prompt_clients.rs`).
     was_prompt: bool,
     /// Whether the leader's own requests, such as session expiries, did not fit into the last entry.
     deferred_decisions: bool,

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 /// The barriers in progress and their waiters. Bounded by the number of outstanding requests.
 #[derive(Debug, Default)]
 pub struct Barriers {
-    /// The token of the last barrier that the driver has taken. New requests wait for the next barrier.
+    /// The token of the last barrier for which a read index was requested. New requests wait for the next barrier.
     taken: u64,
     has_gathered: bool,
     /// The token of the last completed barrier. Requests with this token or an earlier one may be served.

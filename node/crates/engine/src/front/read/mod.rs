@@ -21,7 +21,8 @@ use crate::machine::{Machine, ReadRequest, Turn, Viewer};
 use crate::ops;
 use crate::store::Version;
 
-/// Steps of work for decoding a request header and writing a response header.
+/// The cost of decoding a request header and writing a response header, counted toward the work limit of an engine
+/// call.
 const REQUEST_STEPS: usize = 10;
 
 /// The xid, opcode and arrival time of a request.
@@ -32,7 +33,7 @@ pub struct Header {
     pub start_us: i64,
 }
 
-/// The state that a local request can access.
+/// The state that is available to a request served without the log.
 pub struct ReadContext<'a> {
     pub machine: &'a Machine,
     pub watches: &'a mut Watches,
@@ -44,7 +45,7 @@ pub struct ReadContext<'a> {
     pub out: &'a mut Vec<u8>,
 }
 
-/// Runs the local requests of one connection.
+/// Executes one connection's reads and watch operations.
 pub struct ReadExecutor<'a> {
     pub config: &'a Config,
     pub machine: &'a Machine,
@@ -73,7 +74,7 @@ impl ReadExecutor<'_> {
         outcome
     }
 
-    /// Runs part of a local request. Fails with `THROTTLED_OP` if it could not set a watch.
+    /// Runs part of a read or watch operation. Fails with `THROTTLED_OP` if it could not set a watch.
     fn with_context(
         &mut self,
         version: Option<Version>,

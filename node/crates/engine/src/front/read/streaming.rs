@@ -15,7 +15,7 @@ use crate::front::connection::output::REPLY_HEADER_BYTES;
 use crate::front::limits::{BUFFERED_SHARE, OUTPUT_BYTES_MAX};
 use crate::jute::patch_i32;
 
-/// How the response of a suspended read reaches the client.
+/// How the response of a long-running read is delivered to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     /// The response is sent once it is complete.

@@ -21,7 +21,7 @@ use crate::front::connection::output::REPLY_HEADER_BYTES;
 use crate::machine::{Machine, Turn};
 use crate::store::Version;
 
-/// The suspended reads of one connection, in request order.
+/// One connection's reads that did not finish within a single engine call, in request order.
 #[derive(Debug, Default)]
 pub struct Suspended {
     reads: VecDeque<SuspendedRead>,
@@ -29,7 +29,7 @@ pub struct Suspended {
     /// The expected size of the first suspended request and its response. It is charged to the memory budget up front,
     /// so that other large reads wait instead of all growing until the budget is exceeded.
     reserved_bytes: usize,
-    /// How long writes have been blocked by these reads, in steps of work.
+    /// How long these reads have blocked writes, measured in units of work.
     overdue_steps: u64,
 }
 
@@ -38,7 +38,7 @@ pub struct SuspendedRead {
     pub(super) header: Header,
     pub(super) body: Box<[u8]>,
     pub(super) task: Task,
-    /// The pinned version of the state that the read sees, or `None` once its result is complete.
+    /// The version of the state that is retained for this read, or `None` once its result is complete.
     pub(super) version: Option<Version>,
     error: ErrorCode,
     pub(super) delivery: Delivery,
@@ -55,7 +55,7 @@ impl SuspendedRead {
         executor.with_context(*version, turn, response, |context| context.resume(task, body))
     }
 
-    /// Records the outcome of `resume`, and unpins the version of the state if the read no longer needs it.
+    /// Records the outcome of `resume`, and releases the retained version of the state if the read no longer needs it.
     pub fn end_turn(&mut self, outcome: Result<(), ErrorCode>, machine: &mut Machine) {
         if let Err(error) = outcome {
             (self.error, self.task) = (error, Task::default());
@@ -99,7 +99,8 @@ impl Suspended {
         self.bytes.max(self.reserved_bytes)
     }
 
-    /// Takes the output that precedes every suspended response. `out` is the connection's buffer.
+    /// Takes the output that can be sent now, because it precedes the responses of all unfinished reads. `out` is the
+    /// connection's buffer.
     pub fn take_sendable(&mut self, out: &mut Vec<u8>) -> Vec<u8> {
         let Some(first) = self.reads.front_mut() else { return core::mem::take(out) };
         self.bytes -= first.before.len();
@@ -111,7 +112,8 @@ impl Suspended {
         self.reads.front().map(|first| first.before.len())
     }
 
-    /// Returns the index of the read that pins `version`, unless writes have already waited `steps_max` for it.
+    /// Returns the index of the read that retains `version` of the state, unless it has already blocked writes for
+    /// `steps_max` units of work.
     pub fn find_pinning(&self, version: Version, steps_max: u64) -> Option<usize> {
         self.reads
             .iter()
@@ -119,7 +121,7 @@ impl Suspended {
             .filter(|_| self.overdue_steps < steps_max)
     }
 
-    /// Records that writes have waited `steps` for these reads.
+    /// Records that these reads have blocked writes for another `steps` units of work.
     pub const fn add_overdue_steps(&mut self, steps: u64) {
         self.overdue_steps += steps;
     }

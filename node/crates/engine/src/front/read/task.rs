@@ -90,7 +90,7 @@ impl Watch {
 }
 
 impl Task {
-    /// Returns whether the task is still reading from its pinned version of the state.
+    /// Returns whether the task is still reading, and therefore needs its version of the state to be retained.
     pub const fn is_reading(&self) -> bool {
         self.work.is_some()
     }

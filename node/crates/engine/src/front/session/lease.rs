@@ -50,7 +50,7 @@ pub struct SessionLease {
     pub acknowledged_us: Option<i64>,
     /// Whether the connection is queued for the next activity report.
     pub unreported: bool,
-    /// The connection's key in `MemberLease::checks`.
+    /// The time of the connection's next lease check, which is its key in `MemberLease::checks`.
     check_us: i64,
 }
 
@@ -92,7 +92,8 @@ pub enum LeaseCheck {
 }
 
 impl Sessions {
-    /// Sets whether sessions need leases, which they do whenever the ensemble has another member.
+    /// Sets whether this member may serve a session only while it holds a lease from the leader. Leases are needed
+    /// whenever the ensemble has another member.
     pub fn require_leases(&mut self, required: bool, connections: &mut Connections, now_us: i64) {
         if core::mem::replace(&mut self.lease.required, required) == required {
             return;

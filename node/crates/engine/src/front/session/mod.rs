@@ -46,7 +46,7 @@ impl Sessions {
         self.tracker.len()
     }
 
-    /// Returns the time on the session clock.
+    /// Returns the time on the clock that measures session timeouts, which excludes periods when this node was stalled.
     pub const fn clock_us(&self) -> i64 {
         self.tracker.now_us()
     }

@@ -20,13 +20,13 @@ use crate::front::limits::{
 use crate::jute::{Malformed, Reader, Writer};
 use crate::machine::Machine;
 
-/// Activity that the leader has not acknowledged yet.
+/// Client activity that this member must report to the leader, or that the leader has not acknowledged yet.
 #[derive(Debug, Default)]
 pub struct Touches {
     reports_taken: u64,
     /// Connections with activity since their last report, without duplicates.
     unreported: VecDeque<u64>,
-    /// The earliest time at which an unreported connection has used half of its lease.
+    /// The earliest time at which a connection with unreported activity will have used half of its session lease.
     urgent_us: Option<i64>,
     /// (session, time of activity) for clients that are reconnecting or have just disconnected.
     unattached: Vec<(i64, i64)>,

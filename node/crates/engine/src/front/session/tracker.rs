@@ -56,7 +56,7 @@ impl SessionTracker {
         }
     }
 
-    /// Returns the time on the session clock.
+    /// Returns the time on the clock that measures session timeouts, which excludes periods when this node was stalled.
     pub const fn now_us(&self) -> i64 {
         self.now_us
     }

@@ -1,4 +1,5 @@
-//! A request for every opcode, and a driver that records the work of each engine call. Shared by the generative tests.
+//! A sample request for every opcode, and a harness that records the work of each engine call. Shared by the generative
+//! tests.
 
 use super::super::connection::State;
 use super::*;
@@ -60,7 +61,7 @@ fn import(Arguments { path, data, flags, perms, limit }: Arguments<'_>) -> Vec<u
 pub struct Bench {
     pub node: Node,
     pub client: Client,
-    /// The most steps that one call into the engine has taken.
+    /// The largest amount of work that any single call into the engine has done.
     pub longest_turn: u64,
 }
 

@@ -49,7 +49,7 @@ struct Step {
     /// `MULTI`, `MULTI_READ`, or `None` to send the parts one by one.
     outer: Option<i32>,
     parts: Vec<(i32, Arguments<'static>)>,
-    /// Whether to take a snapshot or pin a version before this step.
+    /// Whether to take a snapshot, or retain the current version of the state, before this operation.
     is_marked: bool,
 }
 
@@ -82,7 +82,7 @@ fn populated(apply_steps_max: usize) -> Bench {
     bench
 }
 
-/// Runs a step, and returns its responses and events.
+/// Runs one generated operation, and returns its responses and watch events.
 fn run(bench: &mut Bench, step: &Step, mut between_turns: impl FnMut(&mut Node)) -> Vec<Vec<u8>> {
     let parts = step.parts.iter().map(|&(op, arguments)| (op, bench.body(op, arguments)));
     let requests: Vec<_> = match step.outer {

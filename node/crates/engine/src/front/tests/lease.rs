@@ -4,7 +4,7 @@ use super::forwarding::copy_state;
 use super::touches::Pair;
 use super::*;
 
-/// A grace period so long that only the safety deadline applies.
+/// A grace period so long that a lease can end only because its session may have timed out.
 const ENDLESS_GRACE_US: i64 = 1 << 50;
 
 /// Returns a leader, a follower, and a client of the follower.
@@ -31,7 +31,7 @@ fn renew(follower: &mut Node, grant: &[u8]) {
     assert_eq!(follower.front.renew_leases(grant, follower.now_us), Ok(true));
 }
 
-/// The follower never ticks, as if its loop were stalled, and its clock is 1% slow.
+/// The follower never ticks, as if its event loop were stalled, and its clock runs 1% slow.
 #[test]
 fn follower_stops_responding_before_the_leader_expires_the_session() {
     for timeout_ms in [100, 130, 1000, 4000, 40_000] {

@@ -1,4 +1,5 @@
-//! Tests for the leader's batch queue: ordering, gaps, link changes and waiting for prompt clients.
+//! Tests for the leader's batch queue: ordering, gaps, link changes and waiting for clients that are expected to write
+//! again.
 
 use super::super::BatchError;
 use super::forwarding::{batch_of, client_of};

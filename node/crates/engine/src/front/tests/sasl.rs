@@ -1,4 +1,4 @@
-//! Tests for SASL authentication, with the test acting as the driver.
+//! Tests for SASL authentication. The test plays the part of the server that verifies tokens.
 
 use super::super::SaslStep;
 use super::super::limits::SASL_TOKEN_BYTES_MAX;
@@ -142,7 +142,7 @@ fn oversized_token_is_never_queued() {
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 
-/// The driver is notified, whichever side closes the connection.
+/// The closure is reported by `take_sasl_events`, whichever side closes the connection.
 #[test]
 fn closing_a_connection_frees_its_queued_sasl_token() {
     let mut node = open();

@@ -29,7 +29,7 @@ impl EventCount {
 
 impl Watches {
     /// Fires the watches on `path`, and selects as recipients the watchers for which `may_read` holds. Returns the
-    /// steps of work that the search took.
+    /// amount of work that the search took.
     pub fn select_recipients(
         &mut self,
         kind: EventKind,

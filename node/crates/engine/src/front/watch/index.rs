@@ -31,12 +31,12 @@ impl WatchIndex {
         self.len == 0
     }
 
-    /// Returns the path numbers that have this hash.
+    /// Returns the IDs of the watched paths that have this hash.
     pub fn candidates(&self, hash: u32) -> impl Iterator<Item = u32> {
         self.chain(self.bucket(hash)).filter(move |&at| self.links[at as usize].hash == hash)
     }
 
-    /// Adds a path number, which must not be in the set.
+    /// Adds the ID of a watched path, which must not be in the index.
     pub fn insert(&mut self, number: u32, hash: u32) {
         if self.links.len() <= number as usize {
             self.links.resize(number as usize + 1, Link { hash: 0, next: NIL });
@@ -49,7 +49,7 @@ impl WatchIndex {
         }
     }
 
-    /// Removes a path number, which must be in the set.
+    /// Removes the ID of a watched path, which must be in the index.
     pub fn remove(&mut self, number: u32) {
         let Link { hash, next } = self.links[number as usize];
         let bucket = self.bucket(hash);
@@ -78,7 +78,7 @@ impl WatchIndex {
         self.links[number as usize].next = core::mem::replace(&mut self.heads[bucket], number);
     }
 
-    /// Adds a bucket, and moves the path numbers that now hash to it.
+    /// Adds a bucket, and moves the paths that now hash to it.
     fn split(&mut self) {
         let source = self.heads.len() - (1 << self.heads.len().ilog2());
         self.heads.push(NIL);

@@ -61,7 +61,7 @@ struct WatchedPath {
 /// The watches of one connection.
 #[derive(Debug, Default)]
 struct ConnectionWatches {
-    /// Path numbers, sorted so that a listing can resume.
+    /// The IDs of the paths that this connection watches, sorted so that a listing can resume.
     paths: BTreeSet<u32>,
     /// The number of paths with a kind in `DATA_TABLE`.
     in_data_table: u32,
@@ -84,9 +84,9 @@ pub struct Watches {
     recursive_lengths: BTreeMap<usize, usize>,
     data_table_count: usize,
     child_table_count: usize,
-    /// The number of connections that have a watch in the data table.
+    /// The number of connections that have a data watch, including persistent and recursive ones.
     data_conns: usize,
-    /// The number of paths that have a watch in the data table.
+    /// The number of paths that have a data watch, including persistent and recursive ones.
     data_paths: usize,
     /// Memory used by all watched paths and their watchers.
     bytes: usize,
@@ -441,12 +441,12 @@ impl Watches {
         self.bytes
     }
 
-    /// Returns the number of watches, counted as the sum of ZooKeeper's two tables.
+    /// Returns the number of watches as ZooKeeper counts them: the sum of its data watch and child watch tables.
     pub const fn watch_count(&self) -> usize {
         self.data_table_count + self.child_table_count
     }
 
-    /// Returns the number of (connections, paths, watches) in the data table.
+    /// Returns the number of (connections, paths, watches) for data watches, including persistent and recursive ones.
     pub const fn data_counts(&self) -> (usize, usize, usize) {
         (self.data_conns, self.data_paths, self.data_table_count)
     }

@@ -13,7 +13,7 @@ fn limit(world: &mut World, state_bytes_max: u64, under_pressure: bool) {
     assert_eq!(world.send(ops::SET_CAPACITIES, &Capacity::encode(&[large, small])), OK);
 }
 
-/// Returns a world whose state is exactly at its limit.
+/// Returns a test fixture whose state is exactly at its size limit.
 fn full() -> World {
     let mut world = World::new();
     for (path, acl, flags) in [("/a", ANYONE, 0), ("/b", PRIVATE, 0), ("/e", ANYONE, 1)] {

@@ -66,7 +66,7 @@ pub struct World {
     pub conn: u64,
     pub session: i64,
     pub time_ms: i64,
-    /// The rules applied to every entry.
+    /// The options, such as quota enforcement, with which every entry is applied.
     pub rules: Rules,
     pub apply_steps_max: usize,
     /// The number of times that the state machine yielded in the middle of a request. Each time, a chunk is appended to

@@ -6,7 +6,7 @@ use crate::machine::quota::{self as rules, measure};
 const STATS: &str = "/zookeeper/quota/a/zookeeper_stats";
 const LIMITS: &str = "/zookeeper/quota/a/zookeeper_limits";
 
-/// Returns a world in which the empty znode `/a` has a quota with these limits.
+/// Returns a test fixture in which the empty znode `/a` has a quota with these limits.
 fn limited(limits: &[u8]) -> World {
     let mut world = World::new();
     for path in ["/a", "/zookeeper/quota/a"] {

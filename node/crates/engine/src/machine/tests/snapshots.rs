@@ -25,7 +25,7 @@ pub fn restore(bytes: &[u8], chunk_bytes: usize) -> Result<Machine, Corrupt> {
     Ok(machine)
 }
 
-/// Returns a world with every kind of znode, an ACL, a quota and an applied batch.
+/// Returns a test fixture with every kind of znode, an ACL, a quota and an applied batch.
 fn populated() -> World {
     let mut world = World::new();
     assert_eq!(world.machine.admit(BatchId { member: 1, ..batch(1) }), Verdict::Apply);

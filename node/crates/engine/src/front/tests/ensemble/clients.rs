@@ -118,7 +118,7 @@ impl World {
         self.perform_actions(at);
     }
 
-    /// Delivers a node's output to its clients, and performs its actions.
+    /// Delivers a node's output to its clients, and performs the socket operations that the node requested.
     pub fn deliver(&mut self, at: usize, written: BTreeMap<u64, Vec<u8>>) {
         for (conn, bytes) in written {
             if let Some(link) = self.links.iter().position(|link| link.is(at, conn)) {
