@@ -58,8 +58,8 @@ class DevServer:
         environment = {
             name: value for name, value in os.environ.items() if not name.startswith("RAFTKEEPER__")
         }
-        # Put the server's temporary data in this object's directory, so that it is removed even if
-        # the server is killed.
+        # Put the server's temporary data in this object's directory, so that the data is removed
+        # even if the server is killed.
         environment["TMPDIR"] = self._directory.name
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(

@@ -54,9 +54,9 @@ def test_non_incremental_reconfig_accepts_only_valid_member_lists(kind: str) -> 
         four = dict.fromkeys(("server.1", "server.2", "server.3", "server.4"), "participant")
         assert outcome("") == four
         assert outcome("\n".join([*member_lines, "version=1"]), version()) == four
-        # Change member 2, because ZooKeeper drops client connections when the leader's role
-        # changes. Member 2 never leads, since an election here needs three members and the highest
-        # ID wins.
+        # Change the role of member 2, which is never the leader: an election here needs three
+        # members, and the highest ID wins. Changing the leader's role would make ZooKeeper drop
+        # client connections.
         observer = member_lines[1].replace("participant", "observer")
         assert outcome(",".join([member_lines[0], observer, *member_lines[2:]])) == {
             **four,

@@ -120,7 +120,8 @@ class InstallingRun(MemberRun):
         self.core.step(SnapshotOffer(2 + self.core.term % 2, 1, self.core.term, index))
         self.process_ready()
         meta, content = snapshot_file(index)
-        # Once the snapshot file exists, recovery may adopt its term, so record that term as valid.
+        # Once the snapshot file exists, recovery may adopt the snapshot's term, so record that term
+        # as valid.
         self.ledger.issued_hard_states.add(HardState(meta.term, 0))
         self.ledger.states.setdefault(index, state_at(index))
         receipt = self.data.snapshots.receive(index, meta.term, len(content))

@@ -26,7 +26,7 @@ class MigrationProcess:
     ) -> None:
         self.command = [sys.executable, "-m", "raftkeeper", "migrate", source, target, "--json"]
         self.command += ["--auth", ":".join(auth), *options]
-        self._stderr = tempfile.TemporaryFile("w+")  # noqa: SIM115  closed with the process
+        self._stderr = tempfile.TemporaryFile("w+")  # noqa: SIM115  the file must stay open while the process runs
         self.process = subprocess.Popen(
             self.command, stdout=subprocess.PIPE, stderr=self._stderr, text=True
         )

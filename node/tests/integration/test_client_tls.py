@@ -83,7 +83,6 @@ def test_each_frame_is_sent_in_its_own_tls_record(tmp_path: Path) -> None:
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,
         node.authority.client_context().wrap_socket(sock, server_hostname="localhost") as secure,
     ):
-        # Check only application data, because a TLS session ticket may follow the handshake.
         secure.sendall(connect_frame(10_000))
         assert read_record(secure)
         secure.sendall(request_frame(1, CREATE, create_body("/a", b"one", PERSISTENT)))

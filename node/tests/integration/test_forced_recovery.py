@@ -209,7 +209,7 @@ def test_recovery_setting_promotes_one_survivor_and_resets_the_others(
             node.launch()
         wait_until(lambda: ensemble.nodes[3].readiness()[0] == 200, "the survivor is ready")
         (recovered,) = ensemble.nodes[3].events("ensemble.recovered")
-        load.wait_for(len(load.acknowledged) + 1)  # The write needs a new session.
+        load.wait_for(len(load.acknowledged) + 1)  # The next write requires a new session.
         assert check_load(load, load.client, int(recovered["zxid"], 16)) >= WRITES // 2
         for number in (1, 2):
             wait_until(lambda number=number: ensemble.is_waiting(number), "the node is waiting")  # type: ignore[misc]

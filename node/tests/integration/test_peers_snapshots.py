@@ -48,7 +48,7 @@ class Disk:
         self.offsets.append(len(part))
         return Receipt(self, (index, term, size), part)
 
-    # This fake also acts as the open snapshot file.
+    # The following methods let this fake act as an open snapshot file too.
     @property
     def size(self) -> int:
         return len(self.content)

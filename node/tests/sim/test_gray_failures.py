@@ -82,8 +82,8 @@ def driver_of(machine: Machine) -> Driver:
         pytest.param("follower", True, 8, id="follower-mute-mtu"),
         pytest.param("follower", False, 8, id="follower-deaf-mtu"),
         pytest.param("leader", True, 8, id="leader-mute-mtu"),
-        # A leader that fails to receive only large messages keeps its quorum, so the next test
-        # covers that case.
+        # The case of a leader that fails to receive only large messages is tested separately,
+        # because such a leader keeps its quorum.
     ],
 )
 def test_lock_holder_is_disconnected_before_another_client_acquires_the_lock(

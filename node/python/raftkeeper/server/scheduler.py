@@ -129,7 +129,7 @@ class Scheduler:
             try:
                 yield awaited
                 yield from self.wait_turn(lane, address).__await__()
-            except BaseException as error:  # noqa: BLE001  # forwarded immediately, so cleanup never queues
+            except BaseException as error:  # noqa: BLE001  # rethrown inside the coroutine without queueing
                 advance = partial(steps.throw, error)
 
     def _schedule(self) -> None:
@@ -156,8 +156,8 @@ class Scheduler:
         try:
             self._measure(queue, step)
         finally:
-            # Schedule the next work item last, so that any task that this one has woken runs first
-            # and its time is counted.
+            # Schedule `_run_next` only after `step` has run. A task that `step` woke then runs, and
+            # is charged for its time, before the scheduler picks more work.
             loop.call_soon(self._run_next)
 
     def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:

@@ -99,7 +99,7 @@ def lock_data(config: "Config") -> DataDirectory:
         NodeError: The directory is in use, is unusable, or belongs to another product.
         CorruptData: The directory is corrupt.
     """
-    with suppress(OSError):  # open_directory reports an unusable directory
+    with suppress(OSError):  # `open_directory` reports an unusable directory later
         if foreign := describe_foreign_data(config.storage.data_dir):
             raise NodeError(foreign)
     recovery = parse_recovery(config.ensemble.recovery)

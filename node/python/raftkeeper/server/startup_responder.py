@@ -46,7 +46,8 @@ class StartupResponder:
         with suppress(OSError):  # includes the timeout
             async with asyncio.timeout(limits.STARTUP_COMMAND_TIMEOUT_S):
                 received = b""
-                # Read the newline too: closing with unread input resets the connection.
+                # Also read the newline after the command, because closing a socket with unread
+                # input resets the connection.
                 while len(received) < WORD_BYTES and (more := await loop.sock_recv(connection, 64)):
                     received += more
                 await loop.sock_sendall(connection, self._response_to(received[:WORD_BYTES]))

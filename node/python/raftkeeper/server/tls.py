@@ -67,7 +67,8 @@ class AdminTls:
         context.load_cert_chain(self._certificate, self._key)
         if self._client_ca is not None:
             trust(context, self._client_ca)
-            # Certificates are optional, because clients can authenticate with a token instead.
+            # Client certificates are optional, because clients can authenticate with a token
+            # instead.
             context.verify_mode = ssl.CERT_OPTIONAL
         return context
 

@@ -102,7 +102,7 @@ def build_driver(
         consistency=consistency,
         metrics=metrics,
         clients=clients,
-        on_applied_later=lambda: driver.advance(),  # noqa: PLW0108  created below
+        on_applied_later=lambda: driver.advance(),  # noqa: PLW0108  `driver` is defined below
     )
 
     catch_up_reads = CatchUpReads(
@@ -146,7 +146,7 @@ def build_driver(
         loop=loop,
         links=links,
         snapshots=snapshots,
-        suspend=lambda reason: serving_gate.suspend(reason),  # noqa: PLW0108  created below
+        suspend=lambda reason: serving_gate.suspend(reason),  # noqa: PLW0108  `serving_gate` is defined below
     )
     consistency.on_mismatch = installer.on_mismatch
     serving_gate: ServingGate = ServingGate(

@@ -94,7 +94,7 @@ def finish_swap(
     except FileNotFoundError:
         return None
     # Sync the directories first, because a killed process may have created the swap file and the
-    # new log without making them durable. If a power failure lost them after the steps below, the
+    # new log without making them durable. If a power failure lost those files after the swap, the
     # new data could be mistaken for old data or be left without a log.
     for directory in (root, root / LOG):
         files.sync_directory(directory)
@@ -177,7 +177,8 @@ def _move_out(files: Files, root: Path, old_dir: Path) -> None:
     old_log_dir = old_dir / LOG
     for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
-    # Create a lock file in the archived directory, so that `raftkeeper data inspect` can open it.
+    # Create a lock file in the archived directory, so that `raftkeeper data inspect` can open the
+    # archive.
     files.close(files.create(old_dir / LOCK))
     for old in list(_old_data(files, root)):
         new = old_dir / old.relative_to(root)

@@ -26,7 +26,7 @@ def sync_to_disk(fd: int) -> None:
             fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
             return
         except OSError as error:
-            if error.errno != errno.ENOTSUP:  # as on network file systems
+            if error.errno != errno.ENOTSUP:  # some network file systems return ENOTSUP
                 raise
     os.fsync(fd)
 

@@ -18,7 +18,7 @@ import re
 from pathlib import Path
 
 LOCK = "lock"
-SUPERUSER_TOKEN = "superuser-token"  # noqa: S105  a file name
+SUPERUSER_TOKEN = "superuser-token"  # noqa: S105  a file name, not a secret
 IDENTITY = "identity"
 HARD_STATE = "hard_state"
 CORRUPT_MARKER = "corrupt"

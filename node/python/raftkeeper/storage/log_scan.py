@@ -216,9 +216,9 @@ class LogScan:
                 next_one = first == last_index + 1
                 before = index.last_term if next_one else index.term_at(first - 1)
         terms = [location[1] for location in locations]
-        # Compare only with the preceding entry, not with the entry that is overwritten, which may
-        # have a newer or the same term. A new leader replicates entries from earlier terms, and two
-        # successive leaders may truncate an entry and then restore it.
+        # Compare the term only with that of the preceding entry. An overwritten entry may
+        # legitimately have the same or a newer term than its replacement, because a new leader also
+        # replicates entries from earlier terms.
         if terms != sorted(terms) or (before is not None and first_term < before):
             raise _corruption(segment, offset, f"the term decreases at entry {first}")
 

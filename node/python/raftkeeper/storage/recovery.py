@@ -100,8 +100,8 @@ def recover(
         _check_log_covers_snapshot(corruption, image, snapshot_index)
     is_short = image.ends_early is not None or skipped is not None
     if snapshot is not None and mark.last == (snapshot.term, snapshot.index):
-        # An earlier start found the log truncated, and crashed before it reset the log to begin at
-        # the snapshot.
+        # A previous startup found the log truncated, and crashed before resetting the log to begin
+        # at the snapshot.
         is_short = True
     fits = _check_consistency(root, image, snapshot, hard_state.state.term, is_short=is_short)
     if skipped is not None:
@@ -125,8 +125,8 @@ def _build_result(
 ) -> Recovered:
     index, mark = image.index, hard_state.mark
     snapshot_index = snapshot.index if snapshot else 0
-    # After a power failure, the recorded end of the log may be stale, so later entries may have
-    # been lost too. It is known to be accurate only after a clean shutdown (`closed`).
+    # The recorded end of the log is reliable only after a clean shutdown (`mark.closed`). After a
+    # power failure, entries beyond the recorded end may have been lost too.
     is_complete = mark.closed and mark.last <= _find_last(image, snapshot)
     lost = None if is_complete else image.ends_early
     return Recovered(

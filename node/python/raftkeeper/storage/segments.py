@@ -97,8 +97,8 @@ class SegmentAllocator:
             files.sync_directory(self._directory)
         except OSError:
             files.close(fd)
-            # Ignore a missing temporary file. It may already have been renamed, in which case a
-            # retry overwrites the renamed file.
+            # The temporary file may be missing because the rename already succeeded. That is
+            # harmless, because a retry overwrites the renamed file.
             with suppress(OSError):
                 files.remove(temporary)
             raise

@@ -133,7 +133,8 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
-    # The library ignores max_output_size if the frame declares a size, and allocates that size instead.
+    # If the frame declares a size, zstandard ignores max_output_size and allocates the declared
+    # size, so check the size first.
     declared = zstandard.frame_content_size(frame)
     if declared > bytes_max:
         raise zstandard.ZstdError(

@@ -267,7 +267,7 @@ class SnapshotStore:
     def _remove_part(self) -> None:
         index, term, size = self._part
         if size:
-            with suppress(OSError):  # If this fails, the next start removes the file.
+            with suppress(OSError):  # If the removal fails, the next startup removes the file.
                 name = snapshot_name(index, term, installed=True)
                 self._files.remove(temporary_path(self._directory / name))
 

@@ -130,7 +130,7 @@ def _read_extent(files: Files, index: LogIndex, first: int, last: int) -> list[R
     until = min(last, extent.last)
     records: list[Record] = []
     offset = 0
-    # Stop at `until`: the extent's last block may not be on disk yet.
+    # Stop at entry `until`, because the extent's last block may not be on disk yet.
     while not records or records[-1][0] < until:
         block = scan_block(data, offset, segment.salt)
         if block is None:

@@ -130,8 +130,6 @@ class Writer(LogWriter):
         if not self.allocation_error:  # After an allocation error, the next tick retries instead.
             self._make_spare()
 
-    # Periodic maintenance
-
     def tick(self) -> None:
         """Collect finished segment operations, retry failed ones, and periodically fsync the log's durable position.
 
@@ -190,8 +188,6 @@ class Writer(LogWriter):
             self._making.result().close(self._files)
         self._wal.close()
         self._files.close(self._hard_state.fd)
-
-    # Private helpers
 
     def _make_spare(self) -> None:
         if self._making is None and self.needs_segment and self._failure is None:

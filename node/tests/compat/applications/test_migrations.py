@@ -63,7 +63,7 @@ def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) 
         engine.query("INSERT INTO app.events (k) VALUES (2)")
     target = migration.cut_over()
     with clickhouse(tmp_path, target) as engine:
-        # a duplicate, which ClickHouse detects through a migrated znode
+        # This insert is a duplicate, which ClickHouse detects through a migrated znode.
         engine.query("INSERT INTO app.events (k) VALUES (2)")
         engine.query("INSERT INTO app.events (k) VALUES (3)")
         engine.query("ALTER TABLE app.events ADD COLUMN c UInt8 DEFAULT 3")

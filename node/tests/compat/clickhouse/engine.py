@@ -45,7 +45,7 @@ class Engine(InteractiveProcess):
         return sys.platform == "linux" and platform.machine() == "x86_64"
 
     def command(self) -> Sequence[str]:
-        self.log_path.unlink(missing_ok=True)  # `keeper_errors` covers only this run.
+        self.log_path.unlink(missing_ok=True)  # so that `keeper_errors` sees only this run's errors
         configuration = self.directory / "config.xml"
         nodes = "".join(NODE.format(host=HOST, port=port) for port in self._keeper_ports)
         configuration.write_text(CONFIGURATION.format(nodes=nodes))

@@ -31,7 +31,7 @@ def patch_interserver_address(port: int) -> None:
     at = base + OFFSET
     if ctypes.string_at(at, len(PROLOGUE)) != PROLOGUE:
         raise SystemExit("unexpected chdb-core build: update OFFSET and PROLOGUE for this version")
-    # A short libc++ std::string is 23 bytes of text and a length byte. The port follows it.
+    # A short libc++ std::string is 23 bytes of text and a length byte. The port follows the string.
     text = b"127.0.0.1".ljust(23, b"\0") + bytes([len("127.0.0.1")])
     code = b""
     for offset in range(0, len(text), 8):

@@ -73,8 +73,8 @@ class ClickHouse(Process):
         return ["clickhouse-server", f"--config-file={configuration}"]
 
     def close(self) -> None:
-        # ClickHouse may hang during shutdown if its ZooKeeper is gone. It is then killed, which
-        # does not fail the test.
+        # ClickHouse may hang during shutdown if ZooKeeper is gone, and is then killed. Do not fail
+        # the test in that case.
         with contextlib.suppress(ProcessError):
             super().close()
 

@@ -78,8 +78,6 @@ class Client:
         self._xid = 0
         self._closed = False
 
-    # The connect handshake
-
     def handshake(
         self,
         *,
@@ -125,8 +123,6 @@ class Client:
             f"connected protocol={protocol} timeout={timeout_ms} session={masks.session(session)} "
             f"password={masks.password(password)} readOnly={tail} ({len(reply)} bytes)"
         )
-
-    # Sending requests
 
     def request(self, name: str, *, xid: int | None = None, **values: Any) -> None:
         """Send a request and record all frames up to its response."""
@@ -215,8 +211,6 @@ class Client:
             except ReceiveTimeoutError:
                 pass
         self.connection.close()
-
-    # Private helpers
 
     def _drain_unless_pipelined(self) -> None:
         if not self.pipelined:

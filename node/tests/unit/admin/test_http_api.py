@@ -200,7 +200,7 @@ async def test_alias_response_uses_the_full_command_name(served: tuple[NodeView,
 
 async def test_metrics_parse_and_use_zookeeper_names() -> None:
     page = (await render_metrics(build_view())).decode()
-    # The library's parser appends `_total` to every counter name.
+    # The prometheus_client parser appends `_total` to every counter name.
     samples = {
         sample.name.removesuffix("_total"): sample.value
         for family in text_string_to_metric_families(page)

@@ -210,7 +210,7 @@ def test_objects_round_trip_through_the_azure_emulator(
         variables = azure_variables(issuer, endpoint, token_file)
         set_environment(monkeypatch, variables | {"SSL_CERT_FILE": str(tmp_path / "ca.pem")})
         headers = {"Authorization": f"Bearer {ACCESS_TOKEN}", "x-ms-version": "2023-11-03"}
-        create = urllib.request.Request(  # a local HTTPS URL
+        create = urllib.request.Request(  # the URL points to the local test server
             f"{endpoint}/{BUCKET}?restype=container", headers=headers, method="PUT"
         )
         context = ssl.create_default_context(cafile=tmp_path / "ca.pem")

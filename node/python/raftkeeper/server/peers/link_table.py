@@ -285,8 +285,8 @@ class LinkTable:
             rejection = check_acceptor(response, hello)
             by_us = True
             if rejection is None:
-                # There is no competing link: if the peer's connection to this node had completed
-                # first, this attempt would already have been canceled.
+                # No other link to this peer exists. If the peer's incoming connection had completed
+                # first, this outgoing attempt would already have been canceled.
                 self.establish(connection, response, dialed_by_us=True)
                 return True
         else:

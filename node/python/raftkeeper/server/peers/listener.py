@@ -115,8 +115,8 @@ class Listener:
         oldest.cancel()
 
     async def _handshake(self, sock: socket.socket) -> None:
-        # Keep our own reference to the protocol object, because with TLS uvloop returns a wrapper
-        # instead.
+        # Keep a reference to the protocol object, because with TLS uvloop returns a wrapper instead
+        # of the object itself.
         connection = PeerConnection()
         try:
             prepare(sock)
@@ -142,8 +142,8 @@ class Listener:
         if tls is None:
             await loop.connect_accepted_socket(lambda: connection, sock)
         else:
-            # The event loop starts the CPU-intensive TLS handshake as soon as it owns the socket.
-            # Wait for the ClientHello here instead, so that the scheduler decides when the
+            # The event loop starts the CPU-intensive TLS handshake as soon as it is given the
+            # socket. Wait for the ClientHello first, so that the scheduler controls when the
             # handshake runs.
             await wait_readable(sock)
             await loop.connect_accepted_socket(
@@ -157,15 +157,15 @@ class Listener:
         transport = peer.connection.transport
         if peer.rejection is None and transport is not None and transport.is_closing():
             # The peer closed the connection while the handshake was waiting to be scheduled. Fail
-            # now, because a link created on it would never be notified of the close.
+            # now, because a link created from this connection would never receive the close event.
             raise ConnectionClosed("the connection was closed during the handshake")
         rejection = peer.rejection or self._on_accepted(peer)
         if rejection is None:
             return
         connection = peer.connection
         host = connection.peer.rpartition(":")[0]
-        # Do not log the member ID that an unauthenticated peer claims. By varying it, the peer
-        # could bypass the suppression of duplicate log lines.
+        # Do not log the member ID that an unauthenticated peer claims, because the peer could vary
+        # the ID to bypass the suppression of duplicate log lines.
         name = "unauthenticated peer" if peer.rejection else f"member {peer.hello.member_id}"
         self._rejections.record(f"{name} at {host}", rejection, by_us=True)
         connection.write(encode_rejection(rejection))
@@ -179,4 +179,4 @@ def _close_if_cancelled(sock: socket.socket, task: "asyncio.Task[None]") -> None
 
 def _abort(connection: PeerConnection, sock: socket.socket) -> None:
     connection.abort()
-    sock.close()  # in case the loop does not own the socket yet
+    sock.close()  # in case the event loop does not own the socket yet

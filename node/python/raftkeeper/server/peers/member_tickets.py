@@ -60,8 +60,8 @@ class MemberTickets:
             result: Future[tuple[bytes, Sign]] = Future()
             # Marking the future as running prevents it from being canceled.
             result.set_running_or_notify_cancel()
-            # A daemon thread, so that an unresponsive KDC blocks neither the event loop nor process
-            # exit.
+            # Use a daemon thread, so that an unresponsive KDC blocks neither the event loop nor
+            # process exit.
             threading.Thread(target=self._ask_kdc, args=(principal, result), daemon=True).start()
             try:
                 return await asyncio.wait_for(
@@ -91,7 +91,7 @@ class MemberTickets:
                     name=_name(principal), creds=own, usage="initiate", mech=KERBEROS, flags=MUTUAL
                 )
                 result.set_result((context.step(), partial(_sign, context)))
-        except Exception as error:  # noqa: BLE001  passed to the waiting task
+        except Exception as error:  # noqa: BLE001  the error is passed to the waiting task
             result.set_exception(error)
 
     def _check_member(self, principal: str) -> None:

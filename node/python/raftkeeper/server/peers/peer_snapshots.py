@@ -152,8 +152,8 @@ class SnapshotServer:
             covers_index = _number(request, "covers_index")
             file = await loop.run_in_executor(self._thread, self._snapshots.newest)
             if file is not None and self._sent.pop(member_id, None) == (file.index, file.term):
-                # The member is asking for the same snapshot again, so it could not use it. Check
-                # the file for corruption.
+                # A repeated request for the same snapshot means that the member could not use the
+                # previous copy. Check the local snapshot file for corruption.
                 self._thread.submit(file.close)
                 await loop.run_in_executor(self._thread, self._snapshots.quarantine_corrupt)
                 file = await loop.run_in_executor(self._thread, self._snapshots.newest)
@@ -296,7 +296,8 @@ class SnapshotFetcher:
         self, sender: int, covers_index: int, previous: "asyncio.Task[None] | None"
     ) -> None:
         if previous is not None and not previous.done():
-            # The previous fetch may still be writing the file that this one resumes.
+            # Wait for the previous fetch, which may still be writing the partial file that the new
+            # fetch will resume.
             await asyncio.wait({previous})
         if not self._failures:
             log.info("peer.snapshot_fetch", member=sender, covers_index=covers_index)
@@ -310,7 +311,7 @@ class SnapshotFetcher:
         except (FetchFailed, StorageError, OSError) as error:
             if self._is_new_failure(str(error), sender):
                 log.error("peer.snapshot_fetch_aborted", member=sender, reason=str(error))
-        # top-level handler; the Raft core must still be told that the fetch failed
+        # Catch every error, because the Raft core must always be told that the fetch failed.
         except Exception as error:
             log.critical("peer.snapshot_fetch_error", exc_info=error)
         if meta is None:
@@ -376,7 +377,8 @@ class SnapshotFetcher:
         finished = False
         try:
             await self._copy(connection, incoming, size)
-            # The transfer is complete, so any later failure means that the content is invalid.
+            # The transfer is complete, so any later failure means that the snapshot's content is
+            # invalid.
             finished = True
             return await self._in_thread(incoming.finish)
         except StorageError:

@@ -299,8 +299,6 @@ class PeerTransport:
         if link:
             link.end(reason)
 
-    # Link status and peer discovery
-
     def views(self) -> tuple[PeerView, ...]:
         """Return the status of the link to each peer."""
         return tuple(self._link_table.views()) if self._link_table is not None else ()
@@ -415,8 +413,8 @@ class PeerTransport:
             raise
 
     def _note_discovery(self, address: str, error: str) -> None:
-        # Record errors only before bootstrap. The addresses then come from the configured member
-        # list, so the dictionary cannot grow without bound.
+        # Record discovery errors only before bootstrap, when all addresses come from the configured
+        # member list. This keeps `_discovery_errors` bounded.
         if self._link_table is None:
             self._discovery_errors[address] = error
 

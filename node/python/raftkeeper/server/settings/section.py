@@ -58,7 +58,7 @@ _INTEGER_ERRORS = {
     "int_parsing_size",
     "int_from_float",
     "finite_number",
-    "whole_number",  # raised by `Section`
+    "whole_number",  # a custom error type, raised by `Section`
 }
 _LIST_ERRORS = {"tuple_type", "list_type"}
 
@@ -70,7 +70,7 @@ def describe_value(model: type[Section], section: str, key: str, item: Mapping[s
     shown = f" = {_format_value(item['input'])}"
     if _is_secret(model, key):
         shown = ""
-    elif len(item["loc"]) > 2:  # an item of a list
+    elif len(item["loc"]) > 2:  # the error refers to one item of a list
         shown += f" at position {int(item['loc'][2]) + 1}"
     return f"{section}.{key}{shown}: {problem}{hint}"
 

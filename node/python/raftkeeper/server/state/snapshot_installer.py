@@ -132,8 +132,9 @@ class SnapshotInstaller:
         purpose, self._fetching = self._fetching, None
         if meta is None:
             if purpose is Purpose.CATCH_UP:
-                # The transport has already logged the cause. Report the failure after a delay,
-                # because the Raft core ignores further snapshot offers until then.
+                # Delay reporting the failure, to avoid a tight retry loop: the Raft core ignores
+                # new snapshot offers until it receives the report. The transport has already logged
+                # the cause.
                 self._loop.call_later(
                     limits.SNAPSHOT_FETCH_RETRY_S, self._runner.guarded, self._core.snapshot_failed
                 )
@@ -248,7 +249,8 @@ class SnapshotInstaller:
             self._remove_others(meta)
         else:
             # The Raft core may have requested this snapshot and then caught up from the log. Offer
-            # it anyway, because the core starts no other fetch until this one completes.
+            # the snapshot anyway, because the core cannot start another fetch until the current
+            # fetch is completed.
             self._offer(meta)
             if not is_ahead:
                 self._restore(meta)
@@ -270,7 +272,8 @@ class SnapshotInstaller:
         if self._snapshot is None:
             self._step = Step.NONE
         else:
-            # If a different snapshot arrived in the meantime, remove the other snapshots again.
+            # If a different snapshot arrived during the removal, repeat the removal so that only
+            # the new snapshot is kept.
             self._step = Step.CLEARED if self._snapshot is meta else Step.WAITING
         self._advance()
 

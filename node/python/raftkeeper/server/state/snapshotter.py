@@ -153,8 +153,8 @@ class Snapshotter:
 
     async def _take_and_purge(self) -> None:
         started_us = self._clock.now_us()
-        # Look up the newest snapshot on disk instead of using the cached index, because that file
-        # may since have been quarantined as corrupt.
+        # Look up the newest snapshot on disk instead of using the cached index, because the cached
+        # snapshot may have been quarantined as corrupt.
         newest_index = await asyncio.get_running_loop().run_in_executor(
             self._thread, self._data.snapshots.newest_index
         )
@@ -198,7 +198,7 @@ class Snapshotter:
         loop = asyncio.get_running_loop()
         engine, core = self._engine, self._core
         bytes_at_start = self._metrics.bytes_applied
-        while engine.entry_in_progress:  # noqa: ASYNC110  there is no event for the end of an entry
+        while engine.entry_in_progress:  # noqa: ASYNC110  no event signals that an entry is fully applied
             await asyncio.sleep(0)
         index, zxid = engine.snapshot_begin()
         finished = False
@@ -227,8 +227,8 @@ class Snapshotter:
             if not finished:
                 engine.snapshot_abort()
                 if begun is not None:
-                    # Abandon the file on the worker thread, so that this is ordered after any write
-                    # in progress.
+                    # Discard the snapshot file on the worker thread, so that any write in progress
+                    # finishes first.
                     self._thread.submit(_abandon, begun)
         self._bytes_at_last = bytes_at_start
         return meta

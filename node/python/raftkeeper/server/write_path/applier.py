@@ -91,7 +91,8 @@ class Applier:
         for position, (index, _, kind, payload) in enumerate(entries):
             is_late = position > 0 and self._clock.now_us() - began_us >= limits.REPLAY_SLICE_US
             if is_late or not engine.apply(index, payload if kind == BATCH else b"", began_us):
-                # This entry needs another loop iteration. Queue it with the remaining ones.
+                # This entry cannot be finished in this event loop iteration. Queue it and all later
+                # entries for the next iteration.
                 rest = entries[position:]
                 self._waiting.append(_Range(index, rest[-1].index, iter(rest)))
                 self._work_soon()

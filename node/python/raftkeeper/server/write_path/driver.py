@@ -192,8 +192,8 @@ class Driver:
         if self.barriers.granted and not self.applier.blocked:
             self.barriers.pass_applied()
         if self._membership_uncommitted:
-            # The Raft core uses a new membership as soon as it is appended, but other components
-            # must wait until it is committed.
+            # The Raft core uses a new membership as soon as the entry is appended, but other
+            # components must wait for the entry to commit.
             self.peering.connect_new_members()
             self.reconfigs.publish()
             self._membership_uncommitted = self.core.commit_index < self.core.config_index
@@ -217,8 +217,6 @@ class Driver:
             else:
                 log.warning("storage.space_available", effect="writes are accepted again")
             self.runner.schedule()
-
-    # Status and administration
 
     @property
     def serving(self) -> asyncio.Event:

@@ -54,5 +54,5 @@ class StepRunner:
             return
         try:
             self.on_scheduled()
-        except Exception as error:  # noqa: BLE001  `guarded`, inlined to save a call on the write path
+        except Exception as error:  # noqa: BLE001  inlines `guarded` to save a call on the write path
             self.fail(error)

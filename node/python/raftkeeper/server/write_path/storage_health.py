@@ -74,8 +74,8 @@ class StorageHealth:
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a disk write is stalled"
-        # If every disk write takes seconds, each member falls behind from time to time. That case
-        # is handled by `DiskLatency` instead.
+        # If disk writes routinely take seconds, every member falls behind from time to time, so lag
+        # alone is no reason to give up leadership. `DiskLatency` handles slow disks instead.
         return self.behind if patience < self._stall_samples else ""
 
     @property
@@ -112,8 +112,8 @@ class StorageHealth:
         applied, was_stalled = core.applied_index, self.stalled
         self._samples_since_apply = self._samples_since_apply + 1 if applied == self._applied else 0
         self._applied = applied
-        # A member that is behind must halve its lag before it counts as recovered, so that it does
-        # not flap near the limit.
+        # A member that is behind must halve its lag before it counts as recovered, so that its
+        # status does not flap near the lag threshold.
         _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
         appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
         self.stalled = self.behind = ""

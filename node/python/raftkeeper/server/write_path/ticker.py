@@ -75,8 +75,8 @@ class Ticker:
             driver.leader_placement.tick(
                 ineligible=ineligible, slow_disk=driver.disk_latency.is_slow
             )
-            # Also report a follower as ineligible for leadership while it is catching up. This does
-            # not apply to the leader, which keeps its role.
+            # Also report a follower as ineligible for leadership while it is catching up. A leader
+            # that is catching up keeps its role.
             driver.peering.send_eligibility(
                 driver.leader_placement.ineligible or driver.serving_gate.waits_for()
             )
@@ -84,8 +84,8 @@ class Ticker:
             driver.consistency.tick()
         driver.memory_alarm.tick(is_current=driver.serving.is_set())
         driver.peering.drop_removed_links()
-        # Update client addresses only if no feature level change was proposed, because only one
-        # membership change can be in progress.
+        # Propose new client addresses only if no feature level change was just proposed. Both are
+        # membership changes, and only one membership change can be in progress.
         if not driver.peering.levels.tick():
             driver.peering.client_addresses.tick()
         if driver.draining:

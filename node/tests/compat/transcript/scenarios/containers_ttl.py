@@ -38,9 +38,9 @@ def scenario(run: Run) -> None:
         a.create_ttl(f"/kinds/ttl{ttl_ms}", ttl_ms)
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, CONTAINER, 7, -1):
         a.create_ttl(f"/kinds/t-flags{flags}", 3_600_000, flags=flags)
-    # Do not send createTTL with a non-TTL mode and a TTL of -1. ZooKeeper writes it to its log,
-    # crashes, and crashes again on every restart. test_transcript.py checks that RaftKeeper rejects
-    # it.
+    # Do not send createTTL with a non-TTL mode and a TTL of -1. ZooKeeper logs such a request,
+    # crashes, and then crashes again on every restart. test_transcript.py checks that RaftKeeper
+    # rejects the request.
     a.multi(container_op("/kinds/mc"), ttl_op("/kinds/mt", 3_600_000), create_op("/kinds/mc/x"))
     a.multi(container_op("/kinds/mc2"), ttl_op("/kinds/mt2", 0))
     a.multi(ttl_op("/kinds/mt3", 3_600_000, flags=PERSISTENT))

@@ -51,14 +51,14 @@ def _expiry(run: Run) -> None:
     silent.await_disconnect()
     late = run.reconnect("late", silent)
     late.await_disconnect()
-    # A reconnect replaces the session timeout with the one in its handshake.
+    # A reconnect replaces the session timeout with the timeout in the new handshake.
     patient = run.client("patient", timeout_ms=20_000)
     patient.create("/ephemeral/z", b"", flags=EPHEMERAL)
     patient.drop()
     run.reconnect("patient no more", patient, timeout_ms=SHORT_TIMEOUT_MS)
     b.exists("/ephemeral/z", watch=True)
-    # An ensemble first waits for the previous connection's lease to expire
-    # (docs/reference/divergence.md).
+    # Expiry takes longer in an ensemble, which first waits for the previous connection's lease to
+    # expire (see docs/reference/divergence.md).
     b.await_event(EXPIRY_DEADLINE_S * (2 if run.is_ensemble else 1))
     dropped = run.client("dropped", timeout_ms=SHORT_TIMEOUT_MS)
     dropped.create("/ephemeral/y", b"", flags=EPHEMERAL)

@@ -44,7 +44,8 @@ def scenario(run: Run) -> None:
         if name in SKIPPED:
             continue
         body = encode_request(name, _values(name))
-        # Use one connection per case, because the server may close it.
+        # Use a new connection for each case, because a malformed request may make the server close
+        # the connection.
         for number, cut in enumerate((b"", body[: len(body) // 2], body[:-1])):
             client = run.client(f"{name} cut {number}")
             client.request_raw(name, cut)
@@ -134,7 +135,8 @@ def _multis(run: Run) -> None:
         body = encode_request("auth", {"type": 0, "scheme": "digest", "auth": b"u:p"})
         client.request_raw("auth", body[:cut])
         client.ping()
-    # reconfig is disabled, so RaftKeeper rejects it without parsing the body.
+    # Dynamic reconfiguration is disabled, so RaftKeeper rejects the request without parsing its
+    # body.
     client = run.client("reconfig cut")
     client.request_raw("reconfig", b"")
     client.ping()

@@ -55,7 +55,7 @@ def scenario(run: Run) -> None:
         a.delete(path)
     for path in BAD_PATHS:
         a.set_data(path, b"x")
-    # Reads treat the empty path as the root; the scenario `root` covers that.
+    # Skip the empty path, which reads treat as the root. The `root` scenario covers that case.
     for path in BAD_PATHS:
         if path != "":
             a.exists(path)

@@ -12,7 +12,7 @@ def scenario(run: Run) -> None:
     # Timeouts are clamped to the server's bounds.
     for timeout_ms in (0, -1, 1, 999, 1_000, 1_001, 12_345, 40_000, 40_001, 2**31 - 1, -(2**31)):
         run.client(f"timeout {timeout_ms}", timeout_ms=timeout_ms).ping()
-    # The handshake has 44 bytes without the read-only flag and 45 with it.
+    # The handshake is 44 bytes long without the read-only flag and 45 bytes with the flag.
     run.client("old", read_only=None).ping()
     run.client("readonly", read_only=True).ping()
     for protocol in (1, -1, 7):

@@ -130,7 +130,7 @@ class FakeCore:
         self.needs_snapshot = True
         self.failed_fetches = 0
 
-    # Borrow the real implementation, so that it runs against the fake memberships.
+    # Use the real `confirmed_members` implementation with the fake memberships.
     confirmed_members = RaftCore.confirmed_members
 
     @property
