@@ -91,7 +91,8 @@ class Ensemble:
         """Commit the follower's oldest batch through the leader."""
         taken = self.follower.engine.next_batch(BYTES_MAX)
         assert taken is not None
-        # Simulate a new connection, on which the leader cannot detect a gap.
+        # Simulate a reconnect. On a new connection, the leader cannot detect that a batch is
+        # missing.
         self.leader.engine.discard_queued_batches(2)
         self.leader.engine.queue_batch(2, *taken, False)
         return self.commit(self.leader.engine.take_entry(NOW_MS))

@@ -73,7 +73,8 @@ def test_expired_lease_is_taken_over(api: FakeApi, monkeypatch: pytest.MonkeyPat
         {
             "kind": "Lease",
             "metadata": {"namespace": "ns", "name": "operator"},
-            # The old timestamp must be ignored: expiry is measured with the local clock.
+            # The operator must ignore the old renewTime, because it measures expiry with its local
+            # clock.
             "spec": {"holderIdentity": "dead", "leaseDurationSeconds": 1, "renewTime": "1999"},
         }
     )

@@ -140,7 +140,7 @@ def test_operator_manages_a_cluster_lifecycle_and_exits_on_sigterm(
     api.objects.merge(CLUSTER, {"spec": {"paused": False}}, status=False)
     operator.wait_for(lambda: cluster(api)["status"]["plan"]["reason"] == "Bootstrapping")
 
-    # There is no StatefulSet controller here, so the test writes its status.
+    # The fake API server has no StatefulSet controller, so write the StatefulSet's status directly.
     stateful_set = ("statefulsets", "ns", "zoo")
     api.objects.get(stateful_set)["status"] = {"observedGeneration": 1}
     api.objects.touch(stateful_set)

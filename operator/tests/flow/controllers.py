@@ -41,8 +41,6 @@ class Controllers:
         for number in (1, 2, 3):
             self._add_node(f"node{number}", f"zone-{number}")
 
-    # Read-only queries
-
     def of(self, plural: str) -> dict[str, Object]:
         return {body["metadata"]["name"]: body for body in self.api.objects.of(plural, SPACE)}
 

@@ -80,8 +80,6 @@ class Keepers:
     domain: str = "cluster.local"
     """The only DNS domain in which addresses resolve."""
 
-    # State of the fake ensemble
-
     def running(self, row: Row) -> Node | None:
         return next((n for n in self.nodes.values() if n.disk.incarnation == row.incarnation), None)
 

@@ -47,7 +47,8 @@ async def test_cluster_bootstraps_after_the_cluster_domain_is_corrected(world: W
 
 
 async def test_cluster_is_recovered_after_the_cluster_domain_changes(world: World) -> None:
-    # Keep the simulated clock behind the real one, or OpenSSL would reject the renewed certificate.
+    # Keep the simulated clock behind the real clock, or OpenSSL would reject the renewed
+    # certificate as not yet valid.
     world.controllers.now_ms -= 3 * 3_600_000
     await world.settle("")
     world.domain = world.keepers.domain = "new.test"

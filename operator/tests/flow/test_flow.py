@@ -54,8 +54,6 @@ class World:
         self._keeper = keeper
         self._step: ClusterReconciler | None = None
 
-    # Running the operator
-
     def _start(self, failpoint: str) -> ClusterReconciler:
         self.starts += 1
         clock_ms: Callable[[], int] = lambda: self.controllers.now_ms  # noqa: E731
@@ -104,8 +102,6 @@ class World:
                 return
             await self.controllers.tick()
         raise AssertionError(f"{text!r} was not reported: {self.plan()}")
-
-    # Checking invariants
 
     def check(self) -> None:
         """Assert the invariants that must hold after every reconcile."""

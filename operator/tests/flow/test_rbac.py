@@ -80,7 +80,8 @@ async def test_every_granted_permission_is_used(world: World) -> None:
     world.controllers.bad_images.add(image.replace("1.0.0", "1.0.9"))
     world.want(version="1.0.9")
     await world.settle("")
-    # Do this last, because the simulated clock is now ahead of the real one that OpenSSL uses.
+    # Replace the certificate last. The simulated clock is now ahead of the real clock, so OpenSSL
+    # would reject the new certificate as not yet valid.
     lose_certificate(world)
     await world._start("")((SPACE, "zoo"))
     await restore_another(world)

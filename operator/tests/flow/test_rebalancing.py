@@ -17,7 +17,7 @@ async def test_clients_are_rebalanced_only_while_enabled(world: World) -> None:
     await world.settle("")
     assert [node.clients for node in nodes] == [35, 0, 55]
     world.want(disruption={})
-    # restart the operator, so that the failpoint takes effect
+    # Restart the operator, so that the failpoint takes effect.
     world.upgrade_operator(world.operator_version)
     starts = world.starts
     await world.settle()

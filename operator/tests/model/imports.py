@@ -74,8 +74,6 @@ class ImportWorld(World):
         self.must_cancel &= requested
         want(self, import_request=replace(self.request, cut_over=requested))
 
-    # Advancing simulated time
-
     def tick(self) -> None:
         super().tick()
         if self.source_running:  # one member always lags

@@ -109,8 +109,6 @@ class Run:
         self.history: list[str] = []
         self.failures = FailureTracker(lambda: world.now_ms / 1000)
 
-    # Running the operator
-
     def step(self, *, dies: bool = False) -> Plan:
         """Run one reconcile. If `dies` is set, the operator crashes after the action, before it writes the status."""
         state = self.world.observe()
@@ -354,7 +352,7 @@ class Run:
             stuck = plan.reason in {"VersionSkew", "UpgradeStalled"}
             if stuck and not self.can_start(world.desired.revision):
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            elif stuck and steps % 50 == 49:  # if it is still stuck, match the leader's version
+            elif stuck and steps % 50 == 49:  # still stuck, so request the leader's version
                 want(world, revision=fitting(self.leaders_level(), steps + 10))
             if (
                 plan.reason in {"PermanentQuorumLoss", "RecoveryRejected"}
@@ -364,7 +362,8 @@ class Run:
             if plan.reason == "RolledBack":  # the earlier faults caused a rollback
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             if steps % 50 == 49 and not quiet and not self.can_start(world.desired.revision):
-                # Replace a revision that cannot start, even if the plan is about something else.
+                # Replace a revision that cannot start, even if the plan reports a different
+                # problem.
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             # Act as the user, who deletes the retained volume when the plan requests it.
             if plan.reason == "VolumeRetained":

@@ -44,8 +44,8 @@ class WorldWithClients(World):
 
     def tick(self) -> None:
         super().tick()
-        # A pod can restart within one tick, and its clients would have moved elsewhere by then, so
-        # ignore pods that have only just become ready.
+        # Ignore pods that became ready during this tick. Such a pod may have restarted within the
+        # tick, which would have disconnected its clients.
         ready = [pod for pod in self.kube.pods.values() if 0 < pod.ready_since_ms < self.now_ms]
         uids = {pod.uid for pod in ready}
         for client in self.clients:

@@ -101,8 +101,6 @@ class World:
         self.level_in_use = 0
         """The highest feature level that all members have supported at the same time."""
 
-    # Advancing simulated time
-
     def tick(self) -> None:
         """Advance everything except the operator by one step."""
         self.now_ms += TICK_MS
@@ -209,8 +207,8 @@ class World:
             pods = [running.get(address.partition(".")[0]) for address in addresses]
             if addresses[0].partition(".")[0] != pod.name:
                 continue
-            # A node stops bootstrapping once a peer reports that it is a member. It rereads the
-            # ConfigMap only on restart.
+            # A node stops bootstrapping once any peer is already a member of an ensemble. The node
+            # rereads the bootstrap ConfigMap only on restart.
             others = [other for other in pods if other and other is not pod]
             if any(self.claim_of(p).disk.member_id and self.is_operational(p) for p in others):
                 pod.may_bootstrap = ""
@@ -553,8 +551,9 @@ class World:
         stopping = [pod for pod in pods if pod.stateful_set == name and pod.ordinal >= replicas]
         intact = {claim.uid for claim in claims if not claim.terminating}
         self.kube.stateful_set_with(name, seen).replicas = replicas
-        # If the spec is corrected just as the ensemble bootstraps, the operator may stop it without
-        # knowing that it exists. That is allowed, because the disks are kept.
+        # If the spec is corrected just as the ensemble bootstraps, the operator may scale the
+        # StatefulSet to zero before learning that the ensemble exists. No invariant is violated,
+        # because the disks are kept.
         unexpected = not self.previous.cluster_id and not (self.kube.bootstrap or {})["cluster_id"]
         for pod in stopping if replicas or not unexpected else ():
             voter = any(m.pod == pod.name and m.votes for m in self.ensemble.members)

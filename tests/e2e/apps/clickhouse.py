@@ -30,8 +30,8 @@ PAUSE_S = 0.2
 # The number of batches to wait for, which is enough for each replica to receive at least one.
 MORE_BATCHES = 4
 
-# The configuration is shared with the compatibility tests, so that both use RaftKeeper in the same
-# way.
+# The ClickHouse configuration is shared with the compatibility tests, so that both test suites use
+# RaftKeeper in the same way.
 CONFIGURATION = REPOSITORY / "node" / "tests" / "compat" / "clickhouse"
 
 

@@ -31,7 +31,8 @@ MEASURED_S = 120
 SETTLE_S = 30
 HIBERNATED_TIMEOUT_S = 600
 
-# Runs in the operator's pod. It finds the process by command line, because PID 1 is tini.
+# A script that runs in the operator's pod. The script finds the operator process by its command
+# line, because PID 1 is tini.
 USAGE_SCRIPT = """
 import json, os
 for pid in filter(str.isdecimal, os.listdir("/proc")):

@@ -28,7 +28,7 @@ STRICT_VALIDATION = {"fieldValidation": "Strict"}
 
 Object = dict[str, Any]
 
-# The API prefix of each resource type that the tests use, and whether it is namespaced.
+# For each resource type that the tests use: its API prefix, and whether the type is namespaced.
 PATHS = {
     "nodes": ("/api/v1", False),
     "namespaces": ("/api/v1", False),

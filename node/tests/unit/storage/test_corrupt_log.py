@@ -110,7 +110,7 @@ def test_corruption_after_snapshot_fails_startup_without_moving_files(
 ) -> None:
     member.snapshot(1)
     corrupt(member)
-    if corrupt is corrupt_first_segment:  # entry 1 is in the snapshot
+    if corrupt is corrupt_first_segment:  # harmless, because the snapshot covers the first segment
         assert member.recover().last_index == LAST
         return
     before = member.files.paths()
@@ -133,7 +133,7 @@ def test_corrupt_log_covered_by_a_snapshot_is_discarded_only_after_a_clean_shutd
     settle(writer)
     assert member.recover().last_index == LAST + 1
     member.files = kept
-    member.start()  # not closed afterwards, which simulates a killed process
+    member.start()  # never stopped, to simulate a killed process
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
     with pytest.raises(StorageError, match="header is corrupt"):

@@ -195,7 +195,7 @@ def test_concurrent_changes_to_the_snapshot_directory_are_serialized() -> None:
 
     def on_remove() -> None:
         other.start()
-        other.join(0.2)  # long enough for it to block on the lock
+        other.join(0.2)  # give the other thread time to block on the lock
         assert other.is_alive()
 
     files.on_remove = on_remove

@@ -201,7 +201,7 @@ def test_end_of_log_marker_is_written_after_each_block_without_fsync() -> None:
     assert mark_on_disk(fixture).last == (2, 1)
     before = fixture.files.steps
     fixture.writer.write(4, None, [(4, 2, 2, b"x")])
-    # write the block, fsync it, and record the end of the log
+    # Expect three disk operations: writing the block, syncing it, and recording the end of the log.
     assert fixture.files.steps == before + 3
     files = fixture.files.after_crash(Survival.KILLED, random.Random(0))
     mark = HardStateFile.open(files, Path("/data/hard_state")).mark

@@ -106,8 +106,8 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
     try:
         await context.kube.create(job)
     except Conflict:
-        # An earlier reconcile created the Job but stopped before writing the status. If the Job has
-        # a different owner instead, the next reconcile ignores it.
+        # Usually an earlier reconcile created the Job but stopped before writing the status. If the
+        # existing Job belongs to another owner, the next reconcile ignores that Job.
         pass
     except Rejected as error:
         message = f"the backup Job cannot be created: {error}"
@@ -203,7 +203,8 @@ async def put_status(
             "metadata": {
                 "namespace": get_field(body, "metadata", "namespace"),
                 "name": name_of(body),
-                # The UID prevents writing to a new object of the same name.
+                # Include the UID, so that the status is never written to a new object of the same
+                # name.
                 "uid": uid_of(body),
             },
             "status": status,

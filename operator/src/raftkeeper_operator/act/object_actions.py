@@ -78,8 +78,8 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
             f"Secret {action.secret} does not hold an operator-issued certificate"
         )
     if before is None:
-        # Create instead of apply, so that two operators generating a CA concurrently cannot mix
-        # their fields.
+        # Use create rather than server-side apply, so that two operator replicas that generate a CA
+        # concurrently cannot mix their keys and certificates.
         await kube.create(desired)
     elif decode(before) != data:
         desired["metadata"]["resourceVersion"] = version_of(before)

@@ -124,8 +124,8 @@ def build_crd(resource: CustomResource) -> dict[str, Any]:
         "kind": "CustomResourceDefinition",
         "metadata": {
             "name": f"{resource.plural}.{GROUP}",
-            # Keep the CRD when the chart is uninstalled, because deleting it would also delete
-            # every cluster.
+            # Keep the CRD when the chart is uninstalled, because deleting the CRD would also delete
+            # every RaftKeeperCluster.
             "annotations": {"helm.sh/resource-policy": "keep"},
         },
         "spec": {

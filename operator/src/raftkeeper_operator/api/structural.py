@@ -102,8 +102,8 @@ class _Converter:
         """Return a field's default as it would appear in a manifest."""
         if "$ref" in field:
             # An omitted object normally defaults to `{}`, and its fields then get their own
-            # defaults. If the object has validation rules, write out the full default, because the
-            # API server validates a default before filling in its fields.
+            # defaults. An object with validation rules needs the full default, because the API
+            # server validates a default value before applying the defaults of nested fields.
             model = self._models[field["$ref"].rpartition("/")[2]]
             full = model().model_dump(by_alias=True, exclude_none=True, mode="json")
             return full if _has_rules(converted) else {}

@@ -111,7 +111,7 @@ class ReconcileLoops:
             if outcome is not None:
                 await self._sleep(wake, outcome.next_s, max(outcome.min_delay_s, SPACING_S))
             else:
-                # Events do not shorten the backoff after a failure.
+                # Kubernetes watch events do not shorten the backoff after a failed reconcile.
                 backoff_s = _backoff_s(failures)
                 await self._sleep(wake, backoff_s, backoff_s)
 

@@ -102,7 +102,8 @@ class Supervisor:
         )
         shutting_down = asyncio.ensure_future(self._shutting_down.wait())
         await asyncio.wait({kopf, shutting_down}, return_when=asyncio.FIRST_COMPLETED)
-        # Stop the cluster tasks first, so that kopf has nothing to cancel.
+        # Stop the reconcile loops before stopping kopf, so that kopf does not cancel a reconcile in
+        # progress.
         await loops.shut_down(SHUTDOWN_GRACE_S)
         stop.set()
         shutting_down.cancel()

@@ -111,7 +111,8 @@ class Watches:
                 version = self._follow(resource, namespace, version)
                 pause_s = PAUSE_S
             except KubeError as error:
-                # Restart without a resource version, which replays all existing objects.
+                # Restart the watch without a resource version, so that the API server sends all
+                # existing objects again.
                 version = ""
                 self._metrics.watch_restarts.labels(resource.plural).inc()
                 log.warning("watch.failed", resource=resource.plural, error=str(error))

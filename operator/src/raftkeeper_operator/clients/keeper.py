@@ -84,8 +84,6 @@ class KeeperClient:
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self._session = session
 
-    # Read-only requests
-
     async def status(self, access: KeeperAccess, endpoint: str) -> JsonObject:
         """Return the member's local status, which is available without quorum."""
         return await self._request(
@@ -96,8 +94,6 @@ class KeeperClient:
         """Return the membership from the leader, after it has confirmed its leadership."""
         path = "/v1/members?linearizable=1"
         return await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
-
-    # Membership changes
 
     async def add_learner(
         self,
@@ -158,8 +154,6 @@ class KeeperClient:
             access, endpoint, "PATCH", path, body=dict(details), change=change
         )
 
-    # Leadership transfers, client draining and snapshots
-
     async def transfer(
         self, access: KeeperAccess, endpoint: str, *, leaving: int, to: int = 0, operation_id: str
     ) -> JsonObject:
@@ -188,8 +182,6 @@ class KeeperClient:
     async def snapshot(self, access: KeeperAccess, endpoint: str) -> JsonObject:
         """Make the member take a snapshot."""
         return await self._operate(access, endpoint, "POST", "/v1/snapshot", body={})
-
-    # Sending HTTP requests
 
     async def _operate(
         self,

@@ -69,7 +69,7 @@ def why_not_recoverable(facts: Facts, survivor: str) -> str:
     """
     nodes, state = moved_nodes(facts), facts.state
     # Wait for all pods to be updated. A pod that still has its old address would not recognize
-    # itself as the survivor, and would archive its data.
+    # itself as the survivor of the forced recovery, and would archive its data.
     revisions = [(item.name, item.revision) for item in state.stateful_sets]
     revisions += [(pod.name, pod.revision) for pod in state.pods]
     if old := [name for name, revision in revisions if revision != facts.desired.revision]:

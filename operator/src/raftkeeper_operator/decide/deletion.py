@@ -82,8 +82,8 @@ def detach_volumes(facts: Facts) -> Plan | None:
     )
     if plan := facts.first_possible(policies):
         return plan
-    # Until the StatefulSet controller observes the new policy, it may add the owner reference
-    # again.
+    # Wait for the StatefulSet controller to observe the new retention policy. Until then, the
+    # controller may add the volumes' owner references back.
     if late := [
         stateful_set.name for stateful_set in state.stateful_sets if not stateful_set.observed
     ]:
@@ -93,7 +93,8 @@ def detach_volumes(facts: Facts) -> Plan | None:
             target=late[0],
             recheck_ms=RECHECK_MS,
         )
-    # Check unadopted volumes too, because one of this cluster's StatefulSets may already own them.
+    # Check unadopted volumes too, because one of this cluster's StatefulSets may already own such a
+    # volume.
     stateful_sets = {stateful_set.uid for stateful_set in state.stateful_sets}
     return facts.first_possible(
         act(

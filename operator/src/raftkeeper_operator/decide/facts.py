@@ -70,8 +70,6 @@ class Facts:
         self.state = state
         self.desired = state.desired
 
-    # Desired and existing pods
-
     @cached_property
     def sizes(self) -> dict[str, int]:
         return stateful_set_sizes(self.state.name, self.desired)
@@ -197,8 +195,6 @@ class Facts:
             *self.wanted_bootstrap_slots,
             *(Slot(volume.stateful_set, volume.ordinal) for volume in volumes),
         )
-
-    # State of the ensemble
 
     @property
     def cluster_id(self) -> str:
@@ -364,8 +360,6 @@ class Facts:
         why = serving[0].status_error or "no response"
         return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"
 
-    # Backoff of failed actions
-
     def backoff(self, plan: Plan) -> Backoff | None:
         """Return the backoff of the plan's action, or None if the action may be attempted."""
         return backoff_of(plan, self.state.backed_off)
@@ -378,8 +372,6 @@ class Facts:
                 return plan
             first = first or plan
         return first
-
-    # Conditions that block further actions
 
     @cached_property
     def terminating(self) -> Pod | None:

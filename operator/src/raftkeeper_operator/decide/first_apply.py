@@ -94,7 +94,8 @@ def _immutable_difference(facts: Facts) -> str:
     """Describe a difference from the spec that cannot be updated in place, or return '' if there is none."""
     desired = facts.desired
     claims = (desired.storage_bytes, desired.log_bytes, desired.data_class, desired.log_class)
-    # A bound volume may hold data, so keep its pod running to report what the volume contains.
+    # A bound volume may hold data, so keep its pod running. Only the pod can report what the volume
+    # contains.
     needed = {*facts.sizes, *(v.stateful_set for v in facts.state.volumes if not v.unbound)}
     for stateful_set in facts.state.stateful_sets:
         if (

@@ -93,13 +93,13 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
             continue
         is_due = facts.state.now_ms - job.finished_ms >= RETRY_MS
         if job.succeeded and not is_due:
-            continue  # the leader's status was read before the Job finished, so it is stale
+            continue  # the leader's status is stale: it was read before the Job finished
         why = f"Job {job.name} failed: {job.problem or 'it reported no result'}"
         if not is_due:
             return wait(FAILED, f"{why}; retrying shortly", target=job.name)
         # If the copy Job failed, the results of the inspection Jobs may be out of date, so delete
-        # all Jobs. Delete the failed one last, so that the operator resumes the cleanup after a
-        # crash.
+        # all Jobs. Delete the copy Job last, so that an operator that crashes partway still sees
+        # the failure and resumes the cleanup.
         stale = sorted(jobs, key=lambda other: other is copy) if job is copy else [job]
         return _delete(facts, stale, FAILED, why)
     return None

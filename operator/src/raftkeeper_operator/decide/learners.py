@@ -30,8 +30,8 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
         return wait("VersionSkew", f"{slot.pod} cannot be added: {incompatible}", target=slot.pod)
     order = facts.order
     if order is not None and node.recovery_epoch < order.epoch:
-        # The node has not applied the latest forced recovery. If it joined now, its next restart
-        # would apply that recovery and discard the data that it had received.
+        # The node has not applied the latest forced recovery. If the node joined now, it would
+        # apply the recovery at its next restart and discard all data received since joining.
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingForRecovery",
@@ -95,8 +95,8 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
             target=slot.pod,
         )
     if not pod.ready and not (pod.node is not None and pod.node.draining):
-        # Wait until the learner is ready before promoting it. Otherwise the time that it needs to
-        # become ready would count against the rollout deadline.
+        # Promote the learner only once its pod is ready. Otherwise the pod's startup time would
+        # count against the rollout deadline.
         problem = (
             pod.node.reason if pod.node is not None else ""
         ) or "its readiness probe has not succeeded yet"

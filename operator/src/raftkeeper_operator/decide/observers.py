@@ -50,7 +50,8 @@ def _removals_of_broken(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
 
 
 def _why_broken(facts: Facts, observer: Member) -> str:
-    # If the observer is in contact with the leader, our observation of its pod is stale.
+    # An observer that is in contact with the leader is working, even if a stale pod status suggests
+    # otherwise.
     if observer.active:
         return ""
     slot = Slot.of(observer.pod)
@@ -133,7 +134,7 @@ def _unsettled(facts: Facts, ensemble: Ensemble, restarting: Pod) -> str:
         if pod is restarting:
             continue
         if pod is None:
-            # A pod that does not exist yet matters only if it is being recreated.
+            # A missing pod blocks the restart only if that pod is being recreated.
             stateful_set = facts.state.stateful_set(slot.stateful_set)
             if ensemble.at(slot.pod) or (stateful_set and slot.ordinal < stateful_set.replicas):
                 return slot.pod

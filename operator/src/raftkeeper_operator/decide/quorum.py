@@ -99,7 +99,8 @@ def majority_is_lost(facts: Facts) -> bool:
     See the module docstring for the algorithm.
     """
     nodes = _logs(facts)
-    # A recreated cluster has no status, and perhaps only an observer is responding.
+    # Fall back to the voters recorded in the nodes' logs, because a recreated RaftKeeperCluster has
+    # no status to take them from.
     previous = previous_voters(facts) or logged_voters(facts)
     reporting = {node.member_id for node in nodes}
     any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)

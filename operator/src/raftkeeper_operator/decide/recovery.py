@@ -274,7 +274,8 @@ def _fence_stale_members(facts: Facts) -> Plan | None:
         return None
     for pod in facts.state.pods:
         node = pod.node
-        # If the member is in contact with the leader, our observation of its pod is stale.
+        # A member that is in contact with the leader is working, even if a stale pod status
+        # suggests otherwise.
         in_contact = any(member.active for member in ensemble.at(pod.name))
         if (
             node is not None

@@ -29,7 +29,8 @@ def repair_lost_volumes(facts: Facts) -> Plan | None:
         old = next((member for member in members if member.votes), None)
         if pod is None or pod.terminating or pod.node is None or old is None:
             continue
-        # If the voter is in contact with the leader, our observation of its pod is stale.
+        # A voter that is in contact with the leader is working, even if a stale pod status suggests
+        # otherwise.
         if old.active or not facts.has_other_disk(old):
             continue
         plan = None
@@ -109,8 +110,8 @@ def _why_disk_unavailable(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]
         if zone and zone not in facts.state.live_zones:
             return "", 0
         if volume.lost:
-            # Count from the loss of the volume, not from when the pod became unready, because the
-            # Kubernetes Node may be about to be recreated.
+            # Measure the outage from when the volume was lost, not from when the pod became
+            # unready, to allow time for a deleted Kubernetes Node to be recreated.
             since_ms = max(since_ms, volume.lost_since_ms)
             return f"its volume {volume.name} is lost, or its node has been deleted", since_ms
     return "", 0

@@ -113,8 +113,8 @@ RULES: tuple[Rule, ...] = (
     adopt_volumes,
     force_recovery,
     explain_leaderless,
-    # Correct a single member's address early, because the remaining rules find a member's pod by
-    # its address.
+    # Update the address of a single-member ensemble early, because the remaining rules match
+    # members to pods by address.
     update_sole_address,
     # Finish membership changes that are in progress before starting repairs.
     finish_learners,
@@ -123,7 +123,8 @@ RULES: tuple[Rule, ...] = (
     wipe_removed,
     remove_members_with_lost_disks,
     reconcile_budget,
-    # Certificates are renewed before user-requested changes, so that those cannot delay a renewal.
+    # Renew certificates before applying user-requested changes, so that a slow change cannot delay
+    # a renewal.
     renew_certificates,
     # Apply the changes that the user requested. Pod templates come last, because pods depend on the
     # other objects.
@@ -137,7 +138,7 @@ RULES: tuple[Rule, ...] = (
     handle_rollout_restart,
     set_pod_templates,
     roll_out,
-    # Observers come after the voters, because quorum does not depend on them.
+    # Handle observers after voters, because quorum does not depend on observers.
     remove_observers,
     add_observers,
     restart_observers,
@@ -153,8 +154,8 @@ RULES: tuple[Rule, ...] = (
     advertise_client_addresses,
     # Rebalance clients after all other changes, because those changes may move the clients again.
     rebalance_clients,
-    # The import comes last, because it can wait for days and would hide what the other rules are
-    # waiting for.
+    # The import rule comes last, because an import can stay blocked for days and would otherwise
+    # hide the other rules' blocked plans from the status.
     import_data,
 )
 """The non-exclusive rules, in priority order. The first action is chosen, or else the first blocked plan."""

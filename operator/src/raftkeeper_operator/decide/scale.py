@@ -66,7 +66,8 @@ def grow(
     blocked by a retained volume does not block other StatefulSets.
     """
     blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
-    # A StatefulSet creates pods in order, so ordinals after a blocked one must wait too.
+    # A StatefulSet creates pods in ordinal order, so a blocked pod also blocks all pods with higher
+    # ordinals.
     first = {
         slot.stateful_set: slot.ordinal for slot in reversed(blocked) if facts.pod_at(slot) is None
     }
@@ -99,7 +100,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
     if stateful_set is None or stateful_set.replicas > slot.ordinal:
         error = facts.creation_error(slot)
         why = f"cannot be created: {error}" if error else "does not exist yet"
-        # Poll, because a rejected pod produces only an Event, which is not watched.
+        # Poll, because a rejected pod creation produces only a Kubernetes Event, and the operator
+        # does not watch Events.
         return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
     if not stateful_set.current and not stateful_set.deleting:
         # Update the template first, so that new pods do not mount volumes that only the first pod
@@ -122,8 +124,9 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 target=slot.pod,
             )
         if facts.desired.when_scaled is WhenScaled.RETAIN:
-            # Adopt this volume. It belongs to no member, because ordinals with a member were
-            # filtered out above. If it holds another ensemble's data, the pod will report that.
+            # Adopt this volume, which belongs to no member because ordinals with a member were
+            # filtered out above. If the volume holds another ensemble's data, the pod will report
+            # the mismatch.
             if volume.retired_ms:
                 why = f"adopting retained volume {volume.name} for {slot.pod}; it belongs to no member"
                 return act(
@@ -233,8 +236,9 @@ def drain_and_remove(facts: Facts, ensemble: Ensemble, slot: Slot, member: Membe
             pod.name,
         )
     if pod is not None and pod.node is not None and not _drain_timed_out(facts):
-        # A ready pod still receives clients and counts toward the PodDisruptionBudget. If its
-        # member were removed now, a node drain could evict one of the last two voters.
+        # Wait until the pod is unready. A ready pod counts toward the PodDisruptionBudget even
+        # after its member is removed, which could let a Kubernetes node drain evict one of the last
+        # two voters.
         left = f"{pod.node.clients} clients left" if pod.node.clients else ""
         left = left or ("not become unready yet" if pod.ready and pod.node.draining else "")
         if left:

@@ -17,8 +17,8 @@ HBASE_TLS = {
 def build_discovery_config(cluster: ClusterContext) -> Object:
     """Build the ConfigMap `<cluster>-discovery`."""
     names, port = cluster.names, cluster.published_port
-    # List no pod names during an import, because clients could use them to bypass the closed
-    # Services.
+    # Publish no pod names during an import, because clients could connect to the pods directly
+    # while the client Services are closed.
     pods = () if cluster.importing else cluster.wanted_pods
     return {
         "apiVersion": "v1",

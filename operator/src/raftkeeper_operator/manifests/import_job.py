@@ -104,7 +104,8 @@ def build_copy_job(
     else:
         assert spec.ensemble is not None
         command = _read_ensemble(spec.ensemble)
-    # Kubernetes would expand $(NAME) in an argument, which could put a credential into an error message.
+    # Escape `$`, because Kubernetes expands $(NAME) in arguments and an expanded credential could
+    # end up in an error message.
     command.arguments.append(f"--path={spec.path.replace('$', '$$')}")
     _add_target(command, cluster, pods)
     return _job(cluster, template, f"{cluster.name}-import", command, {})

@@ -93,8 +93,8 @@ def _inherit(
     spec: Object = {name: members[name] for name in INHERITED_POD_FIELDS if name in members}
     if node_affinity := members.get("affinity", {}).get("nodeAffinity"):
         spec["affinity"] = {"nodeAffinity": node_affinity}
-    # Set the pull secrets on the pod, because spec.jobPodTemplate may name a ServiceAccount that
-    # lacks them.
+    # Set the image pull secrets on the pod itself, because spec.jobPodTemplate may name a
+    # ServiceAccount that has no pull secrets.
     if pull_secrets := cluster.spec.image.pull_secrets:
         spec.setdefault("imagePullSecrets", [{"name": name} for name in pull_secrets])
     spec |= {

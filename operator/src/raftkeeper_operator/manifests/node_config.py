@@ -99,8 +99,8 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
             "tls_certificate": f"{PEER_TLS_DIR}/tls.crt",
             "tls_key": f"{PEER_TLS_DIR}/tls.key",
             "tls_ca": f"{PEER_TLS_DIR}/ca.crt",
-            # Restrict peers by name, because the CA may also sign other certificates, such as
-            # clients'.
+            # Restrict peers by certificate name, because the same CA may also sign client
+            # certificates.
             "tls_names": list(cluster.names.member_patterns()),
         },
         "admin": {
@@ -126,12 +126,12 @@ def _client(cluster: ClusterContext) -> Section:
     section: Section = {
         "listen": ALL_INTERFACES,
         "port": CLIENT_PORT,
-        # The operator sets the addresses through the admin API, because a load balancer's address
-        # can change while the pod runs.
+        # Do not let members advertise their own client addresses. The operator sets these addresses
+        # through the admin API, because a load balancer's address can change while the pod runs.
         "advertise": False,
         "connections_max": keeper.max_connections,
-        # Disable the per-address limit, because one address may be a proxy or a node with many
-        # pods.
+        # Effectively disable the per-address connection limit, because many clients can share the
+        # address of a proxy or a Kubernetes node.
         "connections_per_address_max": keeper.max_connections,
         "linearizable_reads": keeper.linearizable_reads,
         "read_only_mode": keeper.read_only_mode,

@@ -39,8 +39,9 @@ def place_observers(spec: Object, cluster: ClusterContext) -> None:
         term = {"topologyKey": HOST_LABEL, "labelSelector": members}
         affinity["podAntiAffinity"] = {PREFERRED: [{"weight": 100, "podAffinityTerm": term}]}
     if placement.node_anti_affinity == "Required":
-        # Required anti-affinity is symmetric. If it selected voters too, an observer could keep a
-        # voter off the node that holds its volume.
+        # Select only observers, because required anti-affinity is symmetric. If the term also
+        # selected voters, an observer could keep a voter off the Kubernetes node that holds the
+        # voter's volume.
         term = {"topologyKey": HOST_LABEL, "labelSelector": observers}
         affinity["podAntiAffinity"][REQUIRED] = [term]
     spec["topologySpreadConstraints"] = [

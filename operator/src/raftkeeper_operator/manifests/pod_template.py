@@ -240,8 +240,8 @@ def _environment(cluster: ClusterContext) -> list[Object]:
             "name": "RAFTKEEPER__PEER__ADDRESS",
             "value": cluster.names.peer_address("$(POD_NAME)"),
         },
-        # The image sets this variable too, and it takes precedence over the configuration file, so
-        # it must be overridden here.
+        # Set this variable explicitly, because the image's default for it would take precedence
+        # over the configuration file.
         {"name": "RAFTKEEPER__STORAGE__DATA_DIR", "value": DATA_DIR},
         *_tool_environment(cluster),
     ]

@@ -63,8 +63,8 @@ def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str
     spec = stateful_set["spec"]
     restore = None
     if cluster.restore is not None:
-        # Include the workload identity in the digest. It is injected when a pod is created, so
-        # correcting it needs a new pod.
+        # Include the workload identity annotations in the digest, because the identity is injected
+        # at pod creation and a correction takes effect only in a new pod.
         identity = cluster.spec.service_account.annotations
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement

@@ -82,8 +82,8 @@ def _backup_spec(body: Object) -> BackupSpec | None:
     try:
         return BackupSpec.model_validate(body.get("spec") or {})
     except pydantic.ValidationError as error:
-        # The API server enforces the same schema, so this object was created under a different CRD
-        # version.
+        # The API server enforces the same schema, so an invalid spec must have been created under a
+        # different CRD version.
         log.warning("backup.spec_invalid", backup=name_of(body), error=str(error))
         return None
 
@@ -93,7 +93,8 @@ async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies)
     phase = str(get_field(body, "status", "phase") or "")
     job = _owned_job(jobs.get(job_name(name)), uid)
     removal = _owned_job(jobs.get(removal_name(name)), uid)
-    # The result of a finished backup is in its status, so its Job matters only if it still runs.
+    # A finished backup has its result in its own status, so ignore its Job unless the Job is still
+    # running.
     if job is not None and phase != "Running" and terminal_condition(job):
         job = None
     return ObservedBackup(

@@ -138,7 +138,8 @@ def _unused_pod_services(cluster: ClusterContext, objects: Objects) -> list[str]
         for name, service in objects.of(SERVICES).items()
         if label(service, labels.COMPONENT) == POD_SERVICE_COMPONENT
         and name not in wanted
-        # A load balancer's finalizer can keep a deleted Service for minutes.
+        # Skip Services that are already being deleted, because a load balancer's finalizer can
+        # delay deletion for minutes.
         and not is_deleting(service)
     )
 

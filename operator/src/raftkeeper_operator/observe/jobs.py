@@ -45,7 +45,8 @@ async def read_job(kube: Kube, job: Object, container: str) -> ObservedJob:
 
 def terminal_condition(job: Object) -> Mapping[str, Any]:
     """Return the condition that marks a Job as finished, or an empty mapping if it is still running."""
-    # Kubernetes sets FailureTarget while it is still deleting the pods, and Failed only afterwards.
+    # Treat FailureTarget as finished too, because Kubernetes sets Failed only after it has deleted
+    # the Job's pods.
     conditions = (condition(job, kind) for kind in ("Complete", "Failed", "FailureTarget"))
     return next((item for item in conditions if item.get("status") == "True"), {})
 

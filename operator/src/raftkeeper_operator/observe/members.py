@@ -123,7 +123,7 @@ def _read_import_record(record: Mapping[str, Any] | None) -> ImportRecord | None
     if not record:
         return None
     number, text = _reader(record)
-    # The importer's name starts with its host name, which is its pod's name.
+    # The importer's name starts with its host name, which in Kubernetes is the pod name.
     pod = text("importer").partition("/")[0]
     return ImportRecord(pod, text("phase"), number("znodes"), text("message"))
 
@@ -139,7 +139,8 @@ def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:
         incarnation=text("incarnation"),
         zone=text("zone"),
         priority=number("priority"),
-        # The leader does not track replication to itself, so treat it as caught up and active.
+        # The leader does not track replication to itself, so always report the leader as caught up
+        # and active.
         caught_up=leads or bool(row.get("caught_up")),
         active=leads or bool(row.get("active")),
         match_index=number("match_index"),

@@ -239,7 +239,8 @@ class Observer:
         name = cluster.peer_tls_secret
         secret = objects.get(SECRETS, name)
         if secret is None and name != cluster.names.tls_secret:
-            # A user-provided Secret does not have the cluster's labels, so it was not listed.
+            # Fetch a user-provided Secret by name, because it lacks the labels by which the
+            # cluster's objects are listed.
             secret = await self._kube.get(SECRETS, cluster.namespace, name)
         return read_access(cluster, objects, secret)
 

@@ -60,7 +60,8 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
         good=good,
         rejected=str(data.get(REJECTED) or ""),
         known=tuple(sorted(recorded)),
-        # The set is empty until a known-good revision has been recorded to compare with.
+        # The revisions whose requirements differ from those of the last known-good revision (none
+        # if no revision is known to be good yet).
         other_requirements=frozenset(
             revision
             for revision, required in requirements.items()

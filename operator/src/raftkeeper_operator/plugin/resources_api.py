@@ -38,7 +38,8 @@ class KubeconfigApi:
     """`ResourcesApi` implemented with the official Kubernetes client."""
 
     def __init__(self, kubeconfig: str | None, context: str | None, namespace: str | None) -> None:
-        # Import lazily, because the import is slow and `--help` does not need it.
+        # Import the Kubernetes client lazily, because it is slow to load and `--help` does not need
+        # it.
         import kubernetes
 
         client: Any = kubernetes.client

@@ -106,9 +106,6 @@ def _rolling(facts: Facts) -> bool:
     return outdated and wait_in_upgrade_queue(facts, target) is None
 
 
-# Evaluation of the individual conditions
-
-
 def _ready(facts: Facts, plan: Plan) -> Verdict:
     ensemble = facts.state.ensemble
     if facts.members_unreachable:

@@ -94,8 +94,8 @@ class EventRecorder:
             return
         warning = plan.reason in WARNINGS or bool(failure)
         note = f"{plan.message}: {failure}" if failure else plan.message
-        # The message of a blocked plan can change every second, so deduplicate it by reason and
-        # target only.
+        # The message of a blocked plan can change every second, so deduplicate the Events for such
+        # a plan by reason and target only.
         key = f"{plan.reason}\0{plan.target}" + ("" if plan.action is None else f"\0{note}")
         if not self._may_record(uid_of(cluster), key):
             return

@@ -32,15 +32,15 @@ async def label_members(kube: Kube, observation: Observation) -> None:
         wanted: dict[str, str | None] = {labels.MEMBER: str(node.member_id)}
         if ensemble is not None:
             votes = member is not None and member.votes
-            # The PodDisruptionBudget selects on this label. Do not add voters to it until the
-            # membership change is committed.
+            # Label a pod as a voter only after the membership change is committed, because the
+            # PodDisruptionBudget counts every pod that has the voter label.
             if ensemble.settled or not votes:
                 wanted[labels.VOTER] = "true" if votes else None
             wanted[labels.ROLE] = _role(Facts(observation.state), ensemble, member)
         changes.append(_label(kube, PODS, observation.objects.get(PODS, pod.name), wanted))
         if node.corruption:
-            # Do not label the volumes, because one of them may be a replacement that holds none of
-            # this member's data.
+            # Do not label the volumes of a member that reports corruption, because one volume may
+            # be a replacement that holds none of the member's data.
             continue
         for volume in observation.state.volumes_of(pod.stateful_set, pod.ordinal):
             if not volume.owned or volume.terminating:

@@ -26,7 +26,8 @@ CLIENT_TIMEOUT_S = 120
 # Extra time for the overhead of `kubectl exec`.
 EXEC_TIMEOUT_S = 30
 
-# Small heaps suffice for the tiny test tables. Each JVM needs about as much off-heap memory again.
+# Small heaps suffice for the tiny test tables. Each JVM also needs about as much off-heap memory as
+# heap.
 SERVER_HEAP = "512m"
 CLIENT_HEAP = "128m"
 MEMORY_LIMITS = {"master": "1Gi", "region": "1Gi", "client": "384Mi"}

@@ -272,7 +272,7 @@ def test_repair_snapshot_is_loaded_only_after_apply_reaches_its_index() -> None:
     fixture.installer.on_mismatch(MAJORITY)
     fixture.installer.on_snapshot(meta_of(50))
     fixture.on_kept(None)
-    fixture.core.commit_index = 50  # as the real `install_snapshot` would set it
+    fixture.core.commit_index = 50  # the real `install_snapshot` advances the commit index
     for applying in (10, 49):
         fixture.core.applying_index = applying
         fixture.installer.tick()
