@@ -53,7 +53,8 @@ def test_hbase_with_kerberos_survives_a_key_rotation_and_a_rollout(
     server.put("first", 0, 100)
     assert "'sasl,'hbase" in server.acl("/hbase/running")
 
-    # Each client process requests a new ticket, which only the new key can decrypt.
+    # After the key rotation, each new client process requests a fresh Kerberos ticket, which only
+    # the new key can decrypt.
     pods = pod_uids(ensemble)
     kdc.rotate_key("zoo-keytab", f"zookeeper/{host}")
     server.put("first", 100, 200)

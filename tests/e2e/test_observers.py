@@ -7,7 +7,8 @@ from e2e.load import Load
 
 def test_observers_are_added_restarted_repaired_and_removed(ensemble: Ensemble, load: Load) -> None:
     api, namespace = ensemble.api, ensemble.namespace
-    # The voters' default anti-affinity must not keep observers off their nodes.
+    # The voters' default anti-affinity must not prevent observers from sharing a Kubernetes node
+    # with a voter.
     ensemble.apply(observers={"replicas": 2})
     ensemble.wait_settled(3, timeout_s=300, observers=2)
     voters = {member.id for member in ensemble.voters()}

@@ -114,7 +114,7 @@ def test_backup_succeeds_although_a_sidecar_never_exits(ensemble: Ensemble, api:
         )
         ensemble.wait_settled(1)
         make_backup(ensemble, "once", VOLUME)
-        # The pod stays pending until its claim exists.
+        # The backup pod stays pending until its PersistentVolumeClaim exists.
         selector = "raftkeeper.io/backup=once,team=data"
         (pod,) = ensemble.wait("the backup's pod", lambda: api.list("pods", namespace, selector))
         assert pod["metadata"]["annotations"]["example.test/mesh"] == "off"

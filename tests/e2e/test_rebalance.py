@@ -6,8 +6,8 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
 CLIENTS = 90
-# The operator aims for a difference of at most 6 connections, but may give up earlier because the
-# Service picks members at random.
+# Maximum accepted difference between the members' connection counts. The operator aims for 6, but
+# may give up earlier because the Service picks members at random.
 SPREAD_MAX = 15
 TIMEOUT_S = 400
 

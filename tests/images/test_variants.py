@@ -155,7 +155,7 @@ class Deployment:
 
 @pytest.fixture(scope="session", params=[OFFICIAL, BITNAMI], ids=lambda variant: variant.target)
 def built(request: pytest.FixtureRequest, build_image: Callable[[str], str]) -> tuple[Variant, str]:
-    jars()  # the tests cannot download anything
+    jars()  # download the JARs now, because the tests run offline
     return request.param, build_image(request.param.target)
 
 

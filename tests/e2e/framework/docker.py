@@ -18,8 +18,8 @@ from harness.polling import wait_until
 
 START_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 30
-# A build mostly copies files, so one that takes this long is probably stuck waiting for the
-# network.
+# An image build mostly copies files, so a build that reaches this timeout is probably stuck waiting
+# for the network.
 BUILD_TIMEOUT_S = 900
 
 
@@ -31,8 +31,8 @@ class Engine:
         self._pid = pid
         self.is_temporary = pid is not None
         self._environment = {} if address is None else {"DOCKER_HOST": address}
-        # Fall back to the classic builder without buildx, since the Dockerfile does not require
-        # BuildKit.
+        # If buildx is not installed, fall back to the classic builder. The Dockerfile does not
+        # require BuildKit.
         if not succeeds("docker", "buildx", "version"):
             self._environment["DOCKER_BUILDKIT"] = "0"
 
@@ -91,7 +91,8 @@ def engine(name: str = "engine") -> Iterator[Engine]:
     directory.mkdir(exist_ok=True)
     address = f"unix://{directory}/socket"
     with (directory / "lock").open("w") as lock, (directory / "log").open("wb") as log:
-        # Two engines cannot share a data directory, so concurrent users wait here.
+        # Two Docker engines cannot share a data directory, so concurrent test runs wait for this
+        # lock.
         fcntl.flock(lock, fcntl.LOCK_EX)
         progress("starting a Docker engine")
         process = subprocess.Popen(

@@ -28,7 +28,7 @@ DEFAULTS: Object = {
     "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
     "upgrade": {"minHealthySeconds": 2, "progressDeadline": "60s"},
 }
-# Placement for tests that run more members than the cluster has nodes. All other tests use the
+# Placement for tests that run more members than there are Kubernetes nodes. All other tests use the
 # default placement.
 SHARED_NODES: Object = {"nodeAntiAffinity": "Preferred"}
 

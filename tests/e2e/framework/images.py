@@ -23,7 +23,8 @@ TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 
 DEFAULT_BASE = "debian:bookworm-slim"
 LOCAL_BASE = "localhost/raftkeeper-base"
-# Every package that the Dockerfile installs with WHEELS=prebuilt, since the build has no network.
+# The packages that the Dockerfile installs with WHEELS=prebuilt. They are preinstalled in the base
+# image, because the build has no network access.
 BASE_PACKAGES = (
     *("ca-certificates", "python3", "python3-gssapi", "python3-venv", "tini"),
     *("curl", "netcat-openbsd", "openssl", "procps", "wget"),
@@ -98,7 +99,8 @@ def _base(docker: Engine) -> str:
     if named:
         return named
     known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
-    # A temporary engine has no network access for builds.
+    # Use the default base image only with an existing Docker engine, because a temporary engine has
+    # no network access for builds.
     if not docker.is_temporary and (DEFAULT_BASE in known or choose_name() != "local"):
         return DEFAULT_BASE
     packed = debian.root("base", BASE_PACKAGES)

@@ -19,7 +19,7 @@ class KindCluster:
 
     name = "kind"
     storage_class = "standard"
-    # kindnet enforces policies since kind 0.24.
+    # kindnet has enforced NetworkPolicies since kind 0.24.
     enforces_policies = True
 
     def __init__(self) -> None:

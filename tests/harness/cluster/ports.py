@@ -16,7 +16,7 @@ FIRST, LAST = 10_000, 32_000
 
 def _ports() -> Iterator[int]:
     everything = range(FIRST, LAST)
-    # Concurrent test processes start at different offsets.
+    # Start at a random port, so that concurrent test processes are unlikely to pick the same ports.
     start = random.randrange(len(everything))
     return itertools.cycle([*everything[start:], *everything[:start]])
 

@@ -164,5 +164,5 @@ def _resolve(pom: Path, directory: Path) -> None:
         try:
             target.rename(directory)
         except OSError:
-            if not directory.exists():  # A concurrent run may have created it first.
+            if not directory.exists():  # A concurrent run may have created the directory first.
                 raise

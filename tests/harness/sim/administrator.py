@@ -73,7 +73,7 @@ class Administrator:
         for other in self._world.machines:
             if other.node is None:
                 if other is not machine:
-                    return False  # its membership is unknown until it restarts
+                    return False  # the other machine's membership is unknown while it is down
                 continue
             membership = other.node.core.membership
             voters = membership.voters | membership.outgoing
@@ -173,8 +173,8 @@ class Administrator:
         membership = leader.node.core.membership
         machines = self._world.machines
         ids = {member.incarnation: member.id for member in membership.members}
-        # Never promote a member with a corrupt disk: it counts as lost, and two voters cannot
-        # tolerate any loss.
+        # Never promote a member with a corrupt disk. Such a member counts as lost, and an ensemble
+        # of two voters cannot tolerate any loss.
         joining = [
             ids[machine.incarnation]
             for machine in machines
@@ -190,8 +190,8 @@ class Administrator:
         ]
         lost = [member for member in leaving if at[member] is None]
         if lost or any(machine is not None and machine.is_incomplete for machine in at.values()):
-            # Remove lost voters first. Removing a live voter while another is dead can lose the
-            # quorum.
+            # Remove lost voters first, because removing a live voter while another voter is lost
+            # can break quorum.
             leaving = lost
         if len(joining) > 1 and len(leaving) == len(joining):
             voters = membership.voters.difference(leaving).union(joining)
@@ -211,8 +211,8 @@ class Administrator:
                     client_address=machine.client_address,
                 )
         if len(membership.voters) > len(self._target) or not self._rng.happens(900):
-            # Remove voters that have no replacement coming, and occasionally ones whose replacement
-            # is not ready.
+            # Remove voters that will not be replaced. Occasionally also remove a voter whose
+            # replacement is not ready yet.
             yield from (Remove(old) for old in leaving)
         for old in sorted(membership.learners):
             machine = at[old]

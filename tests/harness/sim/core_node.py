@@ -94,7 +94,7 @@ class CoreNode:
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         self._reads: list[tuple[int, int]] = []  # (index, token) of granted reads not yet served
         self.unresolved_reads: set[int] = set()
-        """The read tokens that the core has neither granted nor failed. It must resolve each exactly once."""
+        """The read tokens that the core has neither granted nor failed. Each must be resolved exactly once."""
         self._last_written = 0
         self._snapshot_index = 0
         self._snapshot_busy = False
@@ -263,8 +263,8 @@ class CoreNode:
 
     def _read_from_disk(self, disk_read: DiskRead) -> None:
         if self.core.role is not Role.LEADER or disk_read.term != self.core.term:
-            # The read was requested in an earlier term as leader, and its entries may have been
-            # replaced since.
+            # Ignore a disk read that was requested in an earlier term, because the entries may have
+            # been replaced since.
             return
         entries: list[Entry] = []
         size = 0

@@ -142,8 +142,6 @@ class Machine:
     def trace(self, what: str, details: object = "") -> None:
         self.world.trace.add(self.world.loop.now_us, self.name, what, details)
 
-    # Private helpers
-
     def _receive(self, sender: int, message: Any) -> None:
         if self.loop is not None and self.node is not None:
             self.loop.soon(self.node.receive, sender, message)

@@ -66,7 +66,8 @@ class SimConnection:
             self._end(reason)
         elif action == STOP_READING:
             self._paused = True
-            # The engine may have paused with input still buffered, so feed it again.
+            # The engine may have paused with input still buffered, so call `feed` again to process
+            # that input.
             self._node.loop.soon(self._feed, b"")
         elif action == READ_AGAIN:
             self._paused = False
@@ -79,8 +80,6 @@ class SimConnection:
         if self.open:
             self.open = False
             self._world.after(DELAY_US, self._client.lost, self, reason)
-
-    # Private helpers
 
     def _accept(self) -> None:
         driver = self._node.driver

@@ -52,6 +52,6 @@ def _text(details: object) -> str:
 
 
 def _value(value: object) -> str:
-    if isinstance(value, tuple):  # entries of an Append
+    if isinstance(value, tuple):  # the entries of an Append message
         return f"{len(value)}x" + ",".join(f"{entry[0]}:{entry[1]}" for entry in value[:4])
     return value.hex() if isinstance(value, bytes) else str(value)

@@ -166,8 +166,6 @@ class World:
             machine.trace("state", describe(machine))
         raise SimFailure(kind, checker, message)
 
-    # Private helpers
-
     def _make_clients(self) -> Clients:
         return SessionClients(self) if self.level == "node" else CoreClients(self)
 

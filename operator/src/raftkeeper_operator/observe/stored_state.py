@@ -60,8 +60,8 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
         good=good,
         rejected=str(data.get(REJECTED) or ""),
         known=tuple(sorted(recorded)),
-        # The revisions whose requirements differ from those of the last known-good revision (none
-        # if no revision is known to be good yet).
+        # The revisions whose scheduling requirements differ from those of the last known-good
+        # revision. The set is empty until a revision is known to be good.
         other_requirements=frozenset(
             revision
             for revision, required in requirements.items()

@@ -138,7 +138,7 @@ class LocalCluster:
             return False
 
     def _start(self) -> None:
-        images = addons.images()  # build first, because this can take minutes
+        images = addons.images()  # build the images first, because that can take minutes
         progress("starting three nodes and a control plane")
         state().mkdir(parents=True, exist_ok=True)
         certificates.make()
@@ -199,7 +199,9 @@ class LocalCluster:
     def _clean_up(self) -> None:
         """Remove everything left by a complete or interrupted run. Idempotent."""
         for name in reversed(self._processes.names()):
-            self._processes.stop(name, force=True)  # their state is discarded anyway
+            self._processes.stop(
+                name, force=True
+            )  # no graceful stop, because all state is discarded
         network.down()
         for item in NODES:
             node.kill_node_processes(item)

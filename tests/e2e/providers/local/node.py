@@ -18,7 +18,8 @@ from e2e.providers.local.processes import Processes, kill_cgroup
 
 PAUSE_IMAGE = "localhost/pause:1"
 CONTAINERD_TIMEOUT_S = 30.0
-# A Unix socket path has at most 107 characters, and containerd appends ".ttrpc" to this one.
+# Maximum length of containerd's socket path. A Unix socket path has at most 107 characters, and
+# containerd also opens the same path with ".ttrpc" appended.
 SOCKET_PATH_MAX = 100
 
 

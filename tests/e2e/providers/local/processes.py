@@ -13,8 +13,8 @@ from pathlib import Path
 
 # Grace period between SIGTERM and SIGKILL.
 STOP_TIMEOUT_S = 10.0
-# The shell joins the cgroup first, so that the daemon's children inherit it. It then exits, which
-# reparents the daemon to init.
+# The shell joins the cgroup before starting the daemon, so that the daemon and its children inherit
+# the cgroup. The shell then exits, which reparents the daemon to init.
 START = '[ -z "$0" ] || echo $$ > "$0"; "$@" >&2 & echo $!'
 
 
@@ -99,7 +99,7 @@ def end(pid: int, *, force: bool = False) -> None:
 
 def kill_cgroup(cgroup: Path) -> None:
     """Kill every process in a cgroup and its descendants."""
-    # A process may fork while the list is being read, so repeat until it is empty.
+    # A process may fork while the process list is being read, so repeat until the cgroup is empty.
     for _ in range(20):
         pids = [
             int(line)

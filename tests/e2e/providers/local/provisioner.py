@@ -110,7 +110,8 @@ class Provisioner:
         if volume["spec"]["persistentVolumeReclaimPolicy"] != "Delete":
             return
         name = volume["metadata"]["name"]
-        # Derive the path from the name instead of trusting the one in the API object.
+        # Derive the directory from the volume's name instead of trusting the path in the
+        # PersistentVolume.
         for node in NODES:
             shutil.rmtree(node.volumes / name, ignore_errors=True)
         self._api.delete("persistentvolumes", None, name)

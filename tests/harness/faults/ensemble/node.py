@@ -16,8 +16,8 @@ from .testbed import Testbed, address_of
 CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
 STOP_TIMEOUT_S = 20.0
-# Take snapshots often, so that members need one after an outage and some kills happen during a
-# snapshot.
+# Take snapshots often, so that members have to catch up from a snapshot after an outage, and so
+# that some kills interrupt a snapshot.
 SNAPSHOT_EVERY_ENTRIES = 3_000
 # Segments are small, because a full disk is noticed only after the two preallocated segments are
 # used up.

@@ -270,8 +270,8 @@ class Run:
             return True
         except ConnectionLostError:
             return False
-        # The session has not expired yet. Wait without contacting it, since any contact would keep
-        # it alive.
+        # The session has not expired yet. Wait without reconnecting, because a reconnect would keep
+        # the session alive.
         session.disconnect()
         due_us = now_us() + TIMEOUT_MS * 1000 * 3 // 2
         while now_us() < due_us:

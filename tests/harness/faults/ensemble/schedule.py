@@ -43,7 +43,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
     """Run the faults, print a summary, and return the failures."""
-    # asyncio warns about every write to a broken connection, and those are expected here.
+    # Silence asyncio's warnings about writes to broken connections, which are expected during
+    # faults.
     logging.getLogger("asyncio").setLevel(logging.ERROR)
     faults: tuple[Fault, ...] = DATA_LOSS if arguments.inject_data_loss else FAULTS
     if arguments.only:

@@ -100,7 +100,7 @@ class Testbed:
 
     def build(self) -> None:
         """Create the network and empty disks."""
-        # /run/netns is shared with the host, so mount a private one over it.
+        # /run/netns is shared with the host, so mount a private tmpfs over the directory.
         Path("/run/netns").mkdir(parents=True, exist_ok=True)
         run("mount", "-t", "tmpfs", "tmpfs", "/run/netns")
         run("ip", "link", "set", "lo", "up")

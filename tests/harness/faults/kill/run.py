@@ -133,8 +133,7 @@ class Run:
         await asyncio.sleep(self.rng.uniform(*START_KILL_S))
         self.server.kill()
         self.kills += 1
-        # The interrupted startup raises ProcessError, unless it had already finished before the
-        # kill.
+        # The interrupted startup raises ProcessError, unless startup finished before the kill.
         with contextlib.suppress(ProcessError):
             await starting
 

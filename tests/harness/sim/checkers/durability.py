@@ -157,8 +157,8 @@ class Durability(Checker):
         if term is None or index <= core.first_index - 1:
             return
         holders = {member for member, disk in self._disks.items() if disk.holds(index, term)}
-        # The leader may have decided the commit under the membership from before this step or the
-        # one after it, so a quorum of either is enough.
+        # The leader may have committed the entry either before or after a membership change in this
+        # step, so accept a quorum of either membership.
         newest = self._configs[machine.number][-1][1]
         if not any(is_quorum(membership, holders) for membership in (newest, previous)):
             self.fail(
@@ -186,8 +186,8 @@ class Durability(Checker):
     def _check_match(self, machine: "Machine", reply: AppendReply) -> None:
         disk = self._disks[machine.member]
         index = reply.match_index
-        # A reply from an earlier term is like a delayed message: it only had to be true when it was
-        # created.
+        # Treat a reply from an earlier term as a delayed message, whose match index only had to be
+        # durable when the reply was created.
         last = disk.last if reply.term == disk.vote[0] else disk.ever
         if index > max(disk.base, last):
             self.fail(

@@ -57,7 +57,8 @@ class GrayFaults:
         duration_us = self.rng.between(DURATION_MAX_US // 2, DURATION_MAX_US)
         clients = self._world.clients
         if isinstance(clients, SessionClients):
-            # Prefer a member that has a client session, because session leases matter only there.
+            # Prefer a member that has a client session, because only such members depend on session
+            # leases.
             machine = self.rng.pick(
                 [c.machine for c in clients.lock_clients if c.session] or [machine]
             )

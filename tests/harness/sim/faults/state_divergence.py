@@ -35,7 +35,7 @@ def pending_repair(core: "RaftCore", machines: "list[Machine]") -> str:
         installer = getattr(getattr(machine.node, "driver", None), "installer", None)
         if machine.member not in core.membership.member_ids or installer is None:
             continue
-        # With two voters, there is no majority to decide which one has diverged.
+        # With two voters, there is no majority to decide which voter has diverged.
         is_known = 2 * len(voters - {machine.member}) > len(voters)
         if (machine.is_diverged and is_known) or installer.diverged:
             return f"the diverged state of member {machine.member} has not been repaired"
