@@ -133,7 +133,7 @@ class Leases:
         self._reported_term = core.term
         self._report_due_us = now_us + limits.LEASE_REPORT_EVERY_US
 
-    def _grant(self, to: MemberId, data: bytes, confirmed: bool) -> None:  # noqa: FBT001  callback with a positional argument
+    def _grant(self, to: MemberId, data: bytes, confirmed: bool) -> None:  # noqa: FBT001  called positionally
         if not confirmed:
             return
         grant = LeaseGrant(data, self._core.commit_index, bool(self._health.stalled))

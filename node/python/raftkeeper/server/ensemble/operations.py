@@ -98,7 +98,7 @@ class Operations:
         """
         result: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
-        def on_passed(passed: bool) -> None:  # noqa: FBT001  callback with a positional argument
+        def on_passed(passed: bool) -> None:  # noqa: FBT001  called positionally
             if not result.done():
                 result.set_result(passed)
 

@@ -132,7 +132,7 @@ class ServingGate:
             core.propose(self._first_entry())
             self._schedule()
 
-    def _on_caught_up(self, passed: bool) -> None:  # noqa: FBT001  callback with a positional argument
+    def _on_caught_up(self, passed: bool) -> None:  # noqa: FBT001  called positionally
         self._barrier_pending = False
         ready = self._engine.bootstrapped and self._applier.is_empty
         if passed and ready and not (self._installer.diverged or self.removed):
