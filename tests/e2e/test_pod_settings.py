@@ -82,7 +82,7 @@ def test_user_ids_can_be_left_to_the_platform(ensemble: Ensemble, api: Api) -> N
 def test_operator_runs_with_an_assigned_user_id(
     provider: Provider, api: Api, namespace: str
 ) -> None:
-    """The second operator watches only its own namespace, which has no clusters."""
+    """The operator under test is a second instance that watches only its own namespace, which has no clusters."""
     repository, _, tag = OPERATOR_IMAGE.rpartition(":")
     values = {
         "image": {"repository": repository, "tag": tag},

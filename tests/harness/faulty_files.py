@@ -111,7 +111,10 @@ class FaultyFiles:
     def __init__(self, *, capacity_bytes: int = UNBOUNDED_BYTES) -> None:
         self.capacity_bytes = capacity_bytes
         self.steps = 0
-        """The number of mutating operations and syncs so far. Faults are scheduled by this step number."""
+        """The number of mutating file operations and fsyncs so far.
+
+        Injected faults are scheduled against this count.
+        """
         self.crash_at: int | None = None
         self.fail_at: dict[int, int] = {}
         """The errno to raise, keyed by the number of the file operation (see `steps`) that should fail."""

@@ -49,7 +49,7 @@ class FakeClock:
 
 
 class Loop:
-    """A fake event loop. Timers fire only after `pass_time`."""
+    """A fake event loop. Timers fire only after the test calls `pass_time`."""
 
     def __init__(self) -> None:
         self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()

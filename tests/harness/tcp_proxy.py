@@ -31,7 +31,7 @@ class Direction:
     """The bandwidth limit in bytes per second. 0 means unlimited."""
     passed_bytes: int = 0
     open: asyncio.Event = field(default_factory=asyncio.Event)
-    """While this event is clear, incoming data is buffered instead of forwarded."""
+    """Set while this direction is forwarding. While it is clear, incoming data is buffered."""
 
     def __post_init__(self) -> None:
         self.open.set()

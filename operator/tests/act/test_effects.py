@@ -123,7 +123,7 @@ async def test_foreign_object_is_not_modified(empty: Harness) -> None:
 
 @pytest.mark.parametrize("kind", ["StatefulSet", "ConfigMap", "PodDisruptionBudget"])
 async def test_name_conflict_is_reported(empty: Harness, kind: str) -> None:
-    """A conflict can occur if another cluster's name equals this cluster's name plus one of its zones."""
+    """A name conflict occurs if another cluster is named like one of this cluster's StatefulSets, `<cluster>-<zone>`."""
     revision = (await empty.observe()).template.revision
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),
@@ -244,7 +244,7 @@ async def test_bootstrap_config_is_never_overwritten(empty: Harness) -> None:
 
 
 def recovery(env: Harness, observed: Observation) -> plans.StartRecovery:
-    """Build the StartRecovery action that the rule would produce for this observation."""
+    """Build the StartRecovery action that the operator would plan for this observation."""
     return plans.StartRecovery(
         1,
         "zoo-2.zoo-members:2888",

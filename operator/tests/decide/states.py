@@ -183,7 +183,7 @@ def healthy_cluster(**desired: Any) -> ObservedState:
 
 
 def want(state: ObservedState, **changes: Any) -> ObservedState:
-    """Return the state with a modified spec."""
+    """Return the state with the given changes applied to its spec."""
     return replace(state, desired=replace(state.desired, **changes))
 
 

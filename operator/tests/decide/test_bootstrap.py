@@ -55,7 +55,7 @@ def plan_of(plan: Plan | None) -> Plan:
 
 
 def retained() -> ObservedState:
-    """Return a cluster with bootstrap closed, retained volumes, and pods that have not responded yet."""
+    """Return a cluster that has retained volumes, may not bootstrap, and whose pods have not responded yet."""
     pods = tuple(make_pod(f"x-{at}", None, ready=False) for at in range(3))
     return replace(
         empty(),
@@ -145,7 +145,7 @@ def test_adopted_ensemble_id_is_recorded() -> None:
 
 
 def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
-    """The recovery order was deleted with the previous cluster, but disks from earlier epochs must stay locked out."""
+    """The forced recovery record was deleted with the previous cluster, but disks that predate it must not rejoin."""
     state = change_ensemble(replace(healthy_cluster(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
     assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")

@@ -57,7 +57,7 @@ def with_request(
 
 
 def ordered(state: ObservedState, *outdated_pods: str) -> ObservedState:
-    """Add the recovery order to the bootstrap ConfigMap, with the given pods predating it."""
+    """Record a forced recovery in the bootstrap ConfigMap, with the given pods created before it started."""
     bootstrap = BootstrapConfig(
         False,
         "rv-ordered",
@@ -303,7 +303,7 @@ def test_stale_member_of_the_old_ensemble_is_restarted() -> None:
 
 
 def test_empty_pod_that_has_not_applied_the_recovery_is_restarted_before_joining() -> None:
-    """Without the restart, the pod's next start would discard the data that it received from the new ensemble."""
+    """Without the restart, the pod would apply the recovery at its next start and discard the new ensemble's data."""
     state = accepted(recovered(fenced(ordered(lost()), "x-1", "x-2", "x-4")))
     state = without_budget(state)
     informed = decide(state).action

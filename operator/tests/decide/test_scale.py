@@ -165,7 +165,7 @@ def test_learner_is_promoted_once_caught_up_and_ready() -> None:
 
 
 def test_min_available_is_raised_before_a_learner_is_promoted() -> None:
-    """With the old budget, a node drain could evict one of two voters and break quorum."""
+    """With the old PodDisruptionBudget, a node drain could evict one of two voters and break quorum."""
     state = want(healthy_cluster(replicas=1), replicas=3)
     state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
     state = add_member(state, make_member(2, "x-1", "learner"))

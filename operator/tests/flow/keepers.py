@@ -63,7 +63,7 @@ class Rejected(Exception):
 
 @dataclass
 class Keepers:
-    """The state of the ensemble and its running nodes."""
+    """The state of the fake ensemble and its running nodes."""
 
     token: str = ""
     rows: list[Row] = field(default_factory=list)
@@ -117,7 +117,7 @@ class Keepers:
             self.next_id, self.config_index = len(self.rows) + 1, 1
 
     def apply_recovery(self, node: Node) -> None:
-        """Apply `ensemble.recovery` to a starting node, before it contacts any peer."""
+        """Apply a requested forced recovery (`ensemble.recovery`) to a starting node, before it contacts any peer."""
         epoch, _, survivor = node.bootstrap.get("recovery", "").partition("@")
         disk = node.disk
         if not epoch or disk.recovery_epoch >= int(epoch):

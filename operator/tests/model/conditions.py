@@ -100,7 +100,7 @@ PREDICATES = {
     C.STORAGE_HEALTHY: (_disks_intact, True),
     C.RECOVERY_REQUIRED: (_needs_recovery, True),
 }
-"""For each condition, the predicate that gives its expected status, and whether only a True status is checked.
+"""For each condition type, a predicate for its expected status, and whether to check it only when reported True.
 
-Most conditions may conservatively be False, but Ready=False must be accurate.
+Most conditions may be False as a precaution, but Ready=False must be accurate.
 """

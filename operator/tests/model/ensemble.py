@@ -35,7 +35,7 @@ class Disk:
 
 
 class ModelEnsemble:
-    """The replicated membership, and which members are running. `World` sets `up` on each tick."""
+    """The replicated membership, and the set of running members (`up`), which the model updates on each tick."""
 
     def __init__(self) -> None:
         self.cluster_id = ""

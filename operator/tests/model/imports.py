@@ -1,4 +1,4 @@
-"""The model world with an import: a source, the import Jobs, the ensemble's import record and the client Service.
+"""An extension of the operator's model with an import: a source, Jobs, the import record and the client Service.
 
 The importer is modeled as the node implements it: only the pod that the import record names can
 write, and a completed import is final. All other safety properties are the operator's
@@ -43,7 +43,7 @@ class Importer:
 
 
 class ImportWorld(World):
-    """A model world whose cluster imports from a live ensemble, or from the volumes of `members` source members."""
+    """A model of a cluster that imports from a live ensemble, or from the volumes of `members` source members."""
 
     def __init__(self, desired: DesiredState, members: int) -> None:
         super().__init__(replace(desired, import_request=ImportRequest(members=members)))
@@ -150,7 +150,7 @@ class ImportWorld(World):
     # Executing the operator's actions
 
     def apply_service(self, state: ObservedState) -> None:
-        """Apply the Service as it is built from `state`."""
+        """Create or update the modeled client Service as the operator would build it from `state`."""
         self.service_open = not state.importing
         if self.service_open and not self.complete:
             raise InvariantViolation("the Service is opened before the import is complete")
@@ -210,7 +210,7 @@ class ImportWorld(World):
 
 
 class ImportRun(Run):
-    """A model run that draws from the import events in `EVENTS`, and must converge to a completed import."""
+    """A model-based test run with random import events (`EVENTS`), which must converge to a completed import."""
 
     world: ImportWorld
 
@@ -234,7 +234,7 @@ class ImportRun(Run):
                 pass
 
     def converge(self) -> int:
-        """Stop the source, cancel any failed cut-over, and request a new one."""
+        """Stop the source, cancel any failed cut-over, request a new cut-over, and reconcile until the import completes."""
         world = self.world
         world.source_running = False
         copy = world.importers.get(COPY)

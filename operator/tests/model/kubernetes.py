@@ -108,7 +108,7 @@ class ModelPod:
     may_bootstrap: str = ""
     """The initial member list that the container started with, or '' if it may not bootstrap."""
     order: str = ""
-    """The value of the `ensemble.recovery` setting that the container started with."""
+    """The forced recovery request (`ensemble.recovery`) that the container read when it started."""
     allowed_zones: tuple[str, ...] = ()
 
 
@@ -221,7 +221,7 @@ class ModelKubernetes:
         return not claim.bound and claim.storage_class not in self.classes
 
     def other_requirements(self, good: str) -> frozenset[str]:
-        """Return the revisions with stricter scheduling requirements than the last good one."""
+        """Return the revisions with stricter scheduling requirements than `good`, the last healthy revision."""
         oversized = self.oversized_revisions
         return frozenset(oversized if good and good not in oversized else ())
 

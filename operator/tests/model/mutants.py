@@ -1,4 +1,4 @@
-"""Mutation testing for the operator's decisions. Each bug in mutations.toml has a seed that detects it.
+"""Mutation testing for the operator's decision logic. Each bug in mutations.toml has a seed that detects it.
 
 To search for new seeds, optionally only for the named bugs, run `PYTHONPATH=. python -P -m
 tests.model.mutants [NAME...]`.
@@ -18,7 +18,7 @@ from tests.model.world import World, first_desired
 
 PACKAGE = "raftkeeper_operator.decide"
 SHARED = f"{PACKAGE}.plan"
-"""The only decision module that is never reloaded, because the model must recognize its action classes."""
+"""The only module of the `decide` package that is never reloaded, because the model must recognize its classes."""
 LIST = Path(__file__).with_name("mutations.toml")
 SEEDS_TRIED = 1_500
 MOVES_MAX = 200
@@ -76,7 +76,7 @@ class _Loader(SourceFileLoader):
 
 
 class _Finder:
-    """An import hook that loads the decision modules through `_Loader`."""
+    """An import hook that loads the modules of the `decide` package with a mutation applied."""
 
     def __init__(self, mutation: Mutation) -> None:
         self._mutation = mutation

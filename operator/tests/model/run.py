@@ -1,4 +1,4 @@
-"""Run the operator's decisions against the model: random events, then a fault-free period in which it must converge."""
+"""Run the operator's logic against the model: random events, then a fault-free period in which it must converge."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -31,13 +31,13 @@ BUDGET_REJECTED, STATEFUL_SET_REJECTED, MONITOR_REJECTED = REJECTED = (
 """Key prefixes of the actions that the API server may reject persistently."""
 
 STATES_KEPT = 6
-"""The number of past states that a paused operator may act on, which spans about one Lease duration."""
+"""Number of past observed states that a paused operator may act on. Together they span about one Lease duration."""
 
 CONVERGENCE_STEPS_MAX = 600
-"""The step limit for convergence. Moving nine members takes about 300 steps."""
+"""Maximum number of reconciles for the cluster to converge. Moving nine members to other zones takes about 300."""
 
 DELETION_STEPS_MAX = 60
-"""The step limit for deletion: one per volume and StatefulSet, plus some controller ticks."""
+"""Maximum number of reconciles to delete a cluster: one per volume and StatefulSet, plus waits for controllers."""
 
 RECOVERY_KINDS = (
     *("step",) * 8,
@@ -93,19 +93,19 @@ OBSERVERS: tuple[dict[str, object], ...] = (
 RELEASES: tuple[dict[str, object], ...] = ({"revision": "next"}, {"revision": "far"})
 """Spec changes that select a release with another feature level.
 
-Only some scenarios use them, because they can mask other faults.
+Only some scenarios use these changes, because they can mask other faults.
 """
 
 
 class Run:
-    """One run of the model: a world, an operator, and the operator's recent observations."""
+    """One model-based test run: the modeled cluster, an operator, and the operator's recent observations."""
 
     def __init__(self, world: World, decide: Decide) -> None:
         self.world = world
         self.decide = decide
         self.seen: list[ObservedState] = []
         self.acted = False
-        """Whether the last step executed an action."""
+        """Whether the last reconcile executed an action."""
         self.history: list[str] = []
         self.failures = FailureTracker(lambda: world.now_ms / 1000)
 
@@ -157,7 +157,7 @@ class Run:
     # Random events
 
     def move(self, kind: str, number: int) -> None:
-        """Apply one random event."""
+        """Apply one scenario event of the given kind. `number` selects its target."""
         self.history.append(f"-- {kind} {number}")
         world = self.world
         pods = sorted(world.kube.pods.values(), key=lambda pod: pod.name)
@@ -331,7 +331,7 @@ class Run:
     # Checking that the cluster converges
 
     def converge(self) -> int:
-        """Stop all faults, make the spec satisfiable, and return the number of steps needed to converge."""
+        """Stop all faults, make the spec satisfiable, and return the number of reconciles needed to converge."""
         world = self.world
         world.kube.zones_down.clear()
         world.kube.full_zones.clear()

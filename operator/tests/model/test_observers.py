@@ -21,7 +21,7 @@ def moves_of(kinds: tuple[str, ...]) -> st.SearchStrategy[list[Move]]:
 
 
 def started(size: int = 3, zones: tuple[str, ...] = (), *, log: bool = False) -> Run:
-    """Return a run with a healthy cluster that has two observers."""
+    """Return a model-based test run with a healthy cluster that has two observers."""
     run = Run(World(replace(first_desired(size, zones, log=log), observers=2)), decide)
     run.converge()
     return run

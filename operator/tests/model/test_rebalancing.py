@@ -29,7 +29,7 @@ class Client:
 
 
 class WorldWithClients(World):
-    """A world in which each client picks a random ready pod whenever it is disconnected."""
+    """A modeled cluster with clients, each of which picks a random ready pod whenever it is disconnected."""
 
     def __init__(self, replicas: int, zones: tuple[str, ...], seed: int) -> None:
         super().__init__(first_desired(replicas, zones))

@@ -21,7 +21,7 @@ ZONES = st.sampled_from([(), ("a", "b", "c")])
 
 
 def started(size: int, zones: tuple[str, ...]) -> Run:
-    """Return a run with a healthy cluster."""
+    """Return a model-based test run with a healthy cluster of the given size and zones."""
     run = Run(World(first_desired(size, zones)), decide)
     run.converge()
     return run
@@ -88,7 +88,7 @@ def test_recovery_never_starts_without_a_request() -> None:
 
 
 def test_node_that_has_contacted_an_existing_member_never_bootstraps() -> None:
-    """One disk is lost while bootstrap is still open. The other two are lost after the first pod has restarted."""
+    """One disk is lost while bootstrapping is still allowed. The other two are lost after its pod has restarted."""
     run = Run(World(first_desired(3, ())), decide)
     world = run.world
     while not world.ensemble.leader_id:

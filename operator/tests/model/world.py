@@ -1,4 +1,4 @@
-"""The model world, which combines Kubernetes and the ensemble.
+"""The complete model of a cluster, which combines the models of Kubernetes and of the ensemble.
 
 `observe` returns the observed state, `execute` applies an action under its precondition and checks
 the invariants, and `tick` advances time.
@@ -69,7 +69,7 @@ def first_desired(
 
 
 class World:
-    """The complete state of the model."""
+    """The complete state of a modeled cluster: its spec, its Kubernetes objects and its ensemble."""
 
     def __init__(self, desired: DesiredState, *, has_releases: bool = False) -> None:
         self.desired = desired
@@ -93,7 +93,7 @@ class World:
         """The number of ticks for which the operator cannot reach any member, as after the admin token is regenerated.
         """
         self.rejected_actions: set[str] = set()
-        """Key prefixes of the actions that the API server rejects."""
+        """Backoff key prefixes that identify the actions that the modeled API server rejects."""
         self.drifted: tuple[DriftedObject, ...] = ()
         self.generation = 1
         self.has_releases = has_releases
@@ -102,7 +102,7 @@ class World:
         """The highest feature level that all members have supported at the same time."""
 
     def tick(self) -> None:
-        """Advance everything except the operator by one step."""
+        """Advance the modeled Kubernetes controllers and the ensemble by one tick, without running the operator."""
         self.now_ms += TICK_MS
         self.unreachable_ticks = max(0, self.unreachable_ticks - 1)
         self.kube.tick(self.now_ms)
@@ -156,7 +156,7 @@ class World:
         return not corruption and is_compatible(pod.revision, self.level_in_use)
 
     def _apply_recovery(self, pod: ModelPod) -> None:
-        """Apply `ensemble.recovery` to a starting node, before it contacts any peer."""
+        """Apply a requested forced recovery (`ensemble.recovery`) to a starting node, before it contacts any peer."""
         order, claim = RecoveryOrder.parse(pod.order), self.claim_of(pod)
         if order is None or claim.disk.recovery_epoch >= order.epoch:
             return
@@ -282,7 +282,7 @@ class World:
         return self.desired.observer_zones if stateful_set == OBSERVER_SET else ()
 
     def allowed(self) -> int:
-        """Return the number of disruptions that the budget allows, counting ready pods that are labeled as voters."""
+        """Return the number of evictions that the PodDisruptionBudget allows, counting ready pods labeled as voters."""
         pods = self.kube.pods.values()
         ready = sum(pod.counted and bool(pod.ready_since_ms) for pod in pods)
         return 1 if self.kube.budget is None else max(0, ready - self.kube.budget)
@@ -321,7 +321,7 @@ class World:
     # Events that are outside the operator's control
 
     def drain(self, name: str) -> None:
-        """Evict a pod as a node drain would, if the budget allows it."""
+        """Evict a pod as a node drain would, if the PodDisruptionBudget allows it."""
         pod = self.kube.pods[name]
         if pod.terminating or (pod.counted and pod.ready_since_ms and not self.allowed()):
             return

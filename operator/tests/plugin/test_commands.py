@@ -60,7 +60,7 @@ STATUS: Object = {
 
 
 class Resources:
-    """An in-memory resource API. After an annotation, each read returns the next status in `responses`."""
+    """An in-memory custom resource API. Once an annotation is set, each read returns the next status in `responses`."""
 
     namespace = "default"
 

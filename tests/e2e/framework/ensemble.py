@@ -54,7 +54,7 @@ class Ensemble:
         self.image = image
 
     def apply(self, **spec: Any) -> None:
-        """Create the cluster, taking omitted fields from DEFAULTS."""
+        """Create the cluster, taking omitted spec fields from `DEFAULTS`."""
         repository, _, tag = self.image.rpartition(":")
         image = {"repository": repository, "tag": tag}
         body = {

@@ -82,7 +82,7 @@ def choose_name() -> str:
 
 
 def choose() -> Provider:
-    """Return the provider that `choose_name` selects."""
+    """Return the Kubernetes cluster provider that the environment selects (see `choose_name`)."""
     name = choose_name()
     # Import lazily, because the providers import this module.
     if name == "local":

@@ -13,7 +13,7 @@ FRAME_BYTES_MAX = 16 * 1024 * 1024
 
 
 class Unknown(Exception):
-    """The connection was lost before the response, so the request may or may not have been applied."""
+    """The connection was lost before the response arrived, so the request may or may not have been applied."""
 
 
 class Expired(Exception):

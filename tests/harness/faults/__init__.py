@@ -1,1 +1,1 @@
-"""Fault injection against real node processes. `python -m harness.faults --help` lists the test schedules."""
+"""Fault injection against real node processes. `python -m harness.faults --help` lists the available tests."""

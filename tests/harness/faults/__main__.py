@@ -23,7 +23,7 @@ SCHEDULES = {"kill": kill, "ensemble": ensemble, "soak": soak}
 
 
 def main() -> int:
-    """Run the schedule that the command line selects, and return the exit code."""
+    """Run the fault injection test that the command line selects, and return the exit code."""
     arguments = _parse_arguments()
     schedule = SCHEDULES[arguments.schedule]
     if schedule is ensemble:

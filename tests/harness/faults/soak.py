@@ -204,7 +204,7 @@ def soak(directory: Path, minutes: float) -> list[str]:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add this schedule's options."""
+    """Add the command-line options of the soak test."""
     parser.add_argument("--minutes", type=float, default=30, help="how long to run (default: 30)")
 
 

@@ -1,7 +1,7 @@
-"""A core-level node: the real Raft core and storage, with a trivial state machine.
+"""A simulated node that runs only the real Raft core and storage, with a trivial state machine.
 
-It follows the driver contract in `raftkeeper.raft` directly. This exposes core and storage bugs without the real driver
-and engine, and runs ten times as fast.
+It follows the driver contract in `raftkeeper.raft` directly. This exposes core and storage bugs
+without the real driver and engine, and runs ten times as fast as a full node.
 """
 
 import zlib
@@ -94,7 +94,7 @@ class CoreNode:
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         self._reads: list[tuple[int, int]] = []  # (index, token) of granted reads not yet served
         self.unresolved_reads: set[int] = set()
-        """The read tokens that the core has neither granted nor failed. Each must be resolved exactly once."""
+        """Tokens of the linearizable reads that the Raft core has yet to confirm or fail. Each must be resolved once."""
         self._last_written = 0
         self._snapshot_index = 0
         self._snapshot_busy = False

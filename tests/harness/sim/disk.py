@@ -52,7 +52,7 @@ class DurableEntries(NamedTuple):
 
 
 def decode_durable(data: bytes) -> DurableVote | DurableEntries | None:
-    """Decode a hard state slot or a log block. Return None for any other write."""
+    """Decode written bytes as a hard state (term and vote) or a log block. Return None for any other write."""
     if data[:4] == _SLOT_MAGIC:
         slot = decode_slot(data)
         return DurableVote(slot.term, slot.vote) if slot else None

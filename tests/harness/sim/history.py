@@ -48,7 +48,7 @@ class Operation:
 
     @property
     def is_read(self) -> bool:
-        """Whether the response reflects the tree as of the response's zxid, which is not so for a rejected write."""
+        """Whether the response reflects the tree as of the response's zxid. This is false for a rejected write."""
         return not self.is_write and not self.is_rejected
 
     @property

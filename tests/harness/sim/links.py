@@ -38,7 +38,10 @@ class Link:
     free_at_us: dict[int, int] = field(default_factory=dict)
     """The arrival time of each sender's latest message. Later messages cannot overtake it."""
     bulk_free_at_us: dict[int, int] = field(default_factory=dict)
-    """The arrival time of each sender's latest append or batch. Other messages can overtake these on a slow link."""
+    """The arrival time of each sender's latest append or forwarded batch.
+
+    On a slow link, other kinds of messages can overtake appends and batches.
+    """
     parked: dict[int, list[tuple[str, tuple[Any, ...]]]] = field(default_factory=dict)
     """Each sender's messages that are blocked by a network fault."""
     silent_since_us: int = 0

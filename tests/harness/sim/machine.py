@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 
 CORRUPTION_HINT_TEXT = "rejoins without data loss"
-"""Text that a node's error message must include when it rejects corrupt data."""
+"""Text that a node's error message must include when it refuses to start on corrupt data."""
 TRUNCATION_HINT_TEXT = "the original log files"
-"""Text that a sole voter's error message must include when it rejects a truncated log."""
+"""Text that a sole voter's error message must include when it refuses to start on a truncated log."""
 
 
 class Node(Protocol):
@@ -39,7 +39,7 @@ class Node(Protocol):
         """Take a snapshot immediately."""
 
     def leave(self) -> None:
-        """Notify clients that the process has exited."""
+        """Notify the simulated clients that the process has exited."""
 
 
 class Machine:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class ObservedCore(RaftCore):
-    """A core that reports its Readys and read requests to the checkers."""
+    """A Raft core that reports each `Ready` and each read request to the checkers."""
 
     machine: "Machine"
 

@@ -85,11 +85,15 @@ class Options:
     mixed_releases: bool
     """Whether some machines start on an older release and are upgraded. Used only in simulations of full nodes."""
     mark_ticks: int
-    """The interval between fsyncs of the `LogMark`, in log writer ticks. 0 disables them."""
+    """The interval, in log writer ticks, between fsyncs of the recorded durable log end (`LogMark`). 0 disables them.
+    """
     compare_every: int
     """The number of log entries between comparisons of the members' state digests. 0 disables them."""
     apply_steps_max: int
-    """The engine's work limit per loop iteration. A small value splits most entries across iterations."""
+    """The maximum work that the engine does per event loop iteration.
+
+    A small value splits entries across iterations.
+    """
 
     @property
     def storage(self) -> StorageOptions:
@@ -168,7 +172,7 @@ def _draw_comparing(rng: RandomStream) -> tuple[int, int]:
 
 
 def _add_disk_faults(intervals: FaultIntervals, seed: int, voters: int) -> FaultIntervals:
-    """Add the disk faults, drawing from separate random streams so that seeds without them are unaffected."""
+    """Add the disk fault intervals, drawn from separate random streams so that they do not change other faults."""
     rng = RandomStream(seed).stream("options of disk faults")
     return replace(
         intervals,

@@ -246,7 +246,7 @@ class SessionClients:
         """Do nothing: clients notice through their connections."""
 
     def read_done(self, token: int, index: int | None) -> None:
-        """Do nothing: sessions do not use core-level reads."""
+        """Do nothing: sessions do not request reads from the Raft core directly."""
 
     def record(self, event: ClientEvent) -> None:
         operation = event.operation
@@ -260,7 +260,7 @@ class SessionClients:
         self.world.checks.client(event)
 
     def _read_final_state(self) -> str:
-        """Read the final state through one session for the checkers. Return what is pending, or '' when done."""
+        """Read the final tree through one session, for the checkers. Return what is pending, or '' when done."""
         session = self.sessions[0]
         if not self._final_reads:
             paths = ["/", QUEUE]

@@ -61,7 +61,7 @@ class Clients(Protocol):
         """Handle a process exit."""
 
     def read_done(self, token: int, index: int | None) -> None:
-        """Handle a core-level read that was served at `index`, or that failed if it is None."""
+        """Handle a linearizable read on the Raft core that was served at `index`, or that failed if `index` is None."""
 
 
 class World:
@@ -150,7 +150,7 @@ class World:
         self.trace.add(self.loop.now_us, "--", what, details)
 
     def announce_gone(self, machine: Machine) -> None:
-        """Send a connection reset to those peers of a dead process that are chosen to notice its exit."""
+        """Send a connection reset to a random subset of a dead process's peers. The others see a timeout."""
         if self.level == "node":
             noticed = machine.rng.happens(RESET_PER_MILLE)
             self.links.process_gone(machine, noticed=noticed)

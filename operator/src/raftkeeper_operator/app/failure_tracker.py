@@ -134,7 +134,10 @@ class FailureTracker:
 
 
 def _pause_s(key: Key, plan: Plan, in_a_row: int) -> float:
-    """Return how long to pause because an action has been repeated too often. The result is 0 if it has not."""
+    """Return the delay in seconds before an action that has run `in_a_row` times may run again.
+
+    The first `FREE_REPEATS` repeats have no delay.
+    """
     excess = in_a_row - FREE_REPEATS
     if excess <= 0:
         return 0.0

@@ -46,13 +46,13 @@ class Progress:
             self._beat = self._clock()
 
     def task_started(self, key: Key) -> None:
-        """Record that a cluster's task has started."""
+        """Record that a cluster's reconcile task has started."""
         with self._lock:
             self._with_task.add(key)
             self._without_task.pop(key, None)
 
     def task_ended(self, key: Key) -> None:
-        """Record that a cluster's task has ended."""
+        """Record that a cluster's reconcile task has ended."""
         with self._lock:
             self._with_task.discard(key)
             self._steps.pop(key, None)

@@ -122,7 +122,7 @@ class Supervisor:
             await asyncio.sleep(LIST_S)
 
     async def check_clusters(self, kube: Kube) -> None:
-        """List the clusters, and tell the liveness check which of them should have a task."""
+        """List the clusters, and tell the liveness check which of them should have a reconcile task."""
         try:
             bodies = await self._clusters(kube)
         except KubeError as error:
@@ -161,10 +161,11 @@ class Supervisor:
 
 
 def needs_task(body: Object) -> bool:
-    """Return whether the cluster should have a task.
+    """Return whether the cluster should have a reconcile task.
 
-    A terminating cluster without our finalizer does not. It may wait indefinitely for other
-    finalizers, for example during foreground deletion with a pod on a dead node.
+    A terminating cluster without the operator's finalizer needs none. Such a cluster may wait
+    indefinitely for other finalizers, for example during foreground deletion with a pod on a dead
+    node.
     """
     return not is_deleting(body) or labels.FINALIZER in (
         get_field(body, "metadata", "finalizers") or ()

@@ -22,7 +22,7 @@ from raftkeeper_operator.observe.objects import CORE
 log = structlog.get_logger(__name__)
 
 WATCHED = (*CORE, JOBS)
-"""Kinds to watch. Watching them lets the operator recreate a deleted Service or Secret immediately."""
+"""Kubernetes kinds to watch, so that the operator can immediately recreate a deleted object such as a Service."""
 STREAM_S = 240
 """Server-side timeout of each watch."""
 READ_TIMEOUT_S = 300.0

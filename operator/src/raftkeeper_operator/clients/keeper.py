@@ -106,7 +106,7 @@ class KeeperClient:
         zone: str,
         priority: int = 1,
     ) -> JsonObject:
-        """Add the waiting node with this address and incarnation as a learner."""
+        """Add a node that is waiting to join, identified by its address and data directory incarnation, as a learner."""
         body = {
             "address": address,
             "incarnation": incarnation,
@@ -157,7 +157,10 @@ class KeeperClient:
     async def transfer(
         self, access: KeeperAccess, endpoint: str, *, leaving: int, to: int = 0, operation_id: str
     ) -> JsonObject:
-        """Transfer leadership if `leaving` is still the leader. If `to` is 0, the leader picks the target."""
+        """Transfer leadership to member `to`, provided that member `leaving` is still the leader.
+
+        If `to` is 0, the leader picks the target.
+        """
         body = {"from": leaving, "to": to}
         change = Change(0, operation_id)
         return await self._operate(
@@ -175,7 +178,7 @@ class KeeperClient:
     async def shed(
         self, access: KeeperAccess, endpoint: str, count: int, round_number: int, imbalance: int
     ) -> JsonObject:
-        """Make the member disconnect up to `count` clients, unless it has already run round `round_number`."""
+        """Make the member disconnect up to `count` clients, unless it has already run rebalancing round `round_number`."""
         body = {"count": count, "round": round_number, "imbalance": imbalance}
         return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
 

@@ -63,9 +63,9 @@ def explain_moved_volumes(facts: Facts) -> Plan | None:
 
 
 def why_not_recoverable(facts: Facts, survivor: str) -> str:
-    """Explain why relocated volumes cannot be recovered yet, or return '' if they can.
+    """Explain why a forced recovery from volumes with outdated member addresses cannot start, or return '' if it can.
 
-    `survivor` is the requested pod name, or '' to choose one automatically.
+    `survivor` is the name of the pod whose data should be kept, or '' to choose one automatically.
     """
     nodes, state = moved_nodes(facts), facts.state
     # Wait for all pods to be updated. A pod that still has its old address would not recognize
@@ -88,7 +88,7 @@ def why_not_recoverable(facts: Facts, survivor: str) -> str:
 
 
 def update_sole_address(facts: Facts) -> Plan | None:
-    """Update the address of a sole member. This is possible because it can elect itself at any address."""
+    """Update the address of a single-member ensemble, which can elect a leader even if its stored address is wrong."""
     ensemble = facts.settled
     if ensemble is None or len(ensemble.members) != 1 or facts.is_ours(ensemble.members[0]):
         return None
@@ -106,7 +106,10 @@ def update_sole_address(facts: Facts) -> Plan | None:
 
 
 def protect_running_members(facts: Facts) -> Plan | None:
-    """Block all changes while the members serve at their old addresses, which new certificates would not cover."""
+    """Block all changes if the members are still serving at addresses that differ from the desired ones.
+
+    Newly issued certificates would not cover the old addresses.
+    """
     ensemble = facts.state.ensemble
     if ensemble is None or len(ensemble.members) == 1:
         return None

@@ -12,7 +12,7 @@ from raftkeeper_operator.decide.plan import Action, Plan
 from raftkeeper_operator.observe.observed_state import Backoff
 
 PRECONDITIONS: Final = frozenset({"resource_version", "config_index", "term"})
-"""Action fields that record the observed version, and are excluded from the backoff key."""
+"""Action fields that hold preconditions, such as a resource version. They are excluded from the backoff key."""
 RECHECK_MS: Final = 30_000
 """Reconcile interval while an action is in backoff. Polling faster would only add API requests."""
 

@@ -47,7 +47,7 @@ PLACEHOLDER_ADDRESS: Final = "nobody:1"
 
 
 def bootstrap_ensemble(facts: Facts) -> Plan | None:
-    """Create the bootstrap ConfigMap, and close it once a leader is elected."""
+    """Create the bootstrap ConfigMap, and update it to forbid further bootstrapping once a leader is elected."""
     bootstrap = facts.state.bootstrap
     if bootstrap is None:
         return _create_bootstrap_config(facts)
@@ -67,11 +67,11 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
 
 
 def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
-    """Return the ensemble's last forced recovery order, in the form stored in the bootstrap ConfigMap.
+    """Return the ensemble's last forced recovery as `<epoch>@<survivor address>`, for the bootstrap ConfigMap.
 
-    If a previous cluster of this name was deleted, its order is lost, but the members still know
-    the recovery epoch. In that case the order names a placeholder survivor, so that no member runs
-    a recovery, but nodes still set aside data from earlier epochs.
+    If a previous cluster of this name was deleted, the survivor's address is lost, but the members
+    still know the recovery epoch. A placeholder address is used in that case, so that no member
+    runs a recovery, but nodes still set aside data from earlier epochs.
     """
     if facts.order is not None:
         return facts.order.text
@@ -166,7 +166,11 @@ def _prerequisites_pending(facts: Facts) -> bool:
 
 
 def _first_revision(facts: Facts) -> str:
-    """Return the revision for a new StatefulSet. It matches the existing StatefulSets, to avoid bypassing a rollout."""
+    """Return the pod template revision for a new StatefulSet.
+
+    It is the revision of the existing StatefulSets, so that new pods do not bypass a rolling
+    update.
+    """
     revisions = {stateful_set.revision for stateful_set in facts.state.stateful_sets}
     return revisions.pop() if len(revisions) == 1 else facts.desired.revision
 

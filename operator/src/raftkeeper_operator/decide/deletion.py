@@ -21,7 +21,7 @@ from raftkeeper_operator.decide.plan import (
 )
 
 RECHECK_MS = 1_000
-"""Time that the StatefulSet controller normally needs to observe a change, and thus the delay before a recheck."""
+"""Delay before the next reconcile, which gives the StatefulSet controller time to observe a change."""
 
 
 def delete_cluster(facts: Facts) -> Plan | None:

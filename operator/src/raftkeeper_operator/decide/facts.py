@@ -1,7 +1,7 @@
 """Facts derived from the observed state that several rules share: slots, health and quorum.
 
-A *slot* is an ordinal of a StatefulSet, whether or not it currently has a pod or a volume. It is
-named after its pod, and links members, pods and volumes.
+A *slot* is an ordinal of a StatefulSet, whether or not it currently has a pod or a volume. A slot
+has the same name as its pod, and links members, pods and volumes.
 """
 
 from collections.abc import Iterable
@@ -45,7 +45,7 @@ class Slot:
 
     @classmethod
     def of(cls, pod: str) -> "Slot":
-        """Parse a pod name. An unrecognized name yields a slot in a nonexistent StatefulSet."""
+        """Parse a pod name into its StatefulSet and ordinal. An unrecognized name yields a nonexistent StatefulSet."""
         stateful_set, _, ordinal = pod.rpartition("-")
         return cls(stateful_set, int(ordinal)) if ordinal.isdecimal() else cls(pod, 0)
 
@@ -148,7 +148,10 @@ class Facts:
 
     @cached_property
     def wanted_bootstrap_slots(self) -> tuple[Slot, ...]:
-        """The pod ordinals that should bootstrap under the current spec: only the first when restoring a backup."""
+        """The pod ordinals that should bootstrap the ensemble under the current spec.
+
+        When a backup is restored, only the first pod bootstraps.
+        """
         return self.wanted_slots[:1] if self.desired.restore else self.wanted_slots
 
     @property
@@ -410,7 +413,7 @@ class Facts:
         return stateful_set.creation_error
 
     def highest(self, stateful_set: StatefulSet) -> Slot:
-        """Return the pod ordinal that scaling down this StatefulSet would remove."""
+        """Return the StatefulSet's highest pod ordinal, which a scale-down would remove first."""
         return Slot(stateful_set.name, stateful_set.replicas - 1)
 
 

@@ -3,7 +3,7 @@
 StatefulSet claim templates and storage classes are immutable, and volumes cannot shrink, so these
 objects are deleted and recreated. The pods are stopped first, because they could bootstrap an
 ensemble at any time. A claim that was never bound is known to be empty. Any other volume is assumed
-to hold data until its node reports an empty disk while the bootstrap is closed.
+to hold data until its node reports an empty disk while bootstrapping is forbidden.
 """
 
 from collections.abc import Iterator
@@ -163,10 +163,10 @@ def _drop_stateful_sets(facts: Facts, why: str) -> Plan | None:
 
 
 def replace_differing_volumes(facts: Facts) -> Plan | None:
-    """Delete volumes that differ from the spec.
+    """Delete volumes whose class or size differs from the spec.
 
-    Call this only if every node has reported an empty disk and the bootstrap is closed. The pod is
-    deleted too, because Kubernetes keeps a claim until its pod is gone.
+    Call this only if every node has reported an empty disk and bootstrapping is forbidden. The pod
+    is deleted too, because Kubernetes keeps a claim until its pod is gone.
     """
     for volume in facts.state.volumes:
         pod = facts.pod_at(Slot(volume.stateful_set, volume.ordinal))

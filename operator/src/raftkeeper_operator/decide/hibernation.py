@@ -32,7 +32,7 @@ def hibernate(facts: Facts) -> Plan | None:
 
 
 def wake(facts: Facts) -> Plan | None:
-    """Scale up each StatefulSet that has fewer pods than members, directly to its full size."""
+    """Scale up each StatefulSet that has too few replicas for its members, in a single update."""
     return facts.first_possible(_missing_pods(facts))
 
 

@@ -22,7 +22,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str) -> Plan | None:
-    """Add a waiting node as a learner. Return None if it is already a member."""
+    """Add a node that is waiting to join as a learner. Return None if the node is already a member."""
     node = pod.node
     if node is None or ensemble.of_incarnation(node.incarnation) is not None:
         return None
@@ -145,7 +145,7 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
 
 
 def why_disk_unusable(facts: Facts, slot: Slot, learner: Member) -> str:
-    """Explain why a non-voting member cannot return with its disk, or return '' if it can."""
+    """Explain why a non-voting member's data is permanently unusable, or return '' if it is still usable."""
     pod = facts.pod_at(slot)
     if pod is not None and pod.node is not None:
         if pod.node.incarnation not in {"", learner.incarnation}:

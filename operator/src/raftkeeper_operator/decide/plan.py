@@ -46,7 +46,7 @@ class CreateBootstrapConfig:
     members: tuple[tuple[int, str], ...]
     """Initial members as (ID, peer address). If empty, the ConfigMap forbids bootstrapping."""
     recovery: str = ""
-    """The last forced recovery order, which must survive recreation of the ConfigMap. Empty if there was none."""
+    """The last forced recovery (`<epoch>@<survivor address>`), carried over to the new ConfigMap. May be empty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,16 +65,16 @@ class CloseBootstrap:
     """The ensemble's ID, or '' to forbid bootstrapping only until all disks have been inspected."""
     resource_version: str
     recovery: str = ""
-    """The last forced recovery order, to be kept in the ConfigMap."""
+    """The last forced recovery (`<epoch>@<survivor address>`), to be kept in the bootstrap ConfigMap."""
 
 
 @dataclass(frozen=True, slots=True)
 class StartRecovery:
-    """Write a forced recovery order to the bootstrap ConfigMap, where containers read it at startup.
+    """Start a forced recovery by writing its epoch and survivor to the bootstrap ConfigMap.
 
-    The executor rechecks that there is no leader and that the majority is still lost. It aborts if
-    it finds a pod or volume that the decision did not account for, which might restore the
-    majority.
+    Containers read the ConfigMap at startup. The executor rechecks that there is no leader and that
+    the majority is still lost. It aborts if it finds a pod or volume that was not observed when the
+    action was planned, because that might restore the majority.
     """
 
     epoch: int
@@ -158,7 +158,7 @@ class RecordGoodRevision:
 
     revision: str
     rejected: str
-    """The rejected revision to keep on record. Empty if there is none."""
+    """The rolled-back pod template revision, which stays recorded so that it is not retried. May be empty."""
     level: int = 0
     """Feature level of the nodes running this revision."""
     resource_version: str = ""
@@ -215,7 +215,8 @@ class DeleteVolume:
 class DeleteEmptyVolume:
     """Delete a volume that is known to be empty.
 
-    Either the claim was never bound, or its node currently reports an empty disk and the bootstrap is closed.
+    Either the claim was never bound, or its node currently reports an empty disk while
+    bootstrapping is forbidden.
     """
 
     volume: str
@@ -268,7 +269,7 @@ class StartImport:
 
 @dataclass(frozen=True, slots=True)
 class RequestCutOver:
-    """Tell the importer in a pod that the source's writers have stopped."""
+    """Tell the importer pod to cut over (verify and finish the import), because writes to the source have stopped."""
 
     pod: str
     uid: str
@@ -287,7 +288,7 @@ class DeleteImportJob:
 
 @dataclass(frozen=True, slots=True)
 class AddLearner:
-    """Add a waiting node as a learner."""
+    """Add a node that is waiting to join the ensemble as a learner."""
 
     pod: str
     address: str
@@ -421,7 +422,7 @@ KubernetesAction: TypeAlias = (
 MembershipAction: TypeAlias = (
     AddLearner | PromoteLearner | ReplaceMember | RemoveMember | UpdateMember | SetClientAddress
 )
-"""Actions executed by the leader, with compare-and-swap on the config index."""
+"""Membership actions, which the Raft leader executes with compare-and-swap on the config index."""
 NodeAction: TypeAlias = TransferLeadership | DrainMember | UndrainMember | ShedClients
 Action: TypeAlias = KubernetesAction | MembershipAction | NodeAction
 

@@ -40,7 +40,7 @@ def explain_cluster_id_mismatch(facts: Facts) -> Plan | None:
 
 
 def why_lost(facts: Facts, member: Member) -> str:
-    """Explain why a voter cannot return with its data, or return '' if it can."""
+    """Explain why a voter's data is permanently lost, or return '' if the voter may still come back."""
     slot = Slot.of(member.pod)
     volume = facts.volume_at(slot)
     pod = facts.pod_at(slot)
@@ -88,7 +88,7 @@ def logged_voters(facts: Facts) -> tuple[Member, ...]:
 
 
 def known_voters(facts: Facts) -> tuple[Member, ...]:
-    """Return the union of the logged and the last confirmed voters."""
+    """Return the voters that appear in the newest logged membership or in the last one confirmed by a leader."""
     known = {member.id: member for member in (*logged_voters(facts), *previous_voters(facts))}
     return tuple(known[member_id] for member_id in sorted(known))
 

@@ -30,7 +30,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 SETTLE_MS = 15_000
 """Time for which all members must be ready, so that Services route to them and clients have reconnected."""
 WINDOW_MS = 30 * 60_000
-"""Rebalancing ends this long after the last member became ready."""
+"""Time after the last member became ready at which client rebalancing stops."""
 INTERVAL_MS = 10_000
 """Minimum time between rebalancing rounds, which lets the disconnected clients reconnect."""
 
@@ -45,7 +45,11 @@ STOP_SPREAD, STOP_SPREAD_MIN = 0.2, 4
 ROUND_FRACTION, ROUND_CLIENTS_MIN, ROUND_CLIENTS_MAX = 0.1, 5, 500
 """Limit on the clients disconnected per round: a fraction of the member's connections, within these bounds."""
 ROUNDS_WITHOUT_PROGRESS_MAX = 4
-"""Number of rounds over which progress is measured. With fewer, random reconnects could look like pinned clients."""
+"""Number of rebalancing rounds over which progress is measured.
+
+With fewer rounds, clients that reconnect to the same member by chance would look like clients that
+cannot be moved.
+"""
 PROGRESS_MIN = 0.25
 """Fraction of the expected reduction in imbalance that a member's recent rounds must exceed to count as progress."""
 

@@ -91,7 +91,7 @@ def gather_evidence(facts: Facts) -> tuple[Evidence, ...]:
 
 
 def propose_survivor(facts: Facts) -> str:
-    """Return the best survivor's pod name, or '' if the majority is not lost or no voter is reachable."""
+    """Return the name of the best pod to recover from, or '' if the majority is not lost or no voter is reachable."""
     if facts.state.ensemble is not None or not majority_is_lost(facts):
         return ""
     return next((entry.pod for entry in gather_evidence(facts) if entry.reachable), "")
@@ -217,11 +217,11 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
 
 
 def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
-    """Return whether the pod is running without having applied the recovery order.
+    """Return whether the pod is running without having applied the forced recovery.
 
-    Use the epoch that the node reports or, if it does not respond, whether the pod predates the
-    order. A survivor reports the old epoch while it loads its data, and indefinitely if the data is
-    corrupt.
+    Use the recovery epoch that the node reports or, if it does not respond, whether the pod was
+    created before the recovery started. The survivor reports the old epoch while it loads its data,
+    and indefinitely if the data is corrupt.
     """
     bootstrap, node = facts.state.bootstrap, pod.node
     predates_order = bootstrap is not None and pod.uid in bootstrap.outdated_pods

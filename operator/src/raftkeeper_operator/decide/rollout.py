@@ -37,11 +37,11 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
 LEADERLESS_TIMEOUT_MS = 60_000
-"""Time without a leader or a ready pod after which restarts are safe. It is far longer than an election or startup."""
+"""Time without a leader or a ready pod after which pods may be restarted. Far longer than an election or a startup."""
 
 
 def roll_out(facts: Facts) -> Plan | None:
-    """Return the next step of the rollout."""
+    """Return the plan that advances the rolling restart of outdated pods, or None if there is nothing to do."""
     target = target_revision(facts)
     stateful_sets = {
         stateful_set.name: stateful_set.revision for stateful_set in facts.state.stateful_sets

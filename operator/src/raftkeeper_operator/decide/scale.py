@@ -36,7 +36,7 @@ DRAIN_TIMEOUT_MS = 20_000
 
 
 def scale(facts: Facts) -> Plan | None:
-    """Take one step toward the desired number and placement of members, unless a learner is catching up."""
+    """Plan the next action toward the desired number and placement of members, unless a learner is catching up."""
     ensemble = facts.settled
     if ensemble is None or facts.learners(ensemble):
         return None

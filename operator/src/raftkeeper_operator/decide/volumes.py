@@ -128,8 +128,8 @@ def wipe_removed(facts: Facts) -> Plan | None:
 def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     """Return a removed member's volume that blocks reuse of its pod name because of `whenScaled: Retain`.
 
-    Corrupt or lost volumes have nothing to retain, and an unused volume can be reused as is, so
-    these are never returned.
+    Corrupt, lost and never-used volumes are not returned, because they hold no data worth
+    retaining.
     """
     if facts.desired.when_scaled is not WhenScaled.RETAIN:
         return None

@@ -31,7 +31,7 @@ class SecretFile:
 
 
 def auth_files(auth: AuthSpec) -> dict[str, SecretFile]:
-    """Return the files that the node needs, keyed by the setting that names each one."""
+    """Return the authentication files that the node needs, keyed by the node setting that holds each file's path."""
     files = {}
     if auth.sasl.digest is not None:
         files["sasl_users_file"] = SecretFile(USERS_VOLUME, auth.sasl.digest.users)
@@ -57,7 +57,7 @@ def auth_settings(auth: AuthSpec) -> dict[str, object]:
 
 
 def auth_environment(auth: AuthSpec) -> list[Object]:
-    """Return the environment variables of the node's container."""
+    """Return the environment variables that spec.auth adds to the node's container."""
     if auth.super_digest is None:
         return []
     reference = {"name": auth.super_digest.name, "key": auth.super_digest.key}

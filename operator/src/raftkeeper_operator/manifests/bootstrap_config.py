@@ -1,7 +1,7 @@
 """The bootstrap ConfigMap, which controls whether starting pods may create the ensemble.
 
-Containers read it at startup, so one that starts after the bootstrap is closed never creates a
-second ensemble, regardless of its disk's contents.
+Containers read it at startup. Once it forbids bootstrapping, a new container never creates a second
+ensemble, regardless of its disk's contents.
 """
 
 from typing import Final
@@ -35,7 +35,10 @@ def build_bootstrap_config(
     now_ms: int,
     recovery: str = "",
 ) -> Object:
-    """Build a ConfigMap that lets the given (ID, address) pairs bootstrap, or forbids it if there are none."""
+    """Build a bootstrap ConfigMap that lets the given (member ID, address) pairs create the ensemble.
+
+    Without any pairs, the ConfigMap forbids bootstrapping.
+    """
     data = {
         MEMBERS: ",".join(f"{number}={address}" for number, address in members),
         BOOTSTRAP: "true" if members else "false",
@@ -66,7 +69,7 @@ def build_closed_bootstrap_config(
 def build_recovery_config(
     cluster: ClusterContext, cluster_id: str, recovery: str, outdated_pods: tuple[str, ...]
 ) -> Object:
-    """Build a ConfigMap that forbids bootstrapping and contains a forced recovery order."""
+    """Build a bootstrap ConfigMap that forbids bootstrapping and names the epoch and survivor of a forced recovery."""
     config_map = build_closed_bootstrap_config(cluster, cluster_id, recovery)
     config_map["data"][OUTDATED_PODS] = ",".join(outdated_pods)
     return config_map

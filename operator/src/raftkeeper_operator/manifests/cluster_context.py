@@ -122,7 +122,7 @@ class ClusterContext:
 
     @property
     def published_port(self) -> int:
-        """The port that is published to clients: the plaintext port, unless the spec is phasing it out."""
+        """The port that is published to clients: the plaintext port, unless the spec disables plaintext connections."""
         return self.client_ports[0 if self.serves_plain else -1]
 
     @cached_property

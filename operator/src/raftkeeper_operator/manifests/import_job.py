@@ -69,7 +69,7 @@ def source_claims(member: SourceMember) -> list[str]:
 
 
 def import_digest(cluster: ClusterContext, template: Object) -> str:
-    """Return a digest of all inputs of the import Jobs, except the cut-over request and the target members."""
+    """Return a digest of the inputs of the import Jobs, ignoring the cut-over request and which pods they write to."""
     command = _Command([])
     _add_target(command, cluster, ())
     source = _spec(cluster).model_dump(mode="json", exclude={"cut_over"})

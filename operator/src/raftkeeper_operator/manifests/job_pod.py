@@ -16,7 +16,7 @@ from raftkeeper_operator.manifests.pod_security import SECRET_MODE, make_secrets
 from raftkeeper_operator.manifests.tool_container import build_tool_container
 
 RESULT_FILE: Final = "/dev/termination-log"
-"""File whose last 4 KiB Kubernetes reports as the container's termination message."""
+"""File that Kubernetes reports as the container's termination message, truncated to its last 4 KiB."""
 INHERITED_POD_FIELDS: Final = (
     "dnsConfig",
     "dnsPolicy",

@@ -15,7 +15,7 @@ PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 def placement_digest(cluster: ClusterContext) -> str:
-    """Return a digest of the spec fields that `place_observers` uses."""
+    """Return a digest of the spec fields that determine where observer pods are scheduled."""
     placement = cluster.spec.observers.placement.model_dump(mode="json")
     return digest([placement, cluster.spec.placement.topology_key])
 

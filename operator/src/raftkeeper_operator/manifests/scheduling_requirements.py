@@ -1,7 +1,7 @@
 """The scheduling requirements of a pod template.
 
-Templates with equal requirements fit on the same nodes. If a pod of the newer one is unschedulable,
-the template is therefore not the cause.
+Templates with equal requirements fit on the same Kubernetes nodes. So if the requirements did not
+change in a rollout, the new template is not the reason why a pod is unschedulable.
 """
 
 from typing import Any, Final
@@ -32,7 +32,10 @@ POD_FIELDS: Final = (
 )
 """Pod spec fields that affect scheduling, admission or sandbox setup."""
 CONFIG_VOLUME: Final = "config"
-"""Name of the volume that is excluded from the digest. Its ConfigMap changes often, but never affects scheduling."""
+"""Name of the node configuration volume, which is left out of the digest of the scheduling requirements.
+
+The name of its ConfigMap changes often, but never affects scheduling.
+"""
 
 
 def requirements_of(template: Object) -> str:

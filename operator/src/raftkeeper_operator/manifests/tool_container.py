@@ -8,9 +8,12 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.overlay import apply_overlay, node_container
 
 INHERITED_FIELDS: Final = ("image", "imagePullPolicy", "resources", "securityContext")
-"""Fields copied from the members' main container. Resources are included because commands load the whole tree."""
+"""Fields that a CLI container copies from the members' main container.
+
+Resources are included because the commands load the whole znode tree into memory.
+"""
 CLAIM_SOURCES: Final = frozenset({"persistentVolumeClaim", "ephemeral"})
-"""Volume types that are not inherited, because they may be attachable to only one node."""
+"""Volume types that CLI containers do not inherit from the members, since they may attach to only one node."""
 
 
 def build_tool_container(

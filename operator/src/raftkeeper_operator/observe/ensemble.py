@@ -60,7 +60,7 @@ class Ensemble:
     recovery_epoch: int = 0
     """Epoch of the last forced recovery applied to this ensemble."""
     import_record: ImportRecord | None = None
-    """The state of the import, as applied by the leader. None if no import has started."""
+    """The import progress in the leader's replicated state. None if no import has started."""
 
     @property
     def settled(self) -> bool:
@@ -124,7 +124,7 @@ class NodeStatus:
     """Why the node is rejecting writes, such as a full disk. Empty if it accepts writes."""
     diverged: str = ""
     memory_level: str = ""
-    """The ensemble's memory state as applied by this member: ok, warning or alarm."""
+    """The ensemble's memory usage level in this member's replicated state: ok, warning or alarm."""
     memory_reason: str = ""
     free_bytes: int = -1
     """Free space in the data directory, or -1 if unknown."""

@@ -34,7 +34,7 @@ from raftkeeper_operator.observe.observed_import import COPY, ImportJob, Observe
 async def read_import(
     kube: Kube, cluster: ClusterContext, template: Object, objects: Objects
 ) -> ObservedImport:
-    """Observe the import. `template` is the members' template from which its Jobs are built."""
+    """Return the state of the import Jobs. `template` is the member pod template that the Jobs are built from."""
     spec = cluster.spec.bootstrap.import_
     if spec is None:
         return ObservedImport()

@@ -14,7 +14,7 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
 from raftkeeper_operator.observe.observed_import import ImportRecord, ObservedImport
 
 BOOTSTRAP_SUFFIX = "-bootstrap"
-"""Suffix of a pod's revision while it mounts claims that were needed only for bootstrap."""
+"""Suffix added to a pod's revision while the pod still mounts claims that were needed only for bootstrap."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +48,7 @@ class StatefulSet:
     restarted_at: str = ""
     """The template annotation set by `kubectl rollout restart`. Empty if it is not set."""
     placement: str = ""
-    """Digest of the observers' placement in the pod template, or '' for voters."""
+    """Digest of the scheduling constraints in the observers' pod template, or '' for a StatefulSet of voters."""
     creation_error: str = ""
     """Why the controller cannot create a missing pod or claim, such as an admission error. Empty if it can."""
 
@@ -102,7 +102,7 @@ class Pod:
     """Why the node's status could not be read, or '' if it was."""
     last_crash: Crash | None = None
     placement: str = ""
-    """Digest of the placement that an observer's pod was created with, or '' for voters."""
+    """Digest of the scheduling constraints that an observer's pod was created with, or '' for a voter's pod."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +181,7 @@ class BootstrapConfig:
     members: str = ""
     """The initial members as `1=<address>,2=<address>,…`, set while bootstrapping is allowed."""
     opened_ms: int = 0
-    """Time at which bootstrapping was allowed. Containers that started earlier read the ConfigMap before that."""
+    """Time at which the ConfigMap began to allow bootstrapping. Containers started earlier saw it as forbidden."""
     cluster_id: str = ""
     """The ensemble's ID, written once the ensemble has elected a leader."""
     order: RecoveryOrder | None = None
@@ -201,16 +201,17 @@ class Revisions:
     known: tuple[str, ...] = ()
     """The revisions whose pod template and node configuration are recorded."""
     other_requirements: frozenset[str] = frozenset()
-    """Revisions whose scheduling requirements (resources, affinity, volumes) differ from the good revision's."""
+    """Revisions whose scheduling requirements (resources, affinity, volumes) differ from the last healthy revision's.
+    """
     good_level: int = 0
-    """Feature level of the good revision, or 0 if unknown."""
+    """Feature level of the last revision on which all pods were healthy, or 0 if unknown."""
     why_rejected: str = ""
     """Human-readable reason for the rollback."""
     resource_version: str = ""
     """Resource version of the ConfigMap, or '' if it does not exist."""
 
     def target(self, wanted: str) -> str:
-        """Return `wanted`, or the good revision if `wanted` was rolled back."""
+        """Return the revision to run: `wanted`, or the last healthy revision if `wanted` was rolled back."""
         return self.good if wanted == self.rejected and self.good in self.known else wanted
 
 
@@ -288,7 +289,7 @@ class PreviousStatus:
     feature_level: int = 0
     """The highest feature level that has been active."""
     completed_import: ImportRecord | None = None
-    """The record of a completed import. It keeps clients admitted while there is no leader to confirm completion."""
+    """The record of a completed import, kept so that clients stay admitted while no leader can confirm completion."""
 
 
 def is_import_complete(ensemble: Ensemble | None, previous: PreviousStatus) -> bool:

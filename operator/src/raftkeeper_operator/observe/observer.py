@@ -1,7 +1,7 @@
-"""The observer, which reads everything that a decision needs into one immutable state.
+"""Assembly of everything that a reconcile needs to know about a cluster into one immutable state.
 
-It reads Kubernetes first, then each member's status, then the membership, so that the membership is
-never older than the pods.
+Kubernetes objects are read first, then each member's status, then the membership, so that the
+observed membership is never older than the observed pods.
 """
 
 import time

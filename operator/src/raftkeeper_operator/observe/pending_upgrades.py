@@ -24,7 +24,10 @@ from raftkeeper_operator.observe.fields import (
 from raftkeeper_operator.observe.observed_state import PendingUpgrade, UpgradeQueue
 
 CACHE_TTL_MS = 5_000
-"""Time for which the list of clusters is cached. A stale list has extra pending clusters, so it only causes delay."""
+"""Time for which the list of clusters is cached.
+
+A stale list can only show finished clusters as still pending, which delays an upgrade but is safe.
+"""
 
 STARTED = frozenset({Reason.ROLLING_OUT, Reason.POD_NOT_RUNNING, Reason.UPGRADE_STALLED})
 """Reasons of the Upgraded condition that show that a rollout has started."""
@@ -43,7 +46,7 @@ class PendingUpgrades:
         self._cached: tuple[int, UpgradeQueue] | None = None
 
     async def queue_of(self, body: Object, stateful_sets: Iterable[Object]) -> UpgradeQueue | None:
-        """Return the queue, or None if this cluster does not have to wait in it.
+        """Return the queue of clusters awaiting an operator upgrade, or None if this cluster does not have to wait.
 
         Raises:
             KubeError: The clusters could not be listed.
@@ -78,7 +81,7 @@ def is_pending(body: Object, operator_revision: str) -> bool:
 
 
 def can_roll_out(body: Object) -> bool:
-    """Return whether the operator would restart the cluster's pods. If not, it must not block the queue."""
+    """Return whether the operator can restart the cluster's pods. Other clusters must not block the upgrade queue."""
     spec = get_field(body, "spec") or {}
     return (
         not (is_deleting(body) or spec.get("paused") or spec.get("hibernate"))

@@ -10,7 +10,8 @@ from typing import Any
 from raftkeeper_operator.observe.fields import condition, get_field, milliseconds
 
 MESSAGE_LENGTH_MAX = 300
-"""Maximum length kept of the scheduler's message, which grows with the variety of nodes."""
+"""Maximum length kept of the scheduler's message, which can be long because it lists each reason for rejecting nodes.
+"""
 SANDBOX_READY = "PodReadyToStartContainers"
 """Pod condition that indicates mounted volumes and a ready network. Older kubelets do not set it."""
 
@@ -21,7 +22,7 @@ class NodeReadiness:
 
     ready: bool
     since_ms: int
-    """Time of the last transition."""
+    """Time at which the node's Ready condition last changed."""
 
 
 def why_unschedulable(body: Mapping[str, Any]) -> str:

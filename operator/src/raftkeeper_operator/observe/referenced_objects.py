@@ -39,7 +39,7 @@ class ReferencedSecrets:
 async def inspect_referenced_secrets(
     kube: Kube, cluster: ClusterContext, now_ms: int, *, issuers: bool = True
 ) -> ReferencedSecrets:
-    """Check each Secret that the spec references. `issuers` indicates whether cert-manager is installed."""
+    """Check each Secret that the spec references. `issuers` is True if cert-manager is installed."""
     missing: list[str] = []
     expired: list[str] = []
     for field, name, keys in _references(cluster):

@@ -1,4 +1,4 @@
-"""Parsing of the state that the operator stores in ConfigMaps: the bootstrap and the template revisions.
+"""Parsing of the state that the operator stores in ConfigMaps: bootstrap settings and pod template revisions.
 
 Services, NetworkPolicies and backups are derived from the templates of the running pods and the
 target template, not from the spec. Otherwise they would change before the pods do, and would stay

@@ -71,7 +71,7 @@ def _ignored_storage_changes(observation: Observation) -> Iterator[str]:
 
 
 def _ignored(observation: Observation) -> Iterator[str]:
-    """Yield a message for each spec field that has no effect."""
+    """Yield a message for each spec field that the operator ignores."""
     if observation.template.ignored:
         fields = ", ".join(observation.template.ignored)
         yield f"podTemplate: these fields are managed by the operator and are ignored: {fields}"

@@ -23,7 +23,7 @@ log = structlog.get_logger(__name__)
 REPEAT_S = 600.0
 """Minimum interval between identical events."""
 BURST = 25
-"""Size of each cluster's token bucket for events. Creating a cluster produces about twenty events."""
+"""Maximum burst of Kubernetes Events per cluster (token bucket size). Creating a cluster produces about twenty."""
 REFILL_S = 2.0
 """Interval at which one token is added to a cluster's token bucket for events."""
 NOTE_CHARACTERS_MAX = 1024

@@ -14,7 +14,7 @@ PHASES: Final[dict[str, ImportPhase]] = {
     imports.CUTTING_OVER: "CuttingOver",
     imports.FAILED: "Failed",
 }
-"""The import phase that corresponds to each plan reason of the import rule."""
+"""The `status.import` phase to report for each reason that an import plan can have."""
 
 
 def import_status(facts: Facts) -> ImportStatus | None:

@@ -36,7 +36,7 @@ NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUT_
 If the upgrade queue is stuck, the cluster whose rollout is blocking it raises the alert.
 """
 VOLATILE_S = 30.0
-"""Minimum interval between status writes that change only `VOLATILE` fields."""
+"""Minimum interval between status writes that change only fast-changing member fields, such as lag."""
 VOLATILE = frozenset({"matchIndex", "lag", "clients"})
 """Member status fields that change continuously under client load."""
 
@@ -65,7 +65,7 @@ class Reporter:
         self._blocked.pop(uid, None)
 
     async def report(self, observation: Observation, plan: Plan, report: Report | None) -> None:
-        """Publish the result of one reconcile. `report` is None if the plan had no action."""
+        """Publish the result of one reconcile. `report` is the outcome of the plan's action, or None if it had none."""
         done = report is not None and report.result is Result.DONE
         failure = ""
         if report is not None and report.result in {Result.REJECTED, Result.FAILED}:
@@ -192,7 +192,7 @@ class Reporter:
 
 
 def _event_subject(observation: Observation, plan: Plan) -> Object | None:
-    """Return the StatefulSet if the event concerns `kubectl rollout restart`, or None to attach it to the cluster."""
+    """Return the object to attach an Event to: the StatefulSet for `kubectl rollout restart`, or None for the cluster."""
     stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None

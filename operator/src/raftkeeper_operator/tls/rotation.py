@@ -44,7 +44,7 @@ CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
 NEXT_CERTIFICATE, NEXT_KEY, NEXT_SINCE = "next.crt", "next.key", "next-since-ms"
 PREVIOUS_CERTIFICATE = "previous.crt"
 TRUSTED_SINCE = "trusted-since-ms"
-"""Key in the members' Secret that records when the newest CA was added. Absent until the bundle changes."""
+"""Key in the members' Secret that records when the newest CA was added. Absent until the CA bundle first changes."""
 
 PREVIOUS_MAX = 4
 """Maximum number of CAs that remain trusted after their key was lost. Each deletion of the CA Secret adds one."""
@@ -79,7 +79,7 @@ def authority_due(data: Data) -> Due:
 
 
 def renew_authority(data: Data, leaf: Data, common_name: str, now_ms: int) -> dict[str, str]:
-    """Return the CA Secret after its next step: create the first CA, stage the next one, or switch to it.
+    """Return the CA Secret after its next rotation step: create the first CA, stage a new CA, or switch to it.
 
     `leaf` is the members' Secret, from which the trusted CAs are recovered if the CA Secret was
     lost.
@@ -110,8 +110,8 @@ def trusted(authority: Data) -> str:
 def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
     """Return the time at which the members' Secret is due for renewal.
 
-    A change to the CA bundle is due immediately. A certificate from a new CA is due once the
-    members trust that CA.
+    It is due immediately if the CA bundle has changed. A certificate from a new CA is issued only
+    once the members trust that CA.
     """
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))

@@ -98,7 +98,7 @@ def _cut_rules(node: Node) -> list[list[str]]:
 
 
 def _hook(table: str, parent: str) -> None:
-    """Create the test cluster's iptables chain and insert a jump to it at the top of `parent`."""
+    """Create the test cluster's iptables chain and insert a jump to it at the top of the `parent` chain."""
     chain = f"{CHAIN}-{parent}"
     if not succeeds("iptables", "-w", "-t", table, "-n", "-L", chain):
         run("iptables", "-w", "-t", table, "-N", chain)

@@ -53,7 +53,7 @@ class Ensemble:
         }
         self.members: set[int] = set()
         self.serving: set[int] = set()
-        """The testbed slots of the nodes that clients connect to."""
+        """The numbers of the testbed nodes that clients connect to."""
 
     async def bootstrap(self, slots: Collection[int]) -> None:
         """Start the initial members and wait until they are healthy."""
@@ -64,14 +64,14 @@ class Ensemble:
         await self.wait_healthy(progress=False)
 
     def addresses(self) -> list[tuple[int, str]]:
-        """Return the slot and host of each node that clients may try, whether or not it is up."""
+        """Return the number and host of each testbed node that clients may try, whether or not it is up."""
         return [(slot, self.nodes[slot].host) for slot in sorted(self.serving)]
 
     async def status(self, slot: int) -> Status | None:
         return await self.nodes[slot].admin_get(self._http, "/v1/status")
 
     async def leader(self) -> int:
-        """Wait until a leader is elected in the latest term, and return its testbed slot."""
+        """Wait until a leader is elected in the latest term, and return the number of its testbed node."""
         found: list[int] = []
 
         async def one_leads() -> bool:

@@ -1,7 +1,7 @@
-"""The faults of the ensemble schedule.
+"""The network, disk and process faults that the ensemble fault test injects.
 
-Each fault is a coroutine that breaks something, holds that state for a while, and repairs it. The run then checks that
-the ensemble recovers, and that writes continued if a majority remained.
+Each fault is a coroutine that breaks something, holds that state for a while, and repairs it. The
+test then checks that the ensemble recovers, and that writes continued if a majority remained.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ FULL_DEADLINE_S = 90.0
 """The time allowed for a node with a full disk to use up its preallocated log segments."""
 TRANSFERS = 5
 GRAY_HOLD_S = (6.0, 12.0)
-"""The range of gray failure durations. They exceed the shortest session timeout, as detection relies on timeouts."""
+"""The range of gray failure durations.
+
+They exceed the shortest session timeout, because nodes detect such failures only through timeouts.
+"""
 HUNG_MS = 3_600_000
 
 

@@ -59,7 +59,7 @@ class Record(NamedTuple):
     """The session's sequence number within the run."""
     node: int
     number: int
-    """The znode's number within its group (see `Space`)."""
+    """The znode's index within its group of znodes, such as the registers (see `Space`)."""
     value: int
     """For a write, the unique value written. For a read, the value returned. NONE if there is no value."""
     partner: int

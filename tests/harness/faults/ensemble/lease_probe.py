@@ -52,7 +52,7 @@ class LeaseChecker:
 
 
 async def probe(checker: LeaseChecker, slot: int, nodes: Nodes) -> None:
-    """Keep a session open on the member in testbed `slot` until canceled, opening a new one whenever it ends."""
+    """Keep a session open on testbed node number `slot` until canceled, opening a new session whenever one ends."""
     while True:
         await asyncio.sleep(PAUSE_S)
         if host := dict(nodes()).get(slot):

@@ -1,4 +1,4 @@
-"""A node that runs in the network namespace, and on the disk, of one testbed slot."""
+"""A RaftKeeper node that runs in its own network namespace and on its own disk image in the fault testbed."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ BATCH_BYTES_MAX = 128 << 10
 
 
 class SlotNode(Node):
-    """The node in one testbed slot. After its disk is wiped, it rejoins under a new member ID."""
+    """A node of the fault testbed. After its disk is wiped, it rejoins under a new member ID."""
 
     def __init__(self, testbed: Testbed, slot: int, token_file: Path, secret_file: Path) -> None:
         super().__init__(testbed.directory / f"node{slot}", port=CLIENT_PORT)

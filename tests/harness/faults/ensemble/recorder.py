@@ -74,7 +74,7 @@ class Recorder:
     last_write_us: int = 0
     """When the last write was acknowledged."""
     longest_gap_us: int = 0
-    """The longest interval between acknowledged writes since the last call to `mark_gap`."""
+    """The longest interval between acknowledged writes since the measurement was last restarted by `mark_gap`."""
     recent_ephemerals: deque[int] = field(
         default_factory=lambda: deque[int](maxlen=RECENT_EPHEMERALS)
     )

@@ -1,4 +1,4 @@
-"""One run of the ensemble schedule: bootstrap, inject faults under load, and check the history."""
+"""One run of the ensemble fault test: bootstrap, inject faults under load, and check the history."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class Outcome:
 
 
 class Run:
-    """A run of the ensemble schedule. It reports progress by calling `log`."""
+    """A run of the ensemble fault test. It reports progress by calling `log`."""
 
     def __init__(
         self,

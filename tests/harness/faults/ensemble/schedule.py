@@ -20,7 +20,7 @@ RATE = 1_500.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add this schedule's options."""
+    """Add the command-line options of the ensemble fault test."""
     add = parser.add_argument
     add("--minutes", type=float, default=20.0, help="how long to inject faults (default: 20)")
     add(

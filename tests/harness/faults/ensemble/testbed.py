@@ -123,18 +123,18 @@ class Testbed:
         return self.directory / f"disk{slot}"
 
     def inside(self, slot: int) -> list[str]:
-        """Return the command prefix that runs a program in the network namespace of the node in `slot`."""
+        """Return the command prefix that runs a program in the network namespace of testbed node number `slot`."""
         return ["nsenter", f"--net=/run/netns/{namespace_of(slot)}", "--"]
 
     def environment(self, slot: int) -> dict[str, str]:
-        """Return the environment variables that let `delay_syncs` delay the fsyncs of the node in `slot`."""
+        """Return the environment variables that let `delay_syncs` delay the fsyncs of testbed node number `slot`."""
         return {
             "LD_PRELOAD": str(self.directory / "sync_delay.so"),
             "FAULTS_SYNC_DELAY_FILE": str(self.directory / f"sync_delay{slot}"),
         }
 
     def delay_syncs(self, slots: Collection[int], delay_ms: int) -> None:
-        """Delay every fsync of the nodes in these slots.
+        """Delay every fsync of the testbed nodes with these numbers.
 
         Freezing the file system instead would leave unkillable processes behind if the run were
         interrupted.
@@ -144,12 +144,12 @@ class Testbed:
                 file.truncate(delay_ms)
 
     def count_dropped(self, slot: int) -> int:
-        """Return how many packets to the node in `slot` have been dropped since the last `heal`."""
+        """Return how many packets to testbed node number `slot` have been dropped since the last `heal`."""
         rules = run(*self.inside(slot), "iptables", "-w", "-nvxL", "INPUT").splitlines()
         return sum(int(rule.split()[0]) for rule in rules if "DROP" in rule)
 
     def drop(self, slot: int, sources: Collection[int], *match: str) -> None:
-        """Drop packets from `sources` to `slot`: all of them, or those selected by the iptables `match`."""
+        """Drop packets from the nodes `sources` to node `slot`: all of them, or those selected by the iptables `match`."""
         for source in sources:
             self._iptables(slot, "-A", "INPUT", "-s", address_of(source), *match, "-j", "DROP")
 
@@ -157,7 +157,7 @@ class Testbed:
         self._iptables(slot, "-A", "INPUT", "-s", RUNNER_ADDRESS, "-j", "DROP")
 
     def partition(self, side: Collection[int], other: Collection[int]) -> None:
-        """Drop packets in both directions between two groups of slots."""
+        """Drop packets in both directions between two groups of testbed nodes."""
         for slot in side:
             self.drop(slot, other)
         for slot in other:
@@ -179,7 +179,7 @@ class Testbed:
             self._iptables(slot, "-F")
 
     def fill(self, slot: int) -> None:
-        """Use up all free space on the disk of the node in `slot`."""
+        """Use up all free space on the disk of testbed node number `slot`."""
         with (self.disk(slot) / "ballast").open("ab") as file:
             for piece in (1 << 20, 4096):
                 with contextlib.suppress(OSError):

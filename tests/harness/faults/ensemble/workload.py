@@ -44,7 +44,7 @@ EPHEMERALS_MAX = 4
 """The maximum number of ephemeral znodes per session."""
 
 Address = tuple[int, str]
-"""The testbed slot and host of a node."""
+"""The number and host of a testbed node."""
 Nodes = Callable[[], Sequence[Address]]
 
 

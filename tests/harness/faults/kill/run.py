@@ -1,4 +1,4 @@
-"""The main loop of the kill schedule. Each round writes to the server, kills it and restarts it.
+"""The main loop of the kill test. Each round writes to the server, kills it and restarts it.
 
 After each restart, every acknowledged write must be present, and the only other writes present must
 be those that were in flight. Ephemeral znodes must live exactly as long as their sessions.
@@ -39,7 +39,10 @@ SHORT_TIMEOUT_MS = 6_000
 LOAD_S = (0.05, 1.0)
 LONG_LOAD_S = (1.0, 3.0)
 LONG_LOAD_SHARE = 0.2
-"""The fraction of rounds that last long enough for a snapshot. The node checks every second whether one is due."""
+"""The fraction of rounds whose write load lasts long enough for the node to take a snapshot.
+
+The node checks once per second whether a snapshot is due.
+"""
 START_KILL_SHARE = 0.1
 """The fraction of rounds in which the server is killed again during startup."""
 START_KILL_S = (0.05, 1.5)

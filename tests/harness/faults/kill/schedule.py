@@ -13,7 +13,7 @@ from .run import PROFILE, check
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add this schedule's options."""
+    """Add the command-line options of the kill test."""
     parser.add_argument("--rounds", type=int, default=100, help="number of kills (default: 100)")
     parser.add_argument(
         "--server", choices=sorted(SERVERS), default="raftkeeper", help="the server to test"

@@ -1,7 +1,7 @@
 """Simulate a power failure by appending a torn block to a killed node's log.
 
-The block was never acknowledged, so the next start must truncate it without losing data. This is the only part of the
-kill schedule that knows the on-disk format.
+The block was never acknowledged, so the next start must truncate it without losing data. This is
+the only part of the kill test that knows the on-disk format.
 """
 
 from __future__ import annotations

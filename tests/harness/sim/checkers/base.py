@@ -32,7 +32,7 @@ class Checker:
         """Handle the rollback of a data directory to an older copy."""
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        """Inspect a `Ready` from the Raft core before the driver processes it."""
+        """Inspect a `Ready` (a batch of output from the Raft core) before the driver processes it."""
 
     def sent(self, machine: "Machine", message: Any) -> None:
         """Handle an outgoing Raft message."""
@@ -77,7 +77,7 @@ class Checker:
         """Handle an event in a client session. Only simulations of full nodes have sessions."""
 
     def responded(self, session: int, zxid: int, sent_us: int) -> None:
-        """Handle a response to a lock client's request that was sent at `sent_us`.
+        """Handle a response to a request that a client competing for the test's lock znode sent at `sent_us`.
 
         `zxid` is the zxid at which the client acquired the lock, or 0 if it does not hold it.
         """
@@ -93,7 +93,7 @@ _HOOKS = [name for name in vars(Checker) if not name.startswith("_") and name !=
 
 
 class CheckerDispatcher:
-    """Dispatches events to the checkers, and detects role and commit changes after each step."""
+    """Dispatches events to the checkers, and detects role and commit index changes after each simulation event."""
 
     def __init__(self, world: "World", checkers: list[Checker]) -> None:
         self.checkers = checkers

@@ -38,7 +38,10 @@ class DiskState:
     ever: int = 0
     """The highest index that was ever durable."""
     lost: dict[int, int] = field(default_factory=dict)
-    """Entries that the member reported as lost. They still count toward quorums, as it votes as if it had them."""
+    """Entries that the member reported as lost.
+
+    They still count toward quorums, because the member keeps voting as if it had them.
+    """
     waiting: deque[tuple[int, int]] = field(default_factory=deque)
     """The (index, term) of entries, and of log resets after a snapshot, that are not yet known to be durable.
 
@@ -199,7 +202,7 @@ class Durability(Checker):
             )
 
     def _check_reply_term(self, machine: "Machine", reply: HeartbeatReply) -> None:
-        """Check that a read confirmation is for the latest term, and that a reported term is durable."""
+        """Check that a heartbeat reply confirms reads only for the latest term, and that the term in it is durable."""
         term = self._disks[machine.member].vote[0]
         if reply.sequence and term > reply.term:
             self.fail(
@@ -248,7 +251,7 @@ class Durability(Checker):
 
 
 def find_lost(terms: dict[int, int], new: DiskState) -> tuple[int, int] | None:
-    """Return the (index, term) of an entry that is in neither the recovered log nor the snapshot, if any."""
+    """Return the (index, term) of an entry that is in neither the recovered log nor the snapshot, or else None."""
     for index, term in terms.items():
         if index > new.base and new.terms.get(index) != term:
             return index, term

@@ -83,7 +83,7 @@ class SessionLease(Checker):
     """Checks that an expired session gets no more responses.
 
     This applies to requests sent after the expiry became visible at any member, or after another
-    client acquired the session's lock.
+    client acquired the lock znode that the session held.
     """
 
     def __init__(self) -> None:

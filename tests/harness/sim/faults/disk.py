@@ -25,7 +25,7 @@ _SALT = slice(16, 24)
 
 
 class DiskFaults:
-    """Injects full disks and bit rot, using its own random generator so that seeds without them are unaffected."""
+    """Injects full disks and bit rot. It has its own random generator, so enabling it does not change other faults."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

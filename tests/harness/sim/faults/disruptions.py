@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class Disruptions:
-    """Injects these events, using its own random generator so that seeds without them are unaffected."""
+    """Injects priority changes, demotions and connection resets, using its own random generator."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

@@ -23,7 +23,7 @@ Block = tuple[Path, int, int]
 
 
 class TruncationFaults:
-    """Injects log truncations, using its own random generator so that seeds without them are unaffected."""
+    """Injects log truncations. It has its own random generator, so enabling it does not change other faults."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -83,7 +83,7 @@ class TruncationFaults:
 
 
 def find_durable_end(files: FaultyFiles) -> LogEnd:
-    """Return the end of the durable log, as recorded in the current `LogMark`."""
+    """Return the position up to which the log is known to be durable, as recorded in the node's `LogMark`."""
     for path in files.paths():
         if path.name == HARD_STATE:
             mark = decode_mark(bytes(files.content(path)[MARK_OFFSET : MARK_OFFSET + SECTOR_BYTES]))

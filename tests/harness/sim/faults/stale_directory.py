@@ -25,7 +25,7 @@ class Copy(NamedTuple):
 
 
 class RollbackFaults:
-    """Injects directory rollbacks, using its own random generator so that seeds without them are unaffected."""
+    """Injects data directory rollbacks. It has its own random generator, so it does not change other faults."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -50,7 +50,7 @@ class RollbackFaults:
                 self._copies[machine.incarnation] = copy
 
     def _has_conflicting_copy(self, machine: "Machine") -> bool:
-        """Return whether the copy's last entry conflicts with the leader's log."""
+        """Return whether the last entry in the saved copy of the machine's disk conflicts with the leader's log."""
         leader, copy = self._world.leader(), self._copies.get(machine.incarnation)
         if copy is None or leader is None or leader.node is None:
             return False

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class DivergenceFaults:
-    """Injects state divergence, using its own random generator so that seeds without it are unaffected."""
+    """Injects state divergence. It has its own random generator, so enabling it does not change other faults."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

@@ -109,7 +109,10 @@ class Attacker:
         return peer is not None and peer.rejection is None
 
     def _impersonate(self, machine: "Machine", name: int) -> bool:
-        """Pose as a peer that a member dials, sending no proof or the member's own. Return whether it is accepted."""
+        """Pose as the peer that a member dials, and send either no proof of the secret or the member's own proof.
+
+        Return whether the member accepts the connection.
+        """
         welcome = encode_hello(self._introduce(name, machine))
         connection = ScriptedConnection(lambda: welcome)
         if self._rng.happens(500):

@@ -32,7 +32,7 @@ class Verdict:
     acknowledged_writes: int = 0
     indeterminate: int = 0
     indeterminate_observed: int = 0
-    """The number of indeterminate writes that a read observed."""
+    """The number of writes that got no response but whose value a read returned."""
     synced_reads: int = 0
 
     @property

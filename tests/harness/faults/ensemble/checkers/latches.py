@@ -22,7 +22,7 @@ class _Step(NamedTuple):
     zxid: int
     observed: bool
     exists: bool
-    """Whether the latch exists after the change, or existed when observed."""
+    """Whether the latch znode exists after the change, or existed when it was read."""
     czxid: int
     """The creation zxid, or NONE if unknown."""
     done_by_us: int
@@ -81,7 +81,10 @@ def _take(latch: _Latch, record: Record, seen: Observations) -> Iterator[str]:
 
 
 def _check_latch(name: str, latch: _Latch) -> Iterator[str]:
-    """Replay a latch's history in order. Each inconsistency must be explained by a write whose outcome is unknown."""
+    """Replay the creates, deletes and reads of one latch znode in order.
+
+    Each inconsistency must be explained by a write whose outcome is unknown.
+    """
     creates_us, deletes_us = sorted(latch.hidden_creates_us), sorted(latch.hidden_deletes_us)
     creates = deletes = 0
     exists, czxid = False, NONE

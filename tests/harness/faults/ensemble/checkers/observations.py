@@ -26,7 +26,7 @@ class ObservedWrite(NamedTuple):
     record: Record
     zxid: int
     version: int
-    """The znode's resulting version, or NONE if only the other write of the same multi was observed."""
+    """The znode's version after the write, or NONE if reads saw only the other write of the same multi."""
     seen_us: int
     """The latest possible time at which the write was applied."""
 

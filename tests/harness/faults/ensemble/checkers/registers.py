@@ -17,7 +17,7 @@ from .observations import Observations
 
 
 class Write(NamedTuple):
-    """An applied write. Its version is NONE if no client observed it."""
+    """A write that is known to have been applied. Its `version` is NONE if no client saw the resulting version."""
 
     zxid: int
     version: int
