@@ -21,5 +21,5 @@ def test_importing_the_operator_does_not_import_the_node() -> None:
     assert found.stdout.strip() == b"[]"
 
 
-def test_directory_name_does_not_shadow_the_standard_library() -> None:
+def test_operator_directory_does_not_shadow_the_stdlib_operator_module() -> None:
     assert operator.add(1, 1) == 2

@@ -33,7 +33,7 @@ INJECT_SIDECAR = """[
 ]"""
 
 
-def test_quota_rejections_are_reported_and_backups_fit_the_same_quota(
+def test_resource_quota_rejections_are_reported_and_backups_fit_within_the_quota(
     ensemble: Ensemble, api: Api
 ) -> None:
     namespace = ensemble.namespace
@@ -59,7 +59,7 @@ def test_quota_rejections_are_reported_and_backups_fit_the_same_quota(
     assert wait_for_backup(ensemble, "once")["phase"] == "Succeeded"
 
 
-def test_user_ids_can_be_left_to_the_platform(ensemble: Ensemble, api: Api) -> None:
+def test_pods_run_with_platform_assigned_user_ids(ensemble: Ensemble, api: Api) -> None:
     namespace = ensemble.namespace
     with rejecting(api, namespace, IDS_IN_RANGE, "the user ID is out of range"):
         ensemble.apply(replicas=1)

@@ -184,7 +184,9 @@ def create(address: str, path: str) -> None:
         client.close()
 
 
-def test_single_node_converts_its_volume(deployment: Deployment, tmp_path: Path) -> None:
+def test_single_node_converts_the_zookeeper_data_on_its_volume(
+    deployment: Deployment, tmp_path: Path
+) -> None:
     volumes = deployment.create_volumes()
     with ZooKeeper(directory=tmp_path) as zookeeper:
         create(zookeeper.address, "/old")
@@ -233,7 +235,7 @@ def test_runs_under_other_users_with_a_read_only_root(deployment: Deployment, us
     assert int(uid) == (int(user) or 1000)
 
 
-def test_custom_start_script_keeps_sasl_users(deployment: Deployment) -> None:
+def test_sasl_users_work_with_a_custom_entrypoint_script(deployment: Deployment) -> None:
     """The test replaces the image's entrypoint with its own script, as Helm charts do."""
     if deployment.variant is BITNAMI:
         script = "export ZOO_ENABLE_AUTH=yes ZOO_SERVER_USERS=ann ZOO_SERVER_PASSWORDS=secret"
@@ -291,7 +293,7 @@ def test_member_with_a_lost_volume_is_replaced_as_documented(deployment: Deploym
     deployment.eventually(empty, "zkCli.sh get /a")
 
 
-def test_ensemble_with_old_volumes_refuses_to_start_until_migrated(
+def test_ensemble_with_zookeeper_volumes_refuses_to_start_until_migrated(
     deployment: Deployment, tmp_path: Path
 ) -> None:
     with Ensemble(tmp_path, server=ZooKeeper) as old:

@@ -29,14 +29,14 @@ def read_pins(name: str) -> set[tuple[str, str]]:
     return pins
 
 
-def test_pins_do_not_name_a_registry() -> None:
+def test_pinned_requirements_contain_no_registry_url() -> None:
     assert [p.name for p in REQUIREMENTS.iterdir() if "://" in p.read_text(encoding="utf-8")] == []
 
 
 @pytest.mark.parametrize(
     ("member", "name"), [("node", "runtime.txt"), ("operator", "operator.txt")]
 )
-def test_pins_satisfy_the_declared_dependencies(member: str, name: str) -> None:
+def test_pinned_requirements_satisfy_the_declared_dependencies(member: str, name: str) -> None:
     pins = dict(read_pins(name))
     for requirement in map(
         Requirement, read_toml(f"{member}/pyproject.toml")["project"]["dependencies"]

@@ -43,7 +43,7 @@ def served(directory: Path) -> Iterator[KazooClient]:
             process.kill()
 
 
-def test_environment_has_the_wheel_and_no_compiler() -> None:
+def test_wheel_is_installed_in_an_environment_without_a_compiler() -> None:
     assert Path(raftkeeper.__file__).is_relative_to(sys.prefix)
     assert [name for name in ("cc", "gcc", "clang", "cargo") if shutil.which(name)] == []
 
@@ -62,7 +62,9 @@ def test_write_survives_a_crash(tmp_path: Path) -> None:
         assert client.get("/greeting")[0] == b"hello"
 
 
-def test_command_line_reads_from_the_pytest_fixture(raftkeeper_server: DevServer) -> None:
+def test_cli_reads_from_the_server_started_by_the_pytest_fixture(
+    raftkeeper_server: DevServer,
+) -> None:
     with connected(raftkeeper_server.address) as client:
         client.create("/greeting", b"hello")
     command = ["raftkeeper", "get", "/greeting", "--server", raftkeeper_server.address]

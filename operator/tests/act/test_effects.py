@@ -112,7 +112,7 @@ def test_every_action_has_an_implementation() -> None:
 # Actions on supporting objects
 
 
-async def test_foreign_object_is_not_modified(empty: Harness) -> None:
+async def test_object_not_owned_by_the_cluster_is_not_modified(empty: Harness) -> None:
     meta = {"namespace": SPACE, "name": "zoo", "labels": {"app": "theirs"}}
     empty.api.put({"kind": "Service", "metadata": meta, "spec": {"theirs": True}})
     report = await empty.act(plans.ApplyObject("Service", "zoo"))
@@ -122,7 +122,9 @@ async def test_foreign_object_is_not_modified(empty: Harness) -> None:
 
 
 @pytest.mark.parametrize("kind", ["StatefulSet", "ConfigMap", "PodDisruptionBudget"])
-async def test_name_conflict_is_reported(empty: Harness, kind: str) -> None:
+async def test_name_conflict_with_an_unrelated_object_is_reported(
+    empty: Harness, kind: str
+) -> None:
     """A name conflict occurs if another cluster is named like one of this cluster's StatefulSets, `<cluster>-<zone>`."""
     revision = (await empty.observe()).template.revision
     name, action = {
@@ -152,7 +154,7 @@ async def test_admin_token_is_generated_once(empty: Harness) -> None:
 
 
 @pytest.mark.parametrize("lost", ["token", "members-secret"])
-async def test_missing_secret_key_is_regenerated_without_changing_the_other(
+async def test_missing_secret_key_is_regenerated_and_the_other_key_is_kept(
     env: Harness, lost: str
 ) -> None:
     secret = env.get("secrets", "zoo-admin")
@@ -205,7 +207,7 @@ def _hide_once(path: str) -> Any:
     return fault
 
 
-async def test_manual_change_is_reverted(env: Harness) -> None:
+async def test_manual_change_to_a_managed_object_is_reverted(env: Harness) -> None:
     """Drift is detected even though the digest annotation is unchanged."""
     env.get("services", "zoo")["spec"]["selector"] = {"app": "nothing"}
     env.api.objects.touch(("services", SPACE, "zoo"))
@@ -263,7 +265,7 @@ async def lose_two(env: Harness) -> None:
         await env.controllers.tick()
 
 
-async def test_recovery_is_recorded_when_a_majority_is_lost(env: Harness) -> None:
+async def test_forced_recovery_is_recorded_in_the_bootstrap_config_map(env: Harness) -> None:
     await lose_two(env)
     observed = await env.observe()
     assert (await env.act(recovery(env, observed), observed)).result is DONE

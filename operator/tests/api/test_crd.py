@@ -77,7 +77,7 @@ def test_schema_is_structural(resource: CustomResource) -> None:
             )
 
 
-def test_rule_messages_are_prose_not_cel() -> None:
+def test_validation_rule_messages_are_prose_not_cel() -> None:
     for resource in RESOURCES:
         for path, node in nodes(schema_of(resource)):
             for rule in node.get("x-kubernetes-validations", ()):
@@ -139,7 +139,7 @@ REJECTED = ROOT / "tests" / "e2e" / "specs" / "invalid.yaml"
 GENERIC = ("should ", "Duplicate value", "Required value", "unknown field")
 
 
-def test_every_rule_has_an_invalid_spec_in_the_e2e_suite() -> None:
+def test_every_validation_rule_is_covered_by_an_e2e_test_case() -> None:
     messages = {
         rule["message"]
         for resource in RESOURCES

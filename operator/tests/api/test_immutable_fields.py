@@ -65,7 +65,7 @@ def errors_for(before: dict[str, Any], after: dict[str, Any], **status: object) 
 
 
 @pytest.mark.parametrize(("fragment", "before", "after"), CHANGES)
-def test_change_is_rejected_after_bootstrap(
+def test_immutable_field_change_is_rejected_after_bootstrap(
     fragment: str, before: dict[str, Any], after: dict[str, Any]
 ) -> None:
     (message,) = errors_for(before, after, clusterId="c")
@@ -73,7 +73,7 @@ def test_change_is_rejected_after_bootstrap(
 
 
 @pytest.mark.parametrize(("fragment", "before", "after"), CHANGES)
-def test_change_is_allowed_before_bootstrap(
+def test_immutable_field_change_is_allowed_before_bootstrap(
     fragment: str, before: dict[str, Any], after: dict[str, Any]
 ) -> None:
     assert errors_for(before, after, phase="Bootstrapping") == [], fragment

@@ -172,7 +172,7 @@ async def test_status_shows_the_last_error_while_the_job_retries(api: FakeApi, k
     assert (found["phase"], found["message"]) == ("Running", "exit code 1: access denied")
 
 
-async def test_status_shows_an_admission_error_before_and_after_the_deadline(
+async def test_status_shows_a_pod_admission_error_before_and_after_the_job_deadline(
     api: FakeApi, kube: Kube
 ) -> None:
     job = await start_job(api, kube)

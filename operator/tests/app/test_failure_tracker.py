@@ -55,7 +55,7 @@ def test_delay_grows_when_the_same_action_repeats() -> None:
     assert pauses[-1] == module.REPEAT_MAX_S
 
 
-def test_different_action_resets_the_delay() -> None:
+def test_different_action_resets_the_backoff_delay() -> None:
     tracker = FailureTracker()
     for plan in [BUDGET, OTHER] * 10:
         assert tracker.note(KEY, plan, DONE) == 0.0
@@ -138,7 +138,7 @@ def test_action_key_ignores_the_resource_version() -> None:
     assert key_of(ApplyObject("Service", "x")) != key_of(ApplyObject("NetworkPolicy", "x"))
 
 
-def test_oldest_failures_are_evicted_at_the_limit() -> None:
+def test_oldest_failure_records_are_evicted_when_the_tracker_is_full() -> None:
     tracker = started(Clock())
     for number in range(module.FAILURES_MAX + 5):
         plan = Plan(DeletePod(f"zoo-{number}", "uid"), "…", "…")

@@ -126,7 +126,7 @@ async def test_event_during_a_reconcile_triggers_another() -> None:
     await task
 
 
-async def test_stopped_loop_reconciles_once_more() -> None:
+async def test_stopped_loop_runs_a_final_reconcile_to_handle_deletion() -> None:
     """The loop is stopped when the cluster is being deleted, and the last reconcile handles the deletion."""
     calls = 0
     reconciled = asyncio.Event()

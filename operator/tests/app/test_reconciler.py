@@ -24,7 +24,7 @@ BUDGET = Plan(SetDisruptionBudget(2), "UpdatingDisruptionBudget", "…")
         (Plan(None, "Reconciled", "…"), None, reconciler.IDLE_S),
     ],
 )
-def test_requeue_delay_depends_on_the_result(
+def test_requeue_delay_depends_on_the_plan_and_the_action_result(
     plan: Plan, result: Result | None, pause_s: float
 ) -> None:
     report = Report(result) if result is not None else None

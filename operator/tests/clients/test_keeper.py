@@ -61,7 +61,7 @@ async def error_code(request: object) -> str:
 ACCESS = KeeperAccess(TOKEN)
 
 
-async def test_observer_parses_a_real_nodes_status_and_membership(
+async def test_status_and_membership_responses_of_a_real_node_are_parsed(
     client: KeeperClient, node: str
 ) -> None:
     async with asyncio.timeout(START_S):

@@ -40,7 +40,7 @@ def forced(state: ObservedState, survivor: str = "") -> ObservedState:
     return want(state, force_quorum=ForceQuorum(1, survivor, acknowledged=True))
 
 
-def test_address_mismatch_is_reported_and_no_action_is_taken() -> None:
+def test_member_address_mismatch_is_reported_and_no_action_is_taken() -> None:
     plan = decide(moved())
     assert (plan.action, plan.reason) == (None, "AddressChanged")
     for part in (f"x-0{SUFFIX}", f"x-1{NEW}", "{epoch: 1,", "3 of 3 voters", "keeps every write"):
@@ -50,7 +50,7 @@ def test_address_mismatch_is_reported_and_no_action_is_taken() -> None:
     assert {c[0] for c in conditions if c[2] == "AddressChanged"} == {"Ready", "RecoveryRequired"}
 
 
-def test_recovery_keeps_the_most_recent_log_at_its_new_address() -> None:
+def test_recovery_keeps_the_member_with_the_newest_log_at_its_new_address() -> None:
     action = decide(forced(moved())).action
     assert isinstance(action, StartRecovery)
     assert (action.survivor, action.cluster_id) == (f"x-1{NEW}", CLUSTER_ID)

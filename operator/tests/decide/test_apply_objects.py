@@ -26,7 +26,7 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBudget, DriftedObject
 
 
-def test_unwanted_object_is_deleted() -> None:
+def test_object_that_is_no_longer_needed_is_deleted() -> None:
     state = replace(
         healthy_cluster(), drifted=(DriftedObject("ServiceMonitor", "x", unwanted=True),)
     )
@@ -54,7 +54,7 @@ def test_outdated_stateful_set_is_updated() -> None:
 
 
 @pytest.mark.parametrize(("renew_ms", "covers"), [(NOW, True), (NOW + 1, False)])
-def test_certificate_is_renewed_when_due_or_missing_a_name(renew_ms: int, covers: bool) -> None:
+def test_certificate_is_renewed_when_due_or_missing_a_dns_name(renew_ms: int, covers: bool) -> None:
     certificates = (
         Certificate("x-ca", NOW + 1, NOW + 9),
         Certificate("x-tls", renew_ms, NOW + 9, covers_all=covers),

@@ -68,7 +68,7 @@ def test_object_in_backoff_does_not_block_other_actions() -> None:
     assert plan.blocked_by == (state.backed_off[0].message,)
 
 
-def test_plan_reports_a_waiting_rule_rather_than_an_action_in_backoff() -> None:
+def test_plan_reports_an_ongoing_drain_rather_than_an_action_in_backoff() -> None:
     """The drain timeout restarts whenever the plan's reason changes, so reporting the backoff would keep resetting it."""
     state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
@@ -94,7 +94,7 @@ def test_certificate_in_backoff_does_not_block_other_actions() -> None:
     ],
     ids=["budget", "stateful_set"],
 )
-def test_lost_volume_is_repaired_despite_a_name_conflict(
+def test_lost_volume_is_repaired_despite_an_object_name_conflict(
     state: ObservedState, action: Action
 ) -> None:
     result = decide(with_backoff(state, action))

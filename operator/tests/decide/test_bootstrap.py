@@ -127,7 +127,7 @@ def test_stateful_set_is_recreated_for_orphaned_pods() -> None:
     )
 
 
-def test_terminating_stateful_set_is_awaited() -> None:
+def test_operator_waits_for_a_terminating_stateful_set_to_be_deleted() -> None:
     plan = plan_of(
         create_stateful_sets(Facts(change_stateful_set(healthy_cluster(), "x", deleting=True)))
     )

@@ -22,7 +22,7 @@ def test_advertised_address_is_updated_only_if_it_changed() -> None:
     assert plan_for(wanted.address, wanted).idle
 
 
-def test_external_address_is_kept_while_the_next_one_is_pending() -> None:
+def test_old_external_address_is_kept_while_the_new_one_is_pending() -> None:
     plan = plan_for("192.0.2.1:30001", PENDING)
     assert (plan.action, plan.reason) == (None, "AddressPending")
 

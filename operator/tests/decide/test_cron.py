@@ -35,7 +35,7 @@ def test_next_after_returns_the_next_scheduled_time(expression: str, after: str,
     assert parse_schedule(expression).next_after(at(after)) == at(due)
 
 
-def test_latest_returns_the_last_time_in_the_interval() -> None:
+def test_latest_returns_the_last_scheduled_time_in_the_interval() -> None:
     now = at("2026-05-01T10:07:30")
     year_ago = at("2025-05-01T00:00")
     assert parse_schedule("* * * * *").latest(year_ago, now) == at("2026-05-01T10:07")

@@ -64,7 +64,7 @@ def test_last_voter_is_never_removed() -> None:
     assert removal(healthy_cluster(replicas=1), 1) == "it is the last voter"
 
 
-def test_removal_requires_a_healthy_majority() -> None:
+def test_member_removal_requires_a_healthy_majority() -> None:
     assert removal(healthy_cluster(), 3) == ""
     assert "not healthy: x-1" in removal(break_pod(healthy_cluster(replicas=5), "x-1"), 3)
     two_down = break_pod(break_pod(healthy_cluster(replicas=5), "x-3"), "x-4")
@@ -72,12 +72,12 @@ def test_removal_requires_a_healthy_majority() -> None:
     assert "too few healthy voters would remain" in removal(break_pod(healthy_cluster(), "x-2"), 2)
 
 
-def test_active_voter_is_not_removed_while_another_is_down() -> None:
+def test_voter_is_not_removed_while_another_voter_is_down() -> None:
     unready = change_pod(break_pod(healthy_cluster(replicas=5), "x-3"), "x-4", ready=False)
     assert "not healthy: x-3" in removal(unready, 5)
 
 
-def test_promotion_requires_a_healthy_majority() -> None:
+def test_learner_promotion_requires_a_healthy_majority() -> None:
     ensemble = healthy_cluster().ensemble
     assert ensemble is not None
     assert allows_promotion(Facts(healthy_cluster()), ensemble)

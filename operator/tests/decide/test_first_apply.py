@@ -115,7 +115,7 @@ def test_bootstrap_is_disabled_when_bound_volumes_differ_from_the_spec() -> None
     assert decide(replace(state, volumes=bound)).action == CloseBootstrap("", "rv")
 
 
-def test_empty_volume_of_the_wrong_class_is_replaced() -> None:
+def test_empty_volume_of_the_wrong_storage_class_is_replaced() -> None:
     pods = tuple(make_pod(f"x-{at}", make_waiting(f"l{at}"), ready=False) for at in range(3))
     volumes = tuple(make_volume(f"x-{at}", 0, storage_class="slow") for at in range(3))
     stateful_sets = (make_stateful_set("x", 3, data_class="fast"),)
@@ -167,7 +167,7 @@ def test_unbound_claims_with_pending_pods_are_kept() -> None:
     assert decide(replace(state, pods=())).action is None
 
 
-def test_bound_volume_is_adopted_regardless_of_its_class() -> None:
+def test_bound_volume_is_adopted_regardless_of_its_storage_class() -> None:
     state = replace(
         change_node(healthy_cluster(), "x-0"),
         volumes=tuple(

@@ -27,30 +27,30 @@ def with_request(pod: str, state: ObservedState | None = None) -> ObservedState:
     return replace(state or healthy_cluster(), transfer_request=TransferRequest("t1", pod))
 
 
-def test_requested_transfer_targets_the_named_pod() -> None:
+def test_requested_leadership_transfer_targets_the_named_pod() -> None:
     assert decide(with_request("x-2")).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_transfer_without_a_target_picks_the_member_with_the_longest_log() -> None:
+def test_leadership_transfer_without_a_target_picks_the_member_with_the_longest_log() -> None:
     state = change_member(healthy_cluster(), 3, match_index=101)
     assert decide(with_request("", state)).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_transfer_to_the_current_leader_completes_immediately() -> None:
+def test_leadership_transfer_to_the_current_leader_completes_immediately() -> None:
     assert decide(with_request("x-0")).action == TransferLeadership(1, 1, 2, "t1")
 
 
-def test_transfer_waits_while_its_target_is_down() -> None:
+def test_leadership_transfer_waits_while_its_target_is_down() -> None:
     plan = decide(with_request("x-2", break_pod(healthy_cluster(), "x-2")))
     assert (plan.action, plan.reason) == (None, "NoEligibleLeader")
 
 
-def test_transfer_waits_for_a_membership_change_in_progress() -> None:
+def test_leadership_transfer_waits_for_a_membership_change_in_progress() -> None:
     plan = decide(with_request("x-2", change_ensemble(healthy_cluster(), transferring=True)))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
 
-def test_transfer_waits_while_there_is_no_leader() -> None:
+def test_leadership_transfer_waits_while_there_is_no_leader() -> None:
     assert decide(with_request("x-2", leaderless(healthy_cluster()))).action is None
 
 
@@ -92,7 +92,7 @@ def test_member_zone_is_updated_from_its_pod() -> None:
     assert decide(change_pod(healthy_cluster(), "x-1", zone="n")).action == UpdateMember(2, "n", 7)
 
 
-def test_leader_is_not_moved_to_an_outgoing_or_draining_member() -> None:
+def test_leadership_is_not_moved_to_a_member_being_removed_or_drained() -> None:
     assert move_leader(Facts(ZONED)) is not None
     assert move_leader(Facts(want(ZONED, zones=("a", "c")))) is None
     assert move_leader(Facts(change_node(ZONED, "x-b-0", draining=True))) is None

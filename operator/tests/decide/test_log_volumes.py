@@ -58,13 +58,13 @@ def half_lost(new: str) -> ObservedState:
     return change_pod(state, "x-1", node=node)
 
 
-def test_stateful_set_is_created_with_both_volume_sizes() -> None:
+def test_stateful_set_is_created_with_the_data_and_log_volume_sizes() -> None:
     state = replace(empty(log_bytes=2 * GIB), bootstrap=OPEN)
     assert decide(state).action == CreateStatefulSet("x", "", 3, "v1", GIB, 2 * GIB)
 
 
 @pytest.mark.parametrize("new", ["data", "log"])
-def test_losing_one_volume_replaces_the_member_immediately(new: str) -> None:
+def test_member_that_loses_one_of_its_two_volumes_is_replaced_immediately(new: str) -> None:
     assert decide(half_lost(new)).action == RemoveMember(2, 7)
     assert decide(want(half_lost(new), replace_after_ms=None)).action == RemoveMember(2, 7)
     removed = without_budget(drop_member(half_lost(new), 2))
@@ -106,7 +106,7 @@ def test_pod_with_two_volumes_reports_the_less_healthy_one() -> None:
             assert worst.name == name
 
 
-def test_member_without_its_log_volume_is_lost() -> None:
+def test_member_without_its_log_volume_is_considered_lost() -> None:
     state = leaderless(drop_pod(with_logs(healthy_cluster()), "x-1"))
     member = state.previous.members[1]
     assert why_lost(Facts(state), member) == ""
@@ -154,6 +154,6 @@ def test_each_volume_is_expanded_to_its_own_size() -> None:
     assert decide(change_stateful_set(state, "x", log_bytes=2 * GIB)).reason == "Reconciled"
 
 
-def test_cluster_without_log_volumes_is_reconciled() -> None:
+def test_cluster_without_log_volumes_needs_no_action() -> None:
     assert make_stateful_set("x", 3).log_bytes == 0
     assert decide(healthy_cluster()).reason == "Reconciled"

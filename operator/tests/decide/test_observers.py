@@ -61,7 +61,7 @@ def test_manually_promoted_observer_is_removed_as_a_surplus_voter() -> None:
     assert decide(state).action == RemoveMember(4, 7)
 
 
-def test_observer_that_is_leader_transfers_leadership_first() -> None:
+def test_surplus_observer_that_became_leader_transfers_leadership_before_removal() -> None:
     """An observer can briefly be the leader if no voter can win the election (see `may_campaign` in the Raft core)."""
     state = change_member(change_member(with_observer(), 1, role="voter"), 4, role="leader")
     action = decide(without_budget(change_ensemble(state, leader_id=4))).action
@@ -69,7 +69,7 @@ def test_observer_that_is_leader_transfers_leadership_first() -> None:
     assert action.leaving == 4
 
 
-def test_observer_with_the_newest_log_does_not_count_as_a_candidate() -> None:
+def test_quorum_is_lost_if_only_an_observer_has_the_latest_membership() -> None:
     """Only the observer's log has the membership change that makes the surviving voter the sole voter."""
     state = with_observer()
     assert state.ensemble is not None

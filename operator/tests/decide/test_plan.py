@@ -23,7 +23,7 @@ def test_operation_id_is_stable_only_for_the_same_action() -> None:
     assert len(others) == 4
 
 
-def test_operation_id_fits_the_nodes_length_limit() -> None:
+def test_operation_id_fits_the_admin_api_length_limit() -> None:
     assert len(operation_id("u" * 36, 10**9, TransferLeadership(1, 2, 5, "t" * 500))) < 200
 
 

@@ -69,23 +69,23 @@ def test_busiest_member_disconnects_a_bounded_number_of_clients(
 
 
 @pytest.mark.parametrize("counts", [(31, 30, 29), (0, 0, 10), (0, 0, 0), (900, 1000, 1200)])
-def test_small_imbalance_is_ignored(counts: tuple[int, ...]) -> None:
+def test_small_connection_imbalance_does_not_trigger_rebalancing(counts: tuple[int, ...]) -> None:
     assert decide(with_clients(*counts)).reason == "Reconciled"
 
 
-def test_started_rebalancing_continues_below_the_start_threshold() -> None:
+def test_rebalancing_in_progress_continues_below_the_start_threshold() -> None:
     state = with_clients(30, 25, 35)
     assert decide(state).reason == "Reconciled"
     assert decide(after_rounds(state, 40)).action == ShedClients("x-2", "uid-x-2", 5, 2)
     assert decide(after_rounds(with_clients(30, 27, 33), 40)).reason == "Reconciled"
 
 
-def test_pause_between_rebalancing_rounds_does_not_block_the_cluster() -> None:
+def test_plan_is_idle_between_rebalancing_rounds() -> None:
     plan = decide(after_rounds(with_clients(55, 5, 30), 60, age_ms=4_000))
     assert (plan.idle, plan.reason, plan.recheck_ms) == (True, "RebalancingClients", 6_000)
 
 
-def test_waiting_for_the_next_round_does_not_hide_a_failing_action() -> None:
+def test_failing_action_is_reported_between_rebalancing_rounds() -> None:
     state = replace(
         after_rounds(UNEVEN, 60, age_ms=4_000), drifted=(DriftedObject("Service", "x"),)
     )
@@ -104,7 +104,7 @@ def test_member_is_skipped_if_its_clients_keep_reconnecting_to_it(shed: int) -> 
     assert "clients of x-2 do not move" in plan.message
 
 
-def test_member_with_pinned_clients_does_not_stop_rebalancing_of_others() -> None:
+def test_member_whose_clients_cannot_move_does_not_stop_rebalancing_of_others() -> None:
     assert decide(after_rounds(UNEVEN, 30, 30, 30, 30)).target == "x-0"
 
 
@@ -133,7 +133,7 @@ def test_rebalancing_rounds_before_the_last_restart_are_ignored() -> None:
         pytest.param(change_pod(UNEVEN, "x-1", ready_since_ms=NOW - WINDOW_MS), id="too late"),
     ],
 )
-def test_no_client_is_disconnected_unless_the_cluster_is_settled(state: ObservedState) -> None:
+def test_no_client_is_disconnected_unless_the_cluster_is_stable(state: ObservedState) -> None:
     assert rebalance_clients(Facts(state)) is None
 
 

@@ -91,7 +91,7 @@ def accepted(state: ObservedState) -> ObservedState:
     return replace(state, bootstrap=replace(state.bootstrap, cluster_id=NEW))
 
 
-def test_survivor_with_a_higher_term_beats_a_longer_log() -> None:
+def test_survivor_with_a_higher_term_is_preferred_over_one_with_a_longer_log() -> None:
     facts = Facts(lost())
     assert propose_survivor(facts) == "x-3"
     assert [entry.pod for entry in gather_evidence(facts)][:2] == ["x-3", "x-4"]
@@ -136,7 +136,7 @@ def test_recovery_ignores_a_membership_that_every_log_has_superseded() -> None:
     assert isinstance(decide(with_request(state)).action, StartRecovery)
 
 
-def test_recovery_is_rejected_without_acknowledgment() -> None:
+def test_recovery_is_rejected_unless_data_loss_is_acknowledged() -> None:
     """The API server also requires the acknowledgment, but the object may predate that validation rule."""
     plan = decide(with_request(lost(), acknowledged=False))
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
@@ -263,7 +263,7 @@ def test_survivor_is_not_restarted_while_loading_or_corrupt() -> None:
         assert (decide(stuck).action, decide(stuck).reason) == (None, "RecoveryStalled")
 
 
-def test_higher_epoch_can_choose_another_survivor() -> None:
+def test_recovery_with_a_higher_epoch_can_choose_another_survivor() -> None:
     state = fenced(ordered(lost()), "x-1", "x-2")
     stuck = change_pod(state, "x-3", uid="again", node=make_node(4, corruption="rot"))
     action = decide(with_request(stuck, "x-4", epoch=2)).action

@@ -41,7 +41,7 @@ def lost(state: ObservedState | None = None, pod: str = "x-1") -> ObservedState:
     return change_member(state, 2, active=False, caught_up=False)
 
 
-def test_empty_disk_joins_as_a_new_member() -> None:
+def test_pod_with_an_empty_disk_joins_as_a_new_member() -> None:
     assert decide(lost()).action == AddLearner("x-1", "x-1" + SUFFIX, "life-9", "", 7)
 
 
@@ -59,7 +59,7 @@ def test_only_one_disk_is_replaced_at_a_time() -> None:
     assert (decide(state).action, decide(state).target) == (None, "x-3")
 
 
-def test_replacement_waits_for_a_change_in_progress() -> None:
+def test_member_replacement_waits_for_a_membership_change_in_progress() -> None:
     plan = decide(change_ensemble(lost(), is_joint=True))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
@@ -103,7 +103,7 @@ def test_unschedulable_pod_without_a_claim_is_recreated() -> None:
     assert plan.action == DeletePod("x-1", "uid-x-1")
 
 
-def test_member_is_kept_while_its_node_exists() -> None:
+def test_member_is_not_replaced_while_its_kubernetes_node_exists() -> None:
     plan = decide(unreachable(lost=False, lost_since_ms=0))
     assert (plan.action, plan.reason) == (None, "PodUnschedulable")
 

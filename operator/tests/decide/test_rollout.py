@@ -87,7 +87,7 @@ def test_unready_draining_pod_does_not_block_the_rollout() -> None:
     assert decide(break_pod(state, "x-0")).action == DeletePod("x-0", "uid-x-0")
 
 
-def test_recently_ready_draining_pod_blocks_the_rollout() -> None:
+def test_rollout_waits_for_a_draining_pod_that_only_recently_became_ready() -> None:
     state = want(rolling("x-3", "x-4", base=healthy_cluster(replicas=5)), replicas=3)
     state = change_node(state, "x-4", draining=True)
     state = change_pod(state, "x-4", ready_since_ms=NOW - 1_000)
@@ -158,13 +158,13 @@ def test_learner_blocks_the_rollout() -> None:
     assert (plan.action, plan.reason) == (None, "LearnerCatchingUp")
 
 
-def test_pod_waiting_to_be_added_does_not_block_the_rollout() -> None:
+def test_pod_waiting_to_join_the_ensemble_does_not_block_the_rollout() -> None:
     state = want(change_stateful_set(rolling(), "x", replicas=4), replicas=5, zones=())
     waiting = make_pod("x-3", make_waiting("life-1"), revision="v2", ready=False)
     assert decide(add_pod(state, waiting)).action == EvictPod("x-2", "uid-x-2")
 
 
-def test_disruption_check_applies_to_the_leader() -> None:
+def test_leader_is_restarted_only_if_the_disruption_check_passes() -> None:
     state = change_ensemble(rolling("x-1", "x-2"), leader_since_ms=NOW - 1_000)
     assert (decide(state).action, decide(state).reason) == (None, "DisruptionBlocked")
 
@@ -218,12 +218,12 @@ def test_unhealthy_pod_is_restarted_first_if_the_others_have_a_majority() -> Non
     assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
 
 
-def test_unhealthy_leader_transfers_leadership_first() -> None:
+def test_unhealthy_leader_transfers_leadership_before_it_is_restarted() -> None:
     state = change_pod(rolling(), "x-0", ready=False, ready_since_ms=0)
     assert decide(state).action == TransferLeadership(1, 2, 2)
 
 
-def test_unhealthy_pod_waits_for_a_change_in_progress() -> None:
+def test_unhealthy_pod_is_not_restarted_during_a_membership_change() -> None:
     state = change_ensemble(
         change_pod(rolling(), "x-1", ready=False, ready_since_ms=0), is_joint=True
     )
@@ -252,7 +252,7 @@ def test_broken_pods_are_replaced_one_at_a_time() -> None:
     assert decide(want(failed, progress_deadline_ms=60_000)).name in {"DeletePod", "RejectRevision"}
 
 
-def test_running_pods_are_kept_while_they_may_be_serving() -> None:
+def test_running_pods_are_not_restarted_while_they_may_be_serving_clients() -> None:
     """Seeing no leader does not prove an outage: the pods may be unreachable, or an election may be in progress."""
     assert decide(rolling(base=leaderless(healthy_cluster()))).name != "DeletePod"
     none_ready = rolling(base=leaderless(healthy_cluster(), NOW - 1_000))
@@ -267,6 +267,6 @@ def test_running_pods_are_kept_while_they_may_be_serving() -> None:
 
 
 @pytest.mark.parametrize("strategy", [Strategy.ON_DELETE, Strategy.PAUSED])
-def test_manual_strategies_restart_no_pods(strategy: Strategy) -> None:
+def test_manual_upgrade_strategies_restart_no_pods(strategy: Strategy) -> None:
     plan = decide(want(rolling(), strategy=strategy))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")

@@ -23,12 +23,12 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import Certificate, DriftedObject
 
 
-def test_healthy_cluster_is_reconciled() -> None:
+def test_healthy_cluster_needs_no_action() -> None:
     plan = decide(healthy_cluster())
     assert (plan.action, plan.reason, plan.idle) == (None, "Reconciled", True)
 
 
-def test_healthy_multi_zone_cluster_is_reconciled() -> None:
+def test_healthy_multi_zone_cluster_needs_no_action() -> None:
     assert decide(healthy_cluster(replicas=5, zones=("a", "b", "c"))).reason == "Reconciled"
 
 
@@ -74,12 +74,12 @@ def test_drifted_objects_are_applied_after_scaling_and_before_rollout() -> None:
     assert decide(rolling).name == "ApplyObject"
 
 
-def test_waiting_rule_does_not_block_later_rules() -> None:
+def test_rule_that_is_waiting_does_not_block_lower_priority_rules() -> None:
     state = want(break_pod(healthy_cluster(replicas=5), "x-4", "ImagePullBackOff"), revision="v2")
     assert decide(state).name == "SetPodTemplate"
 
 
-def test_first_waiting_rule_determines_the_reported_plan() -> None:
+def test_plan_comes_from_the_highest_priority_rule_that_is_waiting() -> None:
     state = want(leaderless(healthy_cluster()), revision="v1")
     assert decide(change_pod(state, "x-1", ready=False)).reason == "NoLeader"
 

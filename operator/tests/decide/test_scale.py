@@ -99,7 +99,7 @@ def test_old_volume_is_deleted_before_its_pod_ordinal_is_reused() -> None:
     assert (waiting.action, waiting.reason) == (None, "VolumeTerminating")
 
 
-def test_retained_volume_blocks_only_its_own_stateful_set() -> None:
+def test_retained_volume_blocks_scale_up_only_for_its_own_stateful_set() -> None:
     volume = make_volume("x-3", 4, retired_ms=LONG_AGO)
     state = want(add_volume(GROWING, volume), when_scaled=WhenScaled.RETAIN)
     plan = decide(state)
@@ -187,7 +187,7 @@ def test_promotion_waits_for_a_healthy_majority() -> None:
     assert (decide(two_down).action, decide(two_down).reason) == (None, "MemberDown")
 
 
-def test_learner_waits_for_an_uncommitted_change() -> None:
+def test_learner_promotion_waits_for_a_pending_membership_change() -> None:
     plan = decide(change_ensemble(learner(), commit_index=6))
     assert (plan.action, plan.reason) == (None, "ChangeInProgress")
 
@@ -265,14 +265,14 @@ def test_member_is_removed_when_draining_times_out() -> None:
     assert decide(replace(drained, previous=just_now)).action is None
 
 
-def test_leader_transfers_to_a_remaining_member_before_removal() -> None:
+def test_leader_transfers_leadership_to_a_remaining_member_before_its_removal() -> None:
     state = change_ensemble(SHRINKING, leader_id=5)
     state = change_member(change_member(state, 5, role="leader"), 1, role="voter")
     state = change_member(state, 4, match_index=500)
     assert decide(state).action == TransferLeadership(5, 1, 2)
 
 
-def test_leader_transfers_to_an_outgoing_member_if_none_remains() -> None:
+def test_leadership_moves_to_a_voter_due_for_removal_if_all_voters_are_leaving() -> None:
     """Every voter is due for removal when all members move to other zones."""
     state = want(healthy_cluster(replicas=5), zones=("a", "b", "c"), replicas=1)
     state = change_ensemble(state, leader_id=5)
@@ -317,7 +317,7 @@ def test_healthy_member_is_not_removed_while_another_is_down() -> None:
     assert (plan.action, plan.reason) == (None, "MemberDown")
 
 
-def test_moving_to_another_zone_adds_before_it_removes() -> None:
+def test_zone_change_adds_the_new_member_before_removing_the_old_one() -> None:
     state = want(healthy_cluster(zones=("a", "b", "c")), zones=("a", "b", "d"))
     assert decide(state).name == "CreateStatefulSet"
     stateful_set = replace(

@@ -46,7 +46,7 @@ def stalled(**desired: object) -> ObservedState:
 REJECTED = replace(stalled(), revisions=Revisions("v1", "v2", ("v1", "v2")))
 
 
-def test_all_stateful_sets_get_the_template_before_any_restart() -> None:
+def test_all_stateful_sets_get_the_new_pod_template_before_any_restart() -> None:
     state = want(healthy_cluster(zones=("a", "b", "c")), revision="v2")
     assert decide(state).action == SetPodTemplate("x-a", "v2", "rv-x-a")
     state = change_stateful_set(state, "x-a", revision="v2")
@@ -72,7 +72,7 @@ def test_revision_is_recorded_as_good_once_all_pods_are_healthy() -> None:
         assert decide(other).name != "RecordGoodRevision"
 
 
-def test_missing_template_of_the_good_revision_is_recorded() -> None:
+def test_missing_pod_template_of_the_known_good_revision_is_recorded() -> None:
     lost = replace(healthy_cluster(), revisions=Revisions("v1", resource_version="7"))
     assert decide(lost).action == RecordGoodRevision("v1", "", resource_version="7")
     assert decide(want(lost, revision="v2")).name == "SetPodTemplate"
@@ -85,7 +85,7 @@ def test_obsolete_revisions_are_pruned() -> None:
     assert decide(superfluous).action == RecordGoodRevision("v1", "")
 
 
-def test_stalled_revision_is_rejected_after_the_deadline() -> None:
+def test_revision_is_rejected_if_its_rollout_exceeds_the_progress_deadline() -> None:
     plan = decide(stalled())
     assert plan.action == RejectRevision("v2")
     assert "ImagePullBackOff" in plan.message
@@ -110,7 +110,7 @@ def test_rollback_restarts_only_the_updated_pod() -> None:
     assert decide(back).action == DeletePod("x-2", "uid-x-2")
 
 
-def test_rollback_holds_until_the_spec_changes() -> None:
+def test_rollback_stays_in_effect_until_the_spec_changes() -> None:
     state = replace(
         want(healthy_cluster(), revision="v2"), revisions=Revisions("v1", "v2", ("v1", "v2"))
     )
@@ -157,7 +157,7 @@ def test_progress_deadline_restarts_after_an_election() -> None:
     assert decide(change_ensemble(led, leader_since_ms=NOW - 1_000)).name != "RejectRevision"
 
 
-def test_pod_unready_for_another_reason_does_not_stall_the_rollout() -> None:
+def test_pod_unready_for_reasons_unrelated_to_the_revision_causes_no_rollback() -> None:
     waiting = change_pod(stalled(), "x-2", running=True, node=make_waiting("life-9"))
     assert decide(waiting).name != "RejectRevision"
     running = change_pod(leaderless(stalled()), "x-2", running=True)
@@ -199,7 +199,7 @@ def test_pod_made_unschedulable_by_the_new_revision_triggers_a_rollback() -> Non
     assert decide(replace(soon, revisions=revisions)).reason == "PodUnschedulable"
 
 
-def test_corrupt_disk_stalls_the_rollout_only_if_it_has_a_member() -> None:
+def test_corrupt_disk_stalls_the_rollout_only_if_it_belongs_to_a_member() -> None:
     state = change_pod(stalled(), "x-2", running=True, problem="")
     corrupt = change_pod(
         state, "x-2", node=replace(make_node(0), state="starting", corruption="bad CRC")
@@ -210,7 +210,7 @@ def test_corrupt_disk_stalls_the_rollout_only_if_it_has_a_member() -> None:
     assert stalled_pod(Facts(drop_member(corrupt, 3))) is None
 
 
-def test_learner_without_a_leader_does_not_stall_the_rollout() -> None:
+def test_unready_learner_causes_no_rollback_while_there_is_no_leader() -> None:
     state = leaderless(stalled())
     state = change_pod(state, "x-2", running=True, problem="", node=make_node(3))
     one = (make_member(1, "x-0"), make_member(3, "x-2", "learner"))
@@ -234,7 +234,7 @@ def test_single_voter_that_stays_unready_is_rolled_back() -> None:
     assert decide(state).action == RejectRevision("v2")
 
 
-def test_brief_start_delay_is_not_reported() -> None:
+def test_briefly_delayed_pod_start_is_not_reported_as_a_problem() -> None:
     young = {"created_ms": NOW - 5_000, "unready_since_ms": NOW - 5_000}
     state = change_pod(stalled(), "x-2", start_blocker="its node has not …", problem="", **young)
     assert decide(state).reason == "WaitingForPod"

@@ -98,7 +98,7 @@ def test_incompatible_feature_level_rolls_back_immediately(
     assert words in plan.message
 
 
-def test_incompatible_feature_level_pauses_with_on_failure_pause() -> None:
+def test_incompatible_feature_level_pauses_the_rollout_if_on_failure_is_pause() -> None:
     plan = decide(first_pod_updated(1, 2, on_failure=OnFailure.PAUSE))
     assert (plan.action, plan.reason) == (None, "VersionSkew")
 

@@ -222,7 +222,9 @@ async def test_storage_class_can_be_corrected_before_bootstrap(world: World) -> 
 
 
 @pytest.mark.slow
-async def test_recreated_cluster_deletes_unbound_claims_of_the_old_class(world: World) -> None:
+async def test_recreated_cluster_deletes_unbound_claims_of_the_old_storage_class(
+    world: World,
+) -> None:
     await apply_missing_storage_class(world)
     body = world.cluster()
     world.api.objects.delete(("raftkeeperclusters", *KEY), {})
@@ -299,7 +301,7 @@ async def test_rolls_back_a_missing_image_despite_crashes(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_unused_topology_key_is_reported(world: World) -> None:
+async def test_topology_key_that_no_node_has_is_reported(world: World) -> None:
     world.want(placement={"topologyKey": "example.test/rack"})
     await world.settle("")
     conditions = {c["type"]: c for c in world.cluster()["status"]["conditions"]}
@@ -347,7 +349,9 @@ async def test_replaces_a_lost_volume_despite_crashes(world: World) -> None:
 
 
 @pytest.mark.slow
-async def test_rejected_objects_do_not_block_volume_replacement(world: World) -> None:
+async def test_objects_rejected_by_the_api_server_do_not_block_volume_replacement(
+    world: World,
+) -> None:
     await world.settle("")
     theirs = {labels.CLUSTER: "other", labels.CLUSTER_UID: "another"}
     budget = world.api.objects.get(("poddisruptionbudgets", *KEY))

@@ -59,7 +59,7 @@ NOTHING: Object = {
 }
 
 
-async def test_every_granted_permission_is_used(world: World) -> None:
+async def test_operator_uses_every_rbac_permission_it_is_granted(world: World) -> None:
     api = world.api
     put_schedule(world)
     world.want(**EVERYTHING)

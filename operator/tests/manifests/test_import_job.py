@@ -24,7 +24,7 @@ def digest_of(cluster: ClusterContext) -> str:
     return import_digest(cluster, build_pod_template(cluster).template)
 
 
-def test_every_file_in_the_arguments_is_mounted() -> None:
+def test_every_file_named_in_the_import_job_arguments_is_mounted() -> None:
     tls = {"secretName": "old", "clientCertificate": True}
     cluster = importing(
         {"ensemble": LIVE | {"tls": tls, "credentials": {"name": "super", "key": "auth"}}},

@@ -74,7 +74,7 @@ def test_job_does_not_inherit_sidecars_anti_affinity_claims_or_member_secrets() 
     assert set(names(spec["containers"][0]["volumeMounts"])) == set(names(spec["volumes"]))
 
 
-def test_job_and_restore_get_the_added_variables_and_mounts() -> None:
+def test_backup_and_restore_containers_inherit_pod_template_env_and_mounts() -> None:
     (restore,) = restoring_pod(podTemplate=POD_TEMPLATE)["spec"]["initContainers"]
     (backup,) = job_pod(podTemplate=POD_TEMPLATE)["spec"]["containers"]
     for container in (restore, backup):
@@ -102,7 +102,7 @@ def test_changing_the_job_template_does_not_restart_members() -> None:
     assert build_pod_template(changed).revision == build_pod_template(make_cluster()).revision
 
 
-def test_managed_job_fields_are_ignored_and_reported() -> None:
+def test_overrides_of_operator_managed_job_fields_are_ignored_and_reported() -> None:
     overrides = {"spec": {"containers": [{"name": "raftkeeper", "args": ["server"]}]}}
     assert job_pod(jobPodTemplate=overrides)["spec"]["containers"][0]["args"][0] == "backup"
     cluster = make_cluster({"jobPodTemplate": overrides})
@@ -119,7 +119,7 @@ def test_platform_assigned_user_ids_omit_the_uid_and_keep_secrets_readable() -> 
         assert modes == {0o444}
 
 
-def test_named_service_account_is_used_by_all_pods_and_keeps_the_pull_secrets() -> None:
+def test_custom_service_account_is_used_by_all_pods_and_pull_secrets_are_kept() -> None:
     spec = {"serviceAccount": {"name": "cloud"}, "image": {"pullSecrets": ["registry"]}}
     for pod in (job_pod(**spec), restoring_pod(**spec)):
         assert pod["spec"]["serviceAccountName"] == "cloud"

@@ -45,7 +45,7 @@ def test_node_accepts_the_generated_configuration(spec: dict[str, Any], tmp_path
     assert check.returncode == 0, check.stdout + check.stderr
 
 
-def test_extra_settings_take_precedence() -> None:
+def test_extra_settings_override_the_generated_configuration() -> None:
     settings = node_settings(
         make_cluster({"keeper": {"extra": {"log.level": "debug", "a.b": "1"}}})
     )

@@ -28,7 +28,7 @@ def test_all_zones_share_one_revision() -> None:
     assert one != other
 
 
-def test_for_stateful_set_does_not_mutate_the_template() -> None:
+def test_rendering_for_a_stateful_set_does_not_mutate_the_pod_template() -> None:
     cluster = make_cluster(EVERYTHING)
     made = build_pod_template(cluster)
     before = copy.deepcopy(made.template)
@@ -95,7 +95,7 @@ def test_zone_is_required_in_every_node_selector_term() -> None:
     assert made["spec"]["affinity"]["podAntiAffinity"]
 
 
-def test_zone_is_passed_to_the_node() -> None:
+def test_zone_is_passed_to_the_server_process() -> None:
     made = pods({"placement": {"zones": ["a", "b", "c"]}}, "c")
     environment = {item["name"]: item.get("value") for item in made["spec"]["containers"][0]["env"]}
     assert environment["RAFTKEEPER__ENSEMBLE__ZONE"] == "c"

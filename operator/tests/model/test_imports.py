@@ -56,7 +56,7 @@ def migrate(members: int, decide: Decide = decide) -> ImportRun:
 
 
 @SOURCES
-def test_import_completes_with_a_crash_after_every_action(members: int) -> None:
+def test_import_completes_despite_an_operator_crash_after_every_action(members: int) -> None:
     assert migrate(members).world.previous.completed_import is not None
 
 
@@ -103,7 +103,7 @@ def assume_cut_over(state: ObservedState) -> ObservedState:
         (3, lambda state: with_jobs(state, position=()), "not known to be the most recent"),
     ],
 )
-def test_model_detects_a_wrong_decision(
+def test_model_detects_an_operator_decision_that_violates_an_invariant(
     members: int, distort: Callable[[ObservedState], ObservedState], error: str
 ) -> None:
     def wrong(state: ObservedState) -> Plan:

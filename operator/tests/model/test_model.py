@@ -50,7 +50,7 @@ ZONES = st.sampled_from([(), ("a", "b", "c")])
     releases=st.booleans(),
     moves=MOVES,
 )
-def test_converges_after_random_events(
+def test_cluster_converges_to_its_spec_after_random_events(
     size: int,
     zones: tuple[str, ...],
     moves: list[Move],

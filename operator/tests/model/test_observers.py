@@ -49,7 +49,7 @@ def member_ids(run: Run, *, votes: bool) -> set[int]:
 @pytest.mark.slow
 @settings(max_examples=30, derandomize=True, suppress_health_check=list(HealthCheck))
 @given(size=SIZES, zones=ZONES, log=st.booleans(), releases=st.booleans(), moves=moves_of(KINDS))
-def test_converges_after_random_events(
+def test_cluster_converges_to_its_spec_after_random_events(
     size: int, zones: tuple[str, ...], log: bool, releases: bool, moves: list[Move]
 ) -> None:
     world = started(size, zones, log=log).world
@@ -76,7 +76,9 @@ def test_converges_after_a_forced_recovery(zones: tuple[str, ...], moves: list[M
     ],
     ids=str,
 )
-def test_change_completes_with_a_crash_after_every_action(change: dict[str, object]) -> None:
+def test_spec_change_completes_despite_an_operator_crash_after_every_action(
+    change: dict[str, object],
+) -> None:
     run = started()
     want(run.world, **change)
     crash_after_every_action(run)
@@ -87,7 +89,7 @@ def test_change_completes_with_a_crash_after_every_action(change: dict[str, obje
 
 
 @pytest.mark.parametrize("loss", ["volume", "node"])
-def test_lost_observer_is_replaced_with_a_crash_after_every_action(loss: str) -> None:
+def test_lost_observer_is_replaced_despite_an_operator_crash_after_every_action(loss: str) -> None:
     run = started()
     world = run.world
     voters, observers = member_ids(run, votes=True), member_ids(run, votes=False)
@@ -135,7 +137,7 @@ def test_unused_volume_outside_the_new_zones_is_replaced() -> None:
     run.converge()
 
 
-def test_new_observer_placement_restarts_no_voter() -> None:
+def test_changing_observer_placement_restarts_no_voter() -> None:
     run = started()
     pods = {name: pod.uid for name, pod in run.world.kube.pods.items() if "observer" not in name}
     want(run.world, observer_zones=("b",))

@@ -64,7 +64,7 @@ class Fleet:
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize(("revision", "final"), [("v2", "v2"), ("bad", "v1")])
 @pytest.mark.parametrize("concurrency", [1, 2])
-def test_clusters_restart_one_after_another(
+def test_operator_upgrade_restarts_clusters_one_at_a_time(
     concurrency: int, revision: str, final: str, seed: int
 ) -> None:
     fleet, generator = Fleet(concurrency), random.Random(seed)

@@ -83,7 +83,7 @@ async def test_nodes_are_listed_in_pages(
     assert found.hosts() == {f"n{number}" for number in range(5)}
 
 
-async def test_thousand_nodes_use_less_than_four_megabytes() -> None:
+async def test_caching_a_thousand_kubernetes_nodes_takes_less_than_four_megabytes() -> None:
     page = infrastructure_module.NODES_PAGE
 
     class Pages:

@@ -36,6 +36,8 @@ def test_upgrade_is_pending_only_for_unchanged_clusters_of_an_older_operator(
         {"status": {"conditions": [{"type": "Upgraded", "reason": "VersionSkew"}]}},
     ],
 )
-def test_cluster_that_will_not_restart_does_not_block_the_queue(body: dict[str, Any]) -> None:
+def test_cluster_that_will_not_restart_does_not_block_the_upgrade_queue(
+    body: dict[str, Any],
+) -> None:
     assert can_roll_out({"spec": {"upgrade": {"strategy": "Auto"}}})
     assert not can_roll_out(body)

@@ -35,7 +35,9 @@ def pod(
         (condition("PodScheduled", "True"), ""),
     ],
 )
-def test_unschedulable_message_falls_back_to_the_reason(found: dict[str, Any], words: str) -> None:
+def test_unschedulable_pod_without_a_message_reports_the_condition_reason(
+    found: dict[str, Any], words: str
+) -> None:
     assert why_unschedulable(pod(found, node_name="")) == words
 
 
@@ -62,7 +64,7 @@ def test_pod_that_cannot_start_reports_what_it_is_waiting_for(
     assert start_blocker_of(body, hosts) == words
 
 
-def test_pod_is_runnable_from_when_its_last_prerequisite_was_met() -> None:
+def test_pod_runnable_time_is_when_its_last_prerequisite_was_met() -> None:
     body = pod(
         condition("PodScheduled", "True", lastTransitionTime=T1),
         condition("PodReadyToStartContainers", "True", lastTransitionTime=T2),

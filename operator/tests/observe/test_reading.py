@@ -158,7 +158,7 @@ def test_retention_policy_and_owner_references_are_parsed() -> None:
         assert read_volume(body, "uid", Storage({}, None, {})).owner_uids == owner_uids
 
 
-def test_failed_expansion_is_detected() -> None:
+def test_failed_volume_expansion_is_detected() -> None:
     body = claim()
     body["status"]["allocatedResourceStatuses"] = {"storage": "NodeResizeInfeasible"}
     assert read_volume(body, "uid", Storage({}, None, {})).resize_error == "NodeResizeInfeasible"
@@ -192,13 +192,15 @@ def test_status_with_missing_fields_uses_defaults() -> None:
 
 
 @pytest.mark.parametrize(("text", "value"), [("", 0), (None, 0), ("nonsense", 0), ("1Gi", 1 << 30)])
-def test_unparsable_values_use_fallbacks(text: object, value: int) -> None:
+def test_unparsable_sizes_timestamps_and_ordinals_fall_back_to_defaults(
+    text: object, value: int
+) -> None:
     assert size(text) == value
     assert milliseconds("nonsense") == 0
     assert ordinal_of("zoo") == -1
 
 
-def test_extra_fields_are_not_drift() -> None:
+def test_extra_fields_on_a_live_object_do_not_count_as_drift() -> None:
     desired = {"metadata": {"name": "x"}, "spec": {"ports": [{"port": 1}], "none": {}}}
     actual = {"metadata": {"name": "x"}, "spec": {"ports": [{"port": 1, "nodePort": 5}], "more": 1}}
     assert contains(actual, desired)

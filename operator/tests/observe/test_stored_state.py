@@ -29,14 +29,14 @@ def record(good: str, **templates: dict[str, Any]) -> dict[str, Any]:
     return {"data": {"good": good, **data}}
 
 
-def test_revisions_with_different_scheduling_requirements_are_flagged() -> None:
+def test_revisions_that_change_scheduling_requirements_are_identified() -> None:
     body = record("v1", v1=template("1Gi"), v2=template("1Gi", "two"), v3=template("2Gi"))
     found = read_revisions(body, PodTemplate("v4", template("9Gi"), ()))
     assert found.known == ("v1", "v2", "v3")
     assert found.other_requirements == {"v3", "v4"}
 
 
-def test_no_revision_is_flagged_without_a_known_good_template() -> None:
+def test_scheduling_requirements_are_not_compared_without_a_known_good_template() -> None:
     assert read_revisions(record("", v2=template("2Gi"))).other_requirements == frozenset()
     assert read_revisions(record("v1", v2=template("2Gi"))).other_requirements == frozenset()
 

@@ -102,7 +102,7 @@ def test_chart_versions_match_the_operator_version() -> None:
         assert chart["version"] == chart["appVersion"] == raftkeeper_operator.__version__
 
 
-def test_roles_cover_exactly_the_resources_in_use() -> None:
+def test_rbac_roles_cover_exactly_the_resources_that_the_operator_uses() -> None:
     roles = granted("operator.rules") | granted("operator.clusterRules")
     # Leases have their own role, in the operator's namespace.
     known = {f"{each.group}/{each.plural}" for each in resources.ALL} - {
@@ -218,7 +218,7 @@ def test_built_image_names_match_install_yaml_and_docs() -> None:
 
 
 @needs_helm
-def test_runbook_base_adds_runbook_urls_to_alerts() -> None:
+def test_runbook_base_url_setting_adds_runbook_urls_to_alerts() -> None:
     base = "https://docs.example.test/0.1.0"
     rendered = render("raftkeeper-operator", "metrics.prometheusRule=true", f"runbookBase={base}/")
     (operator_rules,) = (item for item in rendered if item["kind"] == "PrometheusRule")
@@ -254,12 +254,12 @@ def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
             assert not any(re.fullmatch(pattern, name) for name in others)
 
 
-def test_every_problem_reason_has_a_runbook_page() -> None:
+def test_every_unhealthy_condition_reason_has_a_runbook_page() -> None:
     pages = {path.name for path in (ROOT / "docs/runbook").glob("*.md")}
     assert {runbook_page(reason) for reason in set(Reason) - NORMAL_REASONS} <= pages
 
 
-def test_normal_reasons_are_listed_in_the_runbook_index_and_have_no_page() -> None:
+def test_healthy_condition_reasons_are_in_the_runbook_index_but_have_no_page() -> None:
     index = (ROOT / "docs/runbook/README.md").read_text(encoding="utf-8")
     pages = {path.stem.replace("-", "") for path in (ROOT / "docs/runbook").glob("*.md")}
     for reason in NORMAL_REASONS:
@@ -281,7 +281,7 @@ def test_charts_pass_helm_lint(chart: str) -> None:
 
 
 @needs_helm
-def test_operator_chart_renders_restricted_pods() -> None:
+def test_operator_chart_pods_meet_the_restricted_security_standard() -> None:
     rendered = {
         (item["kind"], item["metadata"]["name"]): item for item in render("raftkeeper-operator")
     }

@@ -237,7 +237,7 @@ def test_plan_watch_times_out() -> None:
         output_of(Resources(STATUS), "plan", "zoo", "--watch", "--timeout", "5")
 
 
-def test_transfer_waits_for_the_outcome_of_its_own_request() -> None:
+def test_leadership_transfer_waits_for_the_outcome_of_its_own_request() -> None:
     other = {"name": "transfer-leader", "token": "t0", "outcome": "an old answer"}
     mine = {"name": "transfer-leader", "token": "t1", "outcome": "zoo-0 leads"}
     api = Resources(STATUS, [STATUS | {"requests": [other]}, STATUS | {"requests": [mine]}])
@@ -245,7 +245,7 @@ def test_transfer_waits_for_the_outcome_of_its_own_request() -> None:
     assert api.annotated == {"raftkeeper.io/transfer-leader": "t1/zoo-0"}
 
 
-def test_transfer_to_a_non_member_is_rejected() -> None:
+def test_leadership_transfer_to_a_non_member_is_rejected() -> None:
     api = Resources(STATUS)
     with pytest.raises(
         RequestFailed, match=r"not a member of zoo; members: zoo-1 \(2\), zoo-0 \(1\)"
@@ -297,7 +297,7 @@ def test_backup_of_a_missing_cluster_is_rejected() -> None:
     assert api.created == []
 
 
-def test_request_tokens_are_unique() -> None:
+def test_each_plugin_request_gets_a_unique_token() -> None:
     context = CommandContext(Resources(STATUS), Console())
     assert context.token() != context.token()
     assert commands.TRANSFER == "transfer-leader"

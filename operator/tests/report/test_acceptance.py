@@ -67,7 +67,9 @@ def test_ignored_overlay_fields_are_listed() -> None:
         ),
     ],
 )
-def test_ineffective_fields_are_reported(spec: dict[str, Any], words: str) -> None:
+def test_spec_fields_that_have_no_effect_are_reported_as_ignored(
+    spec: dict[str, Any], words: str
+) -> None:
     (verdict,) = with_acceptance_conditions([], observe_spec(spec), None)
     assert verdict[1:3] == ("False", "FieldsIgnored")
     assert words in verdict[3]
@@ -84,7 +86,7 @@ def test_ineffective_fields_are_reported(spec: dict[str, Any], words: str) -> No
         {"logging": {"level": "debug"}, "keeper": {"extra": {"log.level": "debug"}}},
     ],
 )
-def test_effective_fields_are_not_reported(spec: dict[str, Any]) -> None:
+def test_spec_fields_that_take_effect_are_not_reported_as_ignored(spec: dict[str, Any]) -> None:
     (verdict,) = with_acceptance_conditions([], observe_spec(spec), None)
     assert verdict[1] == "True"
 
@@ -98,7 +100,7 @@ def test_topology_key_missing_from_all_nodes_is_reported() -> None:
         assert verdict[1] == "True"
 
 
-def test_unreadable_kind_is_reported_only_if_required() -> None:
+def test_unreadable_resource_kind_is_reported_only_if_it_is_required() -> None:
     broken = Objects(unreadable={"ServiceMonitor": "no", "Certificate": "no"})
     monitored = observe_spec({"monitoring": {"serviceMonitor": True}})
     (verdict,) = with_acceptance_conditions([], replace(monitored, objects=broken), None)
@@ -107,7 +109,7 @@ def test_unreadable_kind_is_reported_only_if_required() -> None:
     assert verdict[1] == "True"
 
 
-def test_name_conflict_is_reported() -> None:
+def test_name_conflict_with_an_unrelated_object_is_reported() -> None:
     report = Report(Result.REJECTED, "Service zoo already exists", foreign=True)
     (verdict,) = with_acceptance_conditions([], observe_overlay(), report)
     assert verdict[2:] == ("NameConflict", "Service zoo already exists")

@@ -367,7 +367,7 @@ def test_phase_reflects_the_observed_state(state: ObservedState, phase: str) -> 
     assert evaluate_cluster(state, decide(state))[0] == phase
 
 
-def test_renewal_message_mentions_a_pause() -> None:
+def test_renewal_due_message_says_that_a_paused_cluster_is_not_renewed() -> None:
     due = with_certificate(renew_ms=NOW)
     for state, words in (
         (due, "is being renewed"),
@@ -401,7 +401,7 @@ def test_resuming_from_hibernation_updates_the_transition_time() -> None:
     assert woken[0]["lastTransitionTime"] == "1970-01-01T00:01:00Z"
 
 
-def test_memory_alarm_names_the_field_to_change() -> None:
+def test_memory_alarm_message_names_the_spec_field_to_change() -> None:
     node = read_status(
         {"identity": {"member_id": 1}, "memory": {"level": "alarm", "reason": "it is full"}}
     )

@@ -78,7 +78,7 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def test_leaf_is_valid_only_for_its_names_and_ca(tmp_path: Path) -> None:
+def test_leaf_certificate_is_valid_only_for_its_dns_names_and_ca(tmp_path: Path) -> None:
     ca = renew_authority({}, {}, "c", now_ms())
     leaf = renew_leaf({}, ca, NAMES, now_ms())
     for name in ("c-0.c-members.ns.svc", "c-members.ns.svc"):
@@ -121,7 +121,7 @@ def test_valid_leaf_is_not_reissued() -> None:
     assert renew_leaf(leaf, ca, NAMES, NOW_MS + DAY_MS) == leaf
 
 
-def test_leaf_is_renewed_when_it_is_old_or_lacks_a_name() -> None:
+def test_leaf_certificate_is_renewed_when_it_is_old_or_lacks_a_dns_name() -> None:
     ca = renew_authority({}, {}, "c", NOW_MS)
     leaf = renew_leaf({}, ca, NAMES, NOW_MS)
     assert renew_leaf(leaf, ca, NAMES, NOW_MS + 61 * DAY_MS)[CERTIFICATE] != leaf[CERTIFICATE]

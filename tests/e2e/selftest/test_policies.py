@@ -56,7 +56,7 @@ def test_rule_without_sources_allows_all_addresses() -> None:
     assert allowed(rule) == ["-s 0.0.0.0/0 -d 10.0.0.1 -p tcp --dport 2181 -j RETURN"]
 
 
-def test_unsupported_rules_allow_nothing() -> None:
+def test_unsupported_network_policy_rules_allow_no_traffic() -> None:
     unknown = {"podSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}}
     assert allowed({"from": [unknown], "ports": [{"port": 1}]}) == []
     assert allowed({"ports": [{"port": "client"}]}) == []
