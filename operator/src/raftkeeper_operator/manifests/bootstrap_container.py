@@ -20,6 +20,8 @@ from raftkeeper_operator.manifests.overlay import node_container
 from raftkeeper_operator.manifests.tool_container import build_tool_container
 
 RESTORE_CONTAINER: Final = "restore"
+NO_PEER_PORT: Final = {"name": "RAFTKEEPER__PEER__LISTEN", "value": "127.0.0.1"}
+"""Override of the image's default, which is invalid without the peer credentials that a restore lacks."""
 
 
 def add_bootstrap_container(
@@ -52,7 +54,7 @@ def add_restore(
     container = {
         "name": RESTORE_CONTAINER,
         "args": ["backup", "restore", url, "--data-dir", DATA_DIR, "--bootstrap-only"],
-        "env": [*environment, *storage.environment],
+        "env": [*environment, NO_PEER_PORT, *storage.environment],
         "volumeMounts": storage.mounts,
     }
     add_bootstrap_container(template, cluster, container, storage.volumes)

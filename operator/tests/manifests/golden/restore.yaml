@@ -272,6 +272,8 @@ spec:
               name: zoo-bootstrap
               key: recovery
               optional: true
+        - name: RAFTKEEPER__PEER__LISTEN
+          value: 127.0.0.1
         - name: AWS_ACCESS_KEY_ID
           valueFrom:
             secretKeyRef:
