@@ -79,7 +79,7 @@ class CatchUpResult:
 
 @dataclass(frozen=True, slots=True)
 class Others:
-    """The members that keep running and receive the generated requests."""
+    """The two members that stay up while the third catches up. The load generator sends its requests to them."""
 
     members: Sequence[servers.Server]
 

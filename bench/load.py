@@ -82,7 +82,7 @@ def measure(
     measured_s: float,
     at_edge: Callable[[], None] = lambda: None,
 ) -> Sample:
-    """Run the workload of one benchmark cell against servers that already hold its znodes.
+    """Run one benchmark workload against servers that already hold its znodes.
 
     `at_edge` is called at the start and at the end of the measurement window.
     """

@@ -35,7 +35,7 @@ class Plan:
     ensemble_cells: tuple[Cell, ...]
     """Workloads for three-member ensembles."""
     turns: int
-    """Number of measurements per cell and server. The median is reported."""
+    """Number of measurements of each workload on each server. The median is reported."""
     warm_up_s: float
     measured_s: float
     server_warm_up_s: float

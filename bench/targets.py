@@ -28,7 +28,7 @@ FEW_CONNECTIONS = 10
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The outcome of one target across the benchmark cells that it applies to."""
+    """The outcome of one performance target across the workloads that it applies to."""
 
     target: str
     met: int

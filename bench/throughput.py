@@ -1,4 +1,4 @@
-"""Measures throughput and latency, alternating between the servers so that changes in load affect both equally."""
+"""Measures throughput and latency, alternating between the servers so that machine load affects both equally."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class CellResult:
 def measure(
     program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> list[CellResult]:
-    """Measure the plan's cells on one standalone server of each type."""
+    """Measure the plan's standalone workloads on one server of each type."""
     peers = {kind: servers.make(kind, directory) for kind in servers.KINDS}
     return _measure_cells(program, peers, plan.cells, plan, log)
 
@@ -42,7 +42,7 @@ def measure(
 def measure_ensembles(
     program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> list[CellResult]:
-    """Measure the plan's ensemble cells on one ensemble of each type."""
+    """Measure the plan's ensemble workloads on one ensemble of each type."""
     peers = {kind: servers.make_ensemble(kind, directory) for kind in servers.KINDS}
     return _measure_cells(program, peers, plan.ensemble_cells, plan, log)
 

@@ -28,11 +28,11 @@ from raftkeeper.client import wire
 TIMEOUT_MS = 30_000
 """The session timeout, which is longer than any measured failover."""
 RETRY_S = 0.005
-"""The raw client's reconnect delay, which is negligible compared with a failover."""
+"""The reconnect delay of the minimal (non-kazoo) client. It is negligible compared with a failover."""
 RESPONSE_TIMEOUT_S = 60.0
 POLL_S = 0.01
 WARM_WRITES = 50
-"""The number of acknowledged writes before a fault is injected."""
+"""The number of writes that each client must complete before a fault is injected."""
 
 
 class Write(NamedTuple):
@@ -165,7 +165,7 @@ class KazooWriter:
 
 @contextlib.asynccontextmanager
 async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes]]:
-    """Start and warm up both clients, and yield the timings of the raw client and of kazoo."""
+    """Start and warm up `SerialWriter` and `KazooWriter`, and yield their write timings in that order."""
     raw = SerialWriter("raw", host, port)
     kazoo = KazooWriter("kazoo", host, port)
     await raw.start()

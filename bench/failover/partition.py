@@ -38,7 +38,7 @@ class PartitionError(Exception):
 
 
 def measure_partitions(times: int) -> Gaps:
-    """Run the measurement in a subprocess. Returns no gaps if this machine does not support it."""
+    """Partition the leader `times` times in a subprocess. The result is empty if this machine cannot do that."""
     if not times:
         return Gaps()
     with tempfile.TemporaryDirectory(prefix="raftkeeper-partitions-") as temporary:

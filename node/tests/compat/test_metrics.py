@@ -74,7 +74,7 @@ def test_metrics_shared_with_zookeeper_have_the_same_types(node: ScrapedMetrics)
 
 
 def listed_as_empty() -> set[str]:
-    """Return the panels that the monitoring guide lists as having no data."""
+    """Return the Grafana dashboard panels that the monitoring guide lists as having no data."""
     _, _, section = MONITORING.read_text().partition("## ZooKeeper's dashboard")
     rows = re.findall(r"^\| ((?:`\w+`(?:, )?)+) \|", section.partition("\n## ")[0], re.MULTILINE)
     return {name for row in rows for name in re.findall(r"`(\w+)`", row)}

@@ -37,7 +37,7 @@ MEMBERS = Membership.of([1, 2, 3])
 UNCOMMITTED = (11, 14)
 """The index range of the first leader's uncommitted entries, which its successor overwrites."""
 INSTALLED = (30, 60)
-"""The indexes of the two snapshots."""
+"""The log indexes of the two snapshots that the follower installs."""
 LAST = 75
 
 

@@ -54,7 +54,7 @@ def populated_node() -> Node:
 
 
 def run_client(data: bytes) -> None:
-    """Send the input as one client, then check that another client is still served."""
+    """Send the fuzzer's input on one client connection, then check that another client is still served."""
     flags, node = int.from_bytes(data[:1]), populated_node()
     engine = node.engine
     conn = engine.connect("::1", NOW_US) if flags & BEFORE_HANDSHAKE else node.client()[0]

@@ -69,9 +69,10 @@ def file_seeds() -> Iterator[bytes]:
 
 
 def run_state(data: bytes) -> None:
-    """Restore an engine from the input and walk its tree.
+    """Restore an engine from the fuzzer's input and walk its tree.
 
-    The digest is checked last, so all parsing code is reached.
+    The restore checks the state digest last, so a wrong digest does not prevent any parsing code
+    from running.
     """
     engine = empty_engine()
     load_state(engine, iter([data[: len(data) // 2], data[len(data) // 2 :]]))

@@ -17,7 +17,7 @@ class Target(NamedTuple):
 
     run: Callable[[bytes], None]
     seeds: Callable[[], Iterator[bytes]]
-    """Generates valid inputs."""
+    """A function that generates valid inputs for the fuzzer's initial corpus."""
     rejections: tuple[type[Exception], ...] = ()
     """The errors that the parser's callers handle. Any other exception is a finding."""
 

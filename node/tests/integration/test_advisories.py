@@ -145,7 +145,7 @@ def test_clients_cannot_forge_log_lines_and_secrets_are_not_logged(
 
 @pytest.mark.slow
 def test_node_restarts_with_a_deep_tree_and_invalid_quotas(tmp_path: Path) -> None:
-    """The node restarts first from its log, and then from a snapshot."""
+    """The node restarts twice: first from its log, and then from a snapshot."""
     depth = 3_000
     quotas = {
         "/zookeeper/quota/zookeeper_limits": b"count=1",

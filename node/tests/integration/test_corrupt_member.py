@@ -145,7 +145,10 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
 def test_member_that_lost_acknowledged_entries_exits_once_then_reports_corruption(
     ensemble: AdminEnsemble,
 ) -> None:
-    """The test rolls back the stored durable log position, as a power failure can, so only the leader sees the loss."""
+    """The test rolls back the stored durable log position, as a power failure can.
+
+    The member then cannot detect the loss itself, and learns of it only from the leader.
+    """
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]
     node.kill()

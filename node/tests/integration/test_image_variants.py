@@ -24,7 +24,7 @@ SECRET = "0123456789abcdef" * 2
 
 
 class Container(Server):
-    """The entrypoint's setup step followed by `zkServer.sh start-foreground`."""
+    """A simulated container, which runs the image entrypoint's setup step and then `zkServer.sh start-foreground`."""
 
     kind = "variant"
 
@@ -116,7 +116,11 @@ def make_ensemble(make: Make, **variables: str) -> list[Container]:
 
 
 def wait_until_serving(members: list[Container]) -> None:
-    """Check every member each time, so that one that has exited is reported instead of those that wait for it."""
+    """Wait until all members serve clients.
+
+    Every poll checks all members, so that a member that has exited is reported instead of the ones
+    waiting for it.
+    """
     wait_until(lambda: sum(member.check_ready() for member in members) == len(members), "all serve")
 
 

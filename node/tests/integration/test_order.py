@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 SESSIONS = 40
 ROUNDS = 25
-"""The number of request rounds that each session sends per injected fault."""
+"""The number of batches of requests that each session sends per injected fault."""
 SHARED = ("/shared-0", "/shared-1", "/shared-2")
 IO_THREADS = 3
 
@@ -146,7 +146,7 @@ class Session:
 
 
 def work(sessions: list[Session], fault: Callable[[], object]) -> None:
-    """Run ROUNDS rounds, injecting `fault` halfway while requests are in flight."""
+    """Send `ROUNDS` batches of requests per session, injecting `fault` halfway while requests are in flight."""
     for number in range(ROUNDS):
         for position, session in enumerate(sessions):
             session.send(number + position)

@@ -31,7 +31,7 @@ class Disk:
         self.corrupt = False
         self.checks = 0
         self.fallback = b""
-        """The content of the older snapshot that is served after `content` has been quarantined."""
+        """The content of the older snapshot, which is served after the newest one has been quarantined as corrupt."""
 
     # Methods that fake the snapshot store
     def newest(self) -> "Disk | None":

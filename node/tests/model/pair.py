@@ -245,7 +245,7 @@ class Pair:
         self._record_output(conn, self.engine.feed(conn, data, self.now_us))
 
     def _accept(self) -> None:
-        """Send the model the requests that the engine has accepted so far."""
+        """Pass to the model those requests that the engine has accepted so far."""
         for connection in self.engine.connections():
             client = self.model.open.get(connection["conn"])
             while client and client.accepted_count < connection["received"]:

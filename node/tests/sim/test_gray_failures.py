@@ -25,7 +25,10 @@ ROLES = ("leader", "follower")
 
 
 class LockContest:
-    """Three members and two clients competing for a lock. The holder uses the faulty member, its rival a follower."""
+    """Three members and two clients that compete for a lock.
+
+    The lock holder is connected to the faulty member, and the other client to a follower.
+    """
 
     def __init__(self, role: str, timeout_ms: int = 4_000) -> None:
         options = replace(

@@ -125,7 +125,7 @@ async def test_object_not_owned_by_the_cluster_is_not_modified(empty: Harness) -
 async def test_name_conflict_with_an_unrelated_object_is_reported(
     empty: Harness, kind: str
 ) -> None:
-    """A name conflict occurs if another cluster is named like one of this cluster's StatefulSets, `<cluster>-<zone>`."""
+    """Names conflict if another cluster is named like one of this cluster's StatefulSets, `<cluster>-<zone>`."""
     revision = (await empty.observe()).template.revision
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),

@@ -69,7 +69,7 @@ def test_object_in_backoff_does_not_block_other_actions() -> None:
 
 
 def test_plan_reports_an_ongoing_drain_rather_than_an_action_in_backoff() -> None:
-    """The drain timeout restarts whenever the plan's reason changes, so reporting the backoff would keep resetting it."""
+    """The drain timeout restarts whenever the plan's reason changes, so reporting the backoff would reset it."""
     state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
     plan = decide(with_backoff(state, SetDisruptionBudget(4)))

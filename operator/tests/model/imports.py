@@ -234,7 +234,7 @@ class ImportRun(Run):
                 pass
 
     def converge(self) -> int:
-        """Stop the source, cancel any failed cut-over, request a new cut-over, and reconcile until the import completes."""
+        """Stop the source, request a cut-over (canceling a failed one first), and reconcile until convergence."""
         world = self.world
         world.source_running = False
         copy = world.importers.get(COPY)

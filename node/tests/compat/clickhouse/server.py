@@ -93,7 +93,7 @@ class ClickHouse(Process):
         return [line.split("\t") for line in lines]
 
     def query_until_accepted(self, text: str) -> None:
-        """Retry a query until it succeeds, for example while ClickHouse reconnects to the keeper."""
+        """Retry a query until it succeeds, for example while ClickHouse reconnects to ZooKeeper or RaftKeeper."""
         wait_until(
             lambda: self.query(text) is not None,
             f"{self.name} accepts {text}",

@@ -19,7 +19,10 @@ COMMANDS = Path(__file__).with_name("shell_session.txt")
 SESSION_DEADLINE_S = 180.0
 
 MARK = "/no-such-znode-behind-command-"
-"""A nonexistent path. The shell prints no prompt to a pipe, so a failing `get` of it marks where each command ends."""
+"""A nonexistent path, whose failing `get` marks the end of each command's output.
+
+A marker is needed because the shell prints no prompt to a pipe.
+"""
 
 _MARKED = re.compile(rf"^Node does not exist: {MARK}(\d+)$")
 _EVENT = "WatchedEvent "

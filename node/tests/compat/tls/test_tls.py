@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
 SESSION_TIMEOUT_S = 40.0
 STALL_S = 5.0
-"""The response deadline. A stalled kazoo client only recovers at its next ping, after 8 to 13 s, and misses it."""
+"""The response timeout. It is shorter than the 8 to 13 s that a stalled kazoo client needs to recover by pinging."""
 
 
 @dataclass(frozen=True, slots=True)

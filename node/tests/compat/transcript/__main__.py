@@ -117,7 +117,10 @@ def _compare(scenarios: Sequence[str], out: Path, *, live: bool, nodes: int) -> 
 
 
 def _explore(first: int, count: int) -> int:
-    """Compare random walks on both servers. Add a scenario for any difference that this finds."""
+    """Run random request sequences on both servers and compare the responses.
+
+    A developer should add a scenario for any difference that this finds.
+    """
     differing = 0
     with SERVERS["zookeeper"](SETTINGS) as zookeeper, SERVERS["raftkeeper"](SETTINGS) as node:
         for seed in range(first, first + count):

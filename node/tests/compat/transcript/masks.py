@@ -47,7 +47,7 @@ class Masks:
         self._names_by_password.setdefault(password, name)
 
     def header_zxid(self, zxid: int, position: str) -> str:
-        """Mask a header's zxid as `new` if it is the highest so far, or else as the step where it first appeared."""
+        """Mask a header's zxid as `new` if it is the highest so far, or else as its first transcript position."""
         if zxid > 0 and (not self._zxids or zxid > self._zxids[-1]):
             self._zxids.append(zxid)
             self._positions_by_zxid[zxid] = position

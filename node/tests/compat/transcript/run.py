@@ -33,7 +33,7 @@ class Run:
         self._server = server
         self._clients: list[ApiClient] = []
         self._opened_zxid = 0
-        """The zxid at which the most recent session was created. The connect response does not include it."""
+        """The zxid at which the most recent session was created, which the connect response does not include."""
 
     def client(self, name: str, **handshake: Any) -> ApiClient:
         """Connect and open a session, or resume one if `session` and `password` are given."""

@@ -12,7 +12,7 @@ from .run import Run
 from .scenarios import SCENARIOS, random_walk
 
 EXPLORED_STEPS = 500
-"""The length of one random walk, which takes about half a second on either server."""
+"""The number of requests in one random sequence, which takes about half a second on either server."""
 
 
 def scenario_names() -> list[str]:
@@ -37,7 +37,7 @@ def run_scenario(scenario: ModuleType, server: Server | Ensemble) -> Recording:
 
 
 def run_random_walk(server: Server | Ensemble, seed: int) -> Recording:
-    """Run a random walk with the given seed."""
+    """Run the random request sequence that `seed` generates, and return its recording."""
     recording = Recording(f"random walk {seed}", "")
     run = Run(server, recording)
     try:

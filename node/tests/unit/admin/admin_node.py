@@ -40,7 +40,7 @@ class FakeSnapshotter:
 
 
 class AdminNode:
-    """One member of `ensemble`."""
+    """A node that serves the admin API as one member of a `FakeEnsemble`."""
 
     def __init__(self, directory: Path, ensemble: FakeEnsemble) -> None:
         self.ensemble = ensemble
@@ -59,7 +59,7 @@ class AdminNode:
         self.view.directory = cast("Any", SimpleNamespace(identity=self.identity))
 
     def open(self) -> None:
-        """Simulate the end of startup by installing the node's components."""
+        """Simulate the end of startup by attaching the fake components to the node."""
         driver = SimpleNamespace(
             status=self.ensemble.status,
             members=self.ensemble.members,

@@ -27,7 +27,7 @@ COMMAND_CONNECTION = " /10.0.0.9:4000[0](queued=0,recved=1,sent=0)\n"
 
 
 def run_command(word: str) -> str:
-    """Return the output of a command on a node with fixed metrics."""
+    """Return the output of a four-letter command on a node with fixed metrics."""
     output = FourLetter(build_view()).execute(word.encode(), "10.0.0.9:4000")
     assert output is not None
     return "".join(output)

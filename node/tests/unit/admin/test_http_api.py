@@ -182,7 +182,7 @@ async def test_whitelist_applies_to_every_name_and_alias(served: tuple[NodeView,
 
 
 async def test_only_listing_commands_reveal_paths_or_sessions(served: tuple[NodeView, str]) -> None:
-    """With the four listing commands disabled, no response contains a path or a session ID."""
+    """With the four commands that list paths or sessions disabled, no response contains a path or a session ID."""
     view, address = served
     words = {*FOUR_LETTER_WORDS} - {"cons", "dump", "wchc", "wchp"}
     view.config = build_view(whitelist=[*words]).config

@@ -77,7 +77,7 @@ def test_heartbeats_are_sent_at_the_configured_tick_interval() -> None:
 
 
 def notices(core: RaftCore) -> list[tuple[int, int]]:
-    """Return the (receiver, commit index) of each commit notice in the next Ready."""
+    """Return the (receiver, commit index) of each message in the next Ready that announces a new commit index."""
     messages = core.ready().messages
     return [
         (notice.to, notice.commit)

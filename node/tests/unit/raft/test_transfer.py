@@ -17,7 +17,7 @@ from raftkeeper.raft import (
 
 
 def let_catch_up(scenario: ClusterScenario) -> None:
-    """Run enough rounds for member 1 to consider its followers caught up."""
+    """Exchange enough messages for member 1 to consider its followers caught up."""
     scenario.do("tick 1 2")
     scenario.do("settle")
 

@@ -106,7 +106,7 @@ def create_ttl_frame(path: str) -> bytes:
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
 def test_overfilled_batch_fits_within_the_log_record_size_limit(config: Config) -> None:
-    """A nearly full batch is followed by the largest write from a client with the most identities allowed."""
+    """A nearly full batch is followed by the largest write from a client with the most auth identities allowed."""
     node = Node(config)
     probe, first, last = node.client(), node.client(), node.client()
     node.commit()

@@ -54,7 +54,7 @@ async def test_client_addresses_are_served_round_robin() -> None:
 
 
 async def test_work_classes_share_time_equally_and_earn_no_credit_while_idle() -> None:
-    """A kind of work that costs a third as much per item runs three times as often, however many addresses send it."""
+    """A kind of work whose items cost a third as much runs three times as often, however many clients request it."""
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "abcdefgh", 300)
     await recorder.run_until(4)

@@ -1,4 +1,4 @@
-"""The client port before the node serves."""
+"""Tests of how the client port responds while the node is still starting."""
 
 import asyncio
 from collections.abc import AsyncIterator

@@ -9,7 +9,7 @@ from raftkeeper.server.write_path.storage_health import StorageHealth
 
 @dataclass
 class Log:
-    """A fake core with only the log indexes."""
+    """A fake Raft core that has only the log indexes."""
 
     applied_index: int
     persisted_index: int
@@ -43,7 +43,7 @@ def test_hung_disk_fails_liveness_only_with_recent_evidence_of_a_healthy_leader(
 
 
 def test_slow_disk_is_not_reported_as_hung() -> None:
-    """A write takes 2 s on every member. From the second write on, this member always finishes last."""
+    """A write takes 2 s on every member. From the second write on, the member under test always finishes last."""
     health = StorageHealth(EnsembleSettings())
     for done in range(10):
         for _ in range(8):

@@ -1,4 +1,4 @@
-"""Tests that data fault markers survive restarts and apply only to the incarnation that wrote them."""
+"""Tests that markers of corrupt or diverged data survive restarts and apply only to the disk that wrote them."""
 
 from pathlib import Path
 

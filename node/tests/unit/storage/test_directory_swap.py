@@ -165,7 +165,7 @@ def test_crash_at_any_point_of_the_swap_leaves_the_old_or_the_new_data(
 
 @pytest.mark.slow
 def test_swap_progress_left_by_a_killed_process_is_fsynced_before_resuming() -> None:
-    """Without the fsync, a power failure could undo a swap stage, and the new log would overwrite the old one."""
+    """Without the fsync, a power failure could undo a stage of the directory swap, and the old log would be lost."""
     reference = FaultyFiles()
     populate(reference)
     stages: list[int] = []
@@ -241,7 +241,7 @@ def test_corrupt_data_can_be_discarded(name: str) -> None:
 
 
 def test_second_discard_in_the_same_epoch_uses_a_new_directory_name() -> None:
-    """Data can be discarded twice in one epoch, because a corrupt identity file makes the epoch unreadable."""
+    """Data can be discarded twice in one recovery epoch, because a corrupt identity file makes the epoch unreadable."""
     files = FaultyFiles()
     populate(files)
     assert discard_data(ROOT, OPTIONS, 1, files=files) == ROOT / "discarded-1"

@@ -57,7 +57,7 @@ class WriterFixture:
 
 
 def test_write_is_durable_only_after_its_last_disk_job_completes() -> None:
-    """A write consists of disk jobs for both hard state copies, the block and the `LogMark`, which is not awaited."""
+    """A write needs disk jobs for both hard state copies and the log block. The `LogMark` job is not awaited."""
     fixture = WriterFixture()
     fixture.writer.write(1, (2, 1), [(1, 1, 2, b"x")])
     assert len(fixture.disk.waiting) == 4
@@ -234,7 +234,7 @@ def test_end_of_log_marker_is_fsynced_periodically_only_if_it_changed() -> None:
 
 
 def test_end_of_log_marker_is_fsynced_at_the_start_of_each_segment() -> None:
-    """Syncing the `LogMark` at the start of each segment ensures that a missing segment is always detected."""
+    """Syncing the recorded end of the log (`LogMark`) for each new segment ensures that a lost segment is detected."""
     fixture = WriterFixture(manual=False)
     for index in range(1, 12):
         fixture.writer.write(index, None, [(index, 1, 2, bytes(1500))])

@@ -134,7 +134,7 @@ class Executor:
         self._failpoints = failpoints
 
     async def act(self, observation: Observation, action: Action) -> Report:
-        """Execute an action, reporting API and admin API errors in the result instead of raising them."""
+        """Execute an action. Errors from the Kubernetes API or the admin API are reported in the result, not raised."""
         name = type(action).__name__
         failpoint = annotation(observation.body, ANNOTATION)
         self._failpoints.check("before", name, failpoint)

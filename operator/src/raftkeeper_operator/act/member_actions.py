@@ -24,7 +24,7 @@ from raftkeeper_operator.observe.fields import get_field, uid_of
 
 
 async def add_learner(context: ActionContext, action: AddLearner) -> None:
-    """Add a waiting node as a learner, unless its data directory has been replaced since the observation."""
+    """Add a node that is waiting to join as a learner, unless its data directory was replaced since the observation."""
     access, leader = _leader(context)
     await context.clients.keeper.add_learner(
         access,
@@ -69,7 +69,7 @@ async def set_client_address(context: ActionContext, action: SetClientAddress) -
 
 
 async def transfer(context: ActionContext, action: TransferLeadership) -> None:
-    """Transfer leadership, unless `leaving` is no longer the leader."""
+    """Transfer leadership, unless the member `action.leaving` is no longer the leader."""
     if action.leaving == action.to:
         return
     access, leader = _leader(context)

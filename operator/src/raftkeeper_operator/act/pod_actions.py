@@ -117,7 +117,7 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
 
 
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
-    """Fail unless bootstrap is closed, no ensemble exists yet, and the pod's node is still waiting to be added."""
+    """Fail unless bootstrapping is forbidden, no ensemble exists yet, and the pod's node is waiting to be added."""
     names = context.observation.cluster.names
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)

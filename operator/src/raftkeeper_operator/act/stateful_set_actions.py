@@ -143,7 +143,10 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
-    """Record the last good and the rejected revision. Prune the stored templates of all others but the desired one."""
+    """Record the last healthy and the rolled-back pod template revisions.
+
+    The stored templates of all other revisions are pruned, except that of the desired revision.
+    """
     wanted = context.observation.template
     kept = {action.revision, action.rejected, wanted.revision}
 
@@ -163,7 +166,7 @@ async def record_good_revision(context: ActionContext, action: RecordGoodRevisio
 
 
 async def reject_revision(context: ActionContext, action: RejectRevision) -> None:
-    """Record a rejected revision, which is not retried until the spec changes."""
+    """Record that a pod template revision was rolled back, so that it is not retried until the spec changes."""
 
     def change(data: dict[str, str]) -> None:
         data[REJECTED] = action.revision
@@ -212,7 +215,7 @@ async def _revisions(context: ActionContext) -> Object | None:
 async def _record(
     context: ActionContext, change: Callable[[dict[str, str]], None], version: str | None = None
 ) -> None:
-    """Update the revisions ConfigMap, conditional on `version` unless that is None."""
+    """Update the revisions ConfigMap. Unless `version` is None, it must match the ConfigMap's resource version."""
     cluster, kube = context.observation.cluster, context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:

@@ -16,7 +16,7 @@ ADMIN_PORT = 8081
 DEFAULT_ZONE = "default"
 """Value of the zone label in a cluster without zones, because a selector needs a value."""
 OBSERVERS = "observer"
-"""The pseudo-zone used in the name and the zone label of the observers' StatefulSet."""
+"""The placeholder zone name that is used in the name and the zone label of the observers' StatefulSet."""
 DATA_CLAIM = "data"
 """Name of the data volume claim template, and therefore the prefix of its claims."""
 LOG_CLAIM = "log"

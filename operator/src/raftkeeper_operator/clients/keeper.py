@@ -106,7 +106,7 @@ class KeeperClient:
         zone: str,
         priority: int = 1,
     ) -> JsonObject:
-        """Add a node that is waiting to join, identified by its address and data directory incarnation, as a learner."""
+        """Add a node that is waiting to join as a learner. `incarnation` identifies its data directory."""
         body = {
             "address": address,
             "incarnation": incarnation,
@@ -178,7 +178,7 @@ class KeeperClient:
     async def shed(
         self, access: KeeperAccess, endpoint: str, count: int, round_number: int, imbalance: int
     ) -> JsonObject:
-        """Make the member disconnect up to `count` clients, unless it has already run rebalancing round `round_number`."""
+        """Make the member disconnect up to `count` clients, once per rebalancing round (`round_number`)."""
         body = {"count": count, "round": round_number, "imbalance": imbalance}
         return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
 

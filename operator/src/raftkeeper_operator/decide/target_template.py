@@ -112,7 +112,7 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
 
 
 def roll_back(facts: Facts) -> Plan | None:
-    """Roll back a failed rollout to the last revision on which all pods were healthy, or wait for manual intervention."""
+    """Roll back a failed rollout to the last healthy revision, or wait for manual intervention."""
     if (skewed := incompatible_new_pod(facts)) is not None:
         return _abort_rollout(facts, *skewed, "VersionSkew", "is incompatible with its peers")
     pod = stalled_pod(facts)

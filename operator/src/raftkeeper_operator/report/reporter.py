@@ -192,7 +192,7 @@ class Reporter:
 
 
 def _event_subject(observation: Observation, plan: Plan) -> Object | None:
-    """Return the object to attach an Event to: the StatefulSet for `kubectl rollout restart`, or None for the cluster."""
+    """Return an Event's subject: the StatefulSet for `kubectl rollout restart`, or None to use the cluster."""
     stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None

@@ -149,7 +149,7 @@ class Testbed:
         return sum(int(rule.split()[0]) for rule in rules if "DROP" in rule)
 
     def drop(self, slot: int, sources: Collection[int], *match: str) -> None:
-        """Drop packets from the nodes `sources` to node `slot`: all of them, or those selected by the iptables `match`."""
+        """Drop packets from the nodes `sources` to node `slot`. The iptables `match` may limit which packets."""
         for source in sources:
             self._iptables(slot, "-A", "INPUT", "-s", address_of(source), *match, "-j", "DROP")
 

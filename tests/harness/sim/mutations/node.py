@@ -91,7 +91,7 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
         self.__dict__["_runs"] = set()
 
     def take(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
-        """Apply an entry, but wrongly skip batches from senders whose sequence numbers were lost in a snapshot restore."""
+        """Apply an entry, but skip batches from senders whose sequence numbers were lost in a snapshot restore."""
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
         if runs is not None and payload:

@@ -1,4 +1,4 @@
-"""Environment variables of the two images, translated to a node's configuration."""
+"""Tests that the variables of the official and Bitnami ZooKeeper images are translated to node settings."""
 
 import subprocess
 from dataclasses import dataclass, field
@@ -26,7 +26,7 @@ class Container:
     notes: list[str] = field(default_factory=list)
 
     def load(self, name: str, **variables: str) -> Config:
-        """Run the entrypoint's step and the translation."""
+        """Run the image entrypoint's setup step with these variables, and return the translated configuration."""
         conf = self.root / "conf"
         paths = {"ZOO_CONF_DIR": str(conf), "ZOO_DATA_DIR": str(self.root / "data")}
         VARIANTS[name](paths | variables).write_files(self.notes.append)

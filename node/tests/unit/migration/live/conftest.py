@@ -8,7 +8,7 @@ from tests.unit.migration.live.fake_server import FakeServer, bootstrapped_engin
 
 @pytest.fixture
 async def source() -> AsyncIterator[FakeServer]:
-    """A source that contains the znode /a."""
+    """A migration source server that contains the znode /a."""
     async with FakeServer(bootstrapped_engine()).serving() as server:
         create(server.client, "/a", b"1")
         yield server
@@ -16,7 +16,7 @@ async def source() -> AsyncIterator[FakeServer]:
 
 @pytest.fixture
 async def target() -> AsyncIterator[FakeServer]:
-    """An empty target."""
+    """An empty migration target server."""
     async with FakeServer(bootstrapped_engine()).serving() as server:
         server.watches = lambda: True
         yield server

@@ -91,7 +91,7 @@ def snapshot(
     recorded_digest: tuple[int, int] | None = None,
     last_zxid: int | None = None,
 ) -> bytes:
-    """Encode a snapshot. Only the first `known` ACLs are written to its ACL table."""
+    """Encode a ZooKeeper snapshot. Only the first `known` ACLs are written to its ACL table."""
     table = list(acls.items())[:known]
     out = b"ZKSN" + struct.pack(">iq", 2, -1) + struct.pack(">i", len(sessions))
     out += b"".join(struct.pack(">qi", *session) for session in sessions.items())

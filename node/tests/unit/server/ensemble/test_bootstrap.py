@@ -38,7 +38,7 @@ class Network:
         self._round = asyncio.Event()
 
     async def round(self) -> None:
-        """Wait for the next discovery request."""
+        """Wait until a member sends its next peer discovery request."""
         self._round.clear()
         await self._round.wait()
 

@@ -64,7 +64,7 @@ def test_all_members_reject_writes_beyond_the_smallest_members_memory_capacity(
 
 
 def test_memory_capacity_of_a_stopped_member_applies_until_it_is_removed(nodes: Nodes) -> None:
-    """The stopped member's capacity also limits a new leader that never received a report from that member."""
+    """The stopped member's memory capacity also limits a new leader that never received a report from that member."""
     create(nodes, range(11))
     nodes.all[2].driver.runner.stop()
     nodes.leader.core.transfer(2)

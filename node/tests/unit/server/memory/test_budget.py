@@ -71,7 +71,7 @@ def test_memory_budget_parts_fit_within_the_memory_limit(mib: int) -> None:
 
 
 def test_memory_pressure_has_hysteresis_and_adapts_to_a_changed_limit() -> None:
-    """Raising the memory limit of a running container clears the memory pressure and increases the capacity."""
+    """Raising the memory limit of a running container clears the memory pressure and lets the node hold more data."""
     budget = MemoryBudget.divide(1000 * MIB)
     monitor = MemoryMonitor(budget, budget.limit_bytes, FakeClock())
     for used_mib, expected in [(890, False), (900, True), (860, True), (840, False), (950, True)]:

@@ -121,7 +121,7 @@ def test_many_small_messages_do_not_delay_heartbeats() -> None:
 
 
 def test_two_transfers_share_a_bottleneck_without_building_a_queue() -> None:
-    """A snapshot transfer has its own connection and window, so the other connection's backlog looks like latency."""
+    """A snapshot transfer has its own connection, so it sees the other connection's queued data as added latency."""
     path = Bottleneck(5)
     connections = [path.connect(), path.connect()]
     for sender, _ in connections:
@@ -147,7 +147,7 @@ def test_throughput_recovers_after_network_latency_increases() -> None:
 
 
 def test_both_peers_stay_connected_when_the_bandwidth_collapses() -> None:
-    """Heartbeats are stuck behind queued data, so only fragments and their acknowledgements prove a peer is alive."""
+    """Heartbeats queue behind bulk data, so only message fragments and their acknowledgements show a peer is alive."""
     path = Bottleneck(1_000)
     sender, receiver = path.connect()
     for number in range(12):

@@ -316,7 +316,7 @@ def test_repair_requests_a_snapshot_that_leaves_no_gap_before_the_log() -> None:
 
 
 class FakeMarker:
-    """A fake divergence marker on a disk that can be full."""
+    """A fake of the marker file that records a state divergence. It can simulate a full disk."""
 
     def __init__(self, diverged: DataFault | None = None) -> None:
         self.diverged = diverged
