@@ -94,7 +94,7 @@ class CoreNode:
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         self._reads: list[tuple[int, int]] = []  # (index, token) of granted reads not yet served
         self.unresolved_reads: set[int] = set()
-        """Tokens of the linearizable reads that the Raft core has yet to confirm or fail. Each must be resolved once."""
+        """Tokens of the linearizable reads that the Raft core must still confirm or fail, each exactly once."""
         self._last_written = 0
         self._snapshot_index = 0
         self._snapshot_busy = False
