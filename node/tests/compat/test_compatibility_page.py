@@ -22,7 +22,7 @@ def test_compatibility_page_is_up_to_date_and_reports_no_failures() -> None:
     }
 
 
-def test_every_third_party_test_file_has_a_row() -> None:
+def test_compatibility_page_lists_every_third_party_test_file() -> None:
     files = {str(path.relative_to(HERE)): path.read_text() for path in HERE.rglob("test_*.py")}
     needing = {name for name, text in files.items() if "pytest.mark.compat" in text}
     assert needing - NOT_ABOUT_SOFTWARE == {tests for _, tests, _ in list_rows()}

@@ -21,7 +21,7 @@ def test_kazoo_suite_outcomes_match_zookeeper(tmp_path: Path, nodes: int) -> Non
     assert not problems, "\n".join(problems)
 
 
-def test_equal_outcomes_are_accepted() -> None:
+def test_identical_kazoo_results_on_both_servers_pass_the_comparison() -> None:
     outcomes = {"test_x.py::test_a": "passed", LISTED: "skipped"}
     assert compare(outcomes, outcomes) == []
 

@@ -43,7 +43,7 @@ def observed(**changes: tuple[bytes, Stat] | None) -> Observed:
     return Observed(shown, 0)
 
 
-def test_matching_state_is_accepted() -> None:
+def test_state_that_matches_the_acknowledged_writes_is_accepted() -> None:
     assert reconcile(acknowledged(), [], observed()) == Reconciled(acknowledged(), 0)
 
 

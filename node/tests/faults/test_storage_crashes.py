@@ -33,7 +33,7 @@ def count_io_steps() -> int:
     return files.steps
 
 
-def test_scenario_covers_log_purge_and_snapshot_deletion() -> None:
+def test_crash_test_workload_covers_log_purge_and_snapshot_deletion() -> None:
     files = FaultyFiles()
     seen: list[str] = []
     files.on_step = seen.append
@@ -62,7 +62,7 @@ def test_durable_data_survives_a_crash_at_any_io_operation(survival: Survival) -
         MemberRun(files, ledger, seed=3).run(3)
 
 
-def test_install_scenario_covers_two_snapshot_installs() -> None:
+def test_crash_test_workload_covers_two_snapshot_installs() -> None:
     files, ledger = FaultyFiles(), Ledger()
     seen: list[str] = []
     files.on_step = seen.append

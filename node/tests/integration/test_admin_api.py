@@ -170,7 +170,7 @@ def test_removed_members_report_removal_and_stop_serving(
     client.create("/goes-on")
 
 
-def test_stale_config_index_changes_nothing(ensemble: AdminEnsemble) -> None:
+def test_membership_change_with_a_stale_config_index_has_no_effect(ensemble: AdminEnsemble) -> None:
     admin = ensemble.client()
     before = admin.members()
     with pytest.raises(AdminError) as caught:

@@ -257,7 +257,9 @@ def test_member_responds_to_ruok_until_the_ensemble_forms(make: Make) -> None:
 
 
 @pytest.mark.slow
-def test_ensemble_converts_only_the_named_member_after_all_have_stopped(make: Make) -> None:
+def test_ensemble_converts_the_chosen_members_data_once_all_zookeepers_have_stopped(
+    make: Make,
+) -> None:
     first, second, third = members = make_ensemble(make)
     for member in members:
         member.write_zookeeper_data(*(["/a", "/b"] if member is second else ["/a"]))

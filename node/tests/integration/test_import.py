@@ -123,7 +123,7 @@ def test_import_stays_incomplete_if_the_cutover_is_not_verified(
     assert target.record()["phase"] != "complete"
 
 
-def test_directory_is_imported_only_at_the_expected_position(
+def test_data_directory_is_imported_only_if_its_log_position_is_the_expected_one(
     target: Target, tmp_path: Path
 ) -> None:
     data = tmp_path / "zookeeper"
@@ -145,7 +145,7 @@ def test_directory_is_imported_only_at_the_expected_position(
 
 
 @pytest.mark.parametrize("source_epoch", [0, 1000], ids=["same epoch", "later epoch"])
-def test_replaced_importer_cannot_write(target: Target, source_epoch: int) -> None:
+def test_importer_superseded_by_a_newer_one_cannot_write(target: Target, source_epoch: int) -> None:
     target.client.create("/kept")
     server = Server(f"127.0.0.1:{target.node.port}")
 
@@ -171,7 +171,7 @@ def test_replaced_importer_cannot_write(target: Target, source_epoch: int) -> No
     asyncio.run(scenario())
 
 
-def test_superuser_token_requires_the_admin_token(target: Target) -> None:
+def test_requesting_a_superuser_token_requires_the_admin_token(target: Target) -> None:
     endpoint = f"127.0.0.1:{target.node.admin_port}"
     with pytest.raises(AdminError, match="authentication required"):
         AdminClient(Access(())).ask(endpoint, "POST", "/v1/superuser-token", {})

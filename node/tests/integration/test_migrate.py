@@ -119,7 +119,7 @@ def test_migration_survives_restarts_and_resumes_after_an_interrupt(
 
 
 @pytest.mark.slow
-def test_other_writers_of_the_target_are_reported(standalone: tuple[Node, Node]) -> None:
+def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[Node, Node]) -> None:
     source, target = standalone
     with client_of(address(source)) as old, client_of(address(target)) as new:
         populate(old)

@@ -227,7 +227,7 @@ async def test_unjoined_node_reports_host_names_that_do_not_resolve() -> None:
 
 
 @on_uvloop
-async def test_discovery_returns_the_member_or_none_if_unreachable() -> None:
+async def test_peer_discovery_returns_the_member_or_none_if_unreachable() -> None:
     async with linked_pair() as (one, two):
         assert await one.transport.discover("127.0.0.1:1", 2.0) is None
         assert await one.transport.discover("no address", 2.0) is None

@@ -113,7 +113,9 @@ async def test_snapshot_is_transferred_intact() -> None:
 
 
 @on_uvloop
-async def test_interrupted_transfer_resumes_at_its_offset(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_interrupted_snapshot_transfer_resumes_at_its_offset(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.02)
     content = os.urandom(4_000_000)
     leader, follower, disk = await members(content)
@@ -133,7 +135,7 @@ async def test_interrupted_transfer_resumes_at_its_offset(monkeypatch: pytest.Mo
 
 
 @on_uvloop
-async def test_transfer_respects_the_rate_limit() -> None:
+async def test_snapshot_transfer_respects_the_rate_limit() -> None:
     leader, follower, _ = await members(bytes(1_000_000), bytes_per_s=2_000_000)
     loop = asyncio.get_running_loop()
     began = loop.time()
@@ -251,7 +253,9 @@ async def test_diverged_member_sends_no_snapshot(
 
 
 @on_uvloop
-async def test_sender_waits_for_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_snapshot_sender_waits_for_acknowledgements_before_sending_more(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Without flow control, socket buffers would fill with snapshot data and delay heartbeats."""
     leader, follower, _ = await members(bytes(3_000_000))
     add, progress = Receipt.add, []

@@ -154,7 +154,7 @@ def test_unknown_entry_format_error_suggests_fix(ensemble: Ensemble) -> None:
         ensemble.leader.engine.apply(2, b"\x09whatever", 0)
 
 
-def test_sync_uses_barrier_instead_of_log_entry(ensemble: Ensemble) -> None:
+def test_sync_uses_a_read_barrier_instead_of_a_log_entry(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     engine = ensemble.follower.engine
     assert engine.feed(conn, request_frame(1, SYNC, string("/a")), 0) == b""

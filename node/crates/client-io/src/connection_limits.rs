@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn address_with_most_connections_is_evicted_and_cannot_evict_in_return() {
+    fn at_the_connection_limit_only_the_busiest_address_has_connections_evicted() {
         let mut limits = ConnectionLimits::new(9, 0);
         for ticket in 1..=12 {
             let (address, victim) = if ticket <= 9 { (A, None) } else { (B, Some(ticket - 9)) };

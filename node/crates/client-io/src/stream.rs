@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_never_span_two_frames() {
+    fn output_chunks_never_span_two_frames() {
         for step in [1, 3, 50, 1000] {
             let mut output = Output::default();
             output.push([frame(10), frame(0), frame(200)].concat());
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn frame_that_is_pushed_in_parts_keeps_its_boundary() {
+    fn frame_queued_in_several_parts_is_sent_as_one_frame() {
         let (mut output, mut chunks) = (Output::default(), Vec::new());
         for part in [frame(100), frame(5)].concat().chunks(60) {
             output.push(part.to_vec());

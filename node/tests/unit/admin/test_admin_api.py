@@ -250,7 +250,7 @@ async def test_drain_attempts_a_leadership_transfer_and_continues_if_it_fails(
         assert result["clients_left"] == 0
 
 
-async def test_repeated_shed_request_with_the_same_round_number_closes_no_connections(
+async def test_retried_load_shedding_request_closes_no_additional_connections(
     node: AdminNode,
 ) -> None:
     node.ensemble.clients = 9
@@ -268,7 +268,7 @@ async def test_repeated_shed_request_with_the_same_round_number_closes_no_connec
     ]
 
 
-async def test_shedding_requires_a_bounded_count_and_a_leader(node: AdminNode) -> None:
+async def test_load_shedding_requires_a_bounded_client_count_and_a_leader(node: AdminNode) -> None:
     async with serving(node) as client:
         for body in ({}, {"count": 0}, {"count": -1}, {"count": 501}):
             await error_of(client, "POST", "/v1/shed", 400, json=body)

@@ -73,7 +73,7 @@ async def test_requested_zone_and_priority_override_the_configured_ones() -> Non
     ]
 
 
-async def test_add_is_idempotent_across_leader_changes() -> None:
+async def test_adding_a_member_is_idempotent_across_leader_changes() -> None:
     ensemble = FakeEnsemble()
     first = await add(ensemble, 7, 10)
     for again in (ensemble, ensemble.seen_by(2)):
@@ -154,7 +154,7 @@ async def test_learner_is_promoted_once_caught_up() -> None:
     assert ensemble.done[1:] == [Promote(4)]
 
 
-async def test_remove_is_idempotent_and_rejects_unknown_ids() -> None:
+async def test_member_removal_is_idempotent_and_rejects_unknown_ids() -> None:
     ensemble = FakeEnsemble()
     result = await changes(ensemble).remove(3, 10, force=False, timeout_s=1)
     repeated = await changes(ensemble.seen_by(2)).remove(3, 10, force=False, timeout_s=1)
@@ -179,7 +179,7 @@ async def test_last_voter_cannot_be_removed_even_with_force() -> None:
     assert await code_of(work) == "LAST_VOTER"
 
 
-async def test_replace_is_atomic_and_idempotent() -> None:
+async def test_member_replacement_is_atomic_and_idempotent() -> None:
     ensemble = FakeEnsemble(silent={3})
     await add(ensemble, 7, 10)
     result = await changes(ensemble).replace(3, 4, 11, force=False, timeout_s=1)
@@ -251,7 +251,7 @@ async def test_leadership_transfer_is_idempotent() -> None:
     assert ensemble.transfers == [0]
 
 
-async def test_transfer_fails_without_a_target_or_on_timeout() -> None:
+async def test_leadership_transfer_fails_without_a_target_or_on_timeout() -> None:
     alone = FakeEnsemble(membership=Membership.initial([member(1)]))
     work = changes(alone).transfer(0, leaving=0, timeout_s=1)
     assert await code_of(work) == "TRANSFER_REJECTED"

@@ -97,7 +97,7 @@ def test_change_without_config_index_is_retried_with_latest_index() -> None:
     ("rejections", "index"),
     [(["CONFIG_INDEX_STALE"], 8), (["UNREACHABLE", "CONFIG_INDEX_STALE"], None)],
 )
-def test_stale_change_is_not_retried_if_its_index_is_explicit_or_it_may_have_applied(
+def test_membership_change_is_not_retried_with_an_explicit_index_or_unknown_outcome(
     rejections: list[str], index: int | None
 ) -> None:
     client = ScriptedClient(*rejections)

@@ -233,7 +233,7 @@ def follower() -> RaftCore:
     )
 
 
-def test_entries_are_emitted_once_unless_rewritten() -> None:
+def test_entry_appears_in_only_one_ready_unless_it_is_rewritten() -> None:
     core = follower()
     assert [entry.index for entry in append_and_take_ready(core, 1, 2).entries] == [1, 2]
     assert append_and_take_ready(core).entries == ()

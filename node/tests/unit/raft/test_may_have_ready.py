@@ -29,7 +29,7 @@ def take(core: RaftCore) -> Ready:
     return ready
 
 
-def test_acknowledgement_after_commit_produces_no_ready() -> None:
+def test_acknowledgement_of_a_committed_entry_produces_no_ready() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     core.persisted(take(core).number)
@@ -40,7 +40,7 @@ def test_acknowledgement_after_commit_produces_no_ready() -> None:
     assert not core.may_have_ready
 
 
-def test_local_persist_after_commit_produces_ready() -> None:
+def test_persisting_an_already_committed_entry_produces_a_ready() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     number = take(core).number
@@ -73,7 +73,7 @@ def test_follower_awaiting_a_commit_is_notified_after_its_late_acknowledgement()
     assert take(core).messages == (Heartbeat(1, 3, core.term, index, 0),)
 
 
-def test_acknowledgement_confirms_a_read() -> None:
+def test_heartbeat_acknowledgement_confirms_a_read_index_request() -> None:
     core = leader()
     core.read_index(7)
     (heartbeat, _) = take(core).messages
@@ -82,7 +82,7 @@ def test_acknowledgement_confirms_a_read() -> None:
     assert [grant.token for grant in take(core).reads] == [7]
 
 
-def test_caught_up_transferee_gets_timeout_now() -> None:
+def test_caught_up_leadership_transfer_target_is_sent_timeout_now() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     take(core)

@@ -61,7 +61,7 @@ def test_bootstrap_member_ids_become_final_when_the_first_entry_is_durable() -> 
     assert core.confirmed_members() == {1, 2, 3}
 
 
-def test_duplicate_incarnation_is_rejected_unless_empty() -> None:
+def test_learner_with_a_duplicate_non_empty_incarnation_is_rejected() -> None:
     added = decide_change(CURRENT, AddLearner(b"disk", ""))
     with pytest.raises(ChangeRejected, match="already") as rejected:
         decide_change(added, AddLearner(b"disk", "elsewhere"))

@@ -40,7 +40,7 @@ def test_follower_reads_share_one_read_index_request_resent_every_heartbeat() ->
     assert core.ready().reads == ()
 
 
-def test_read_reply_from_before_restart_is_ignored() -> None:
+def test_read_index_reply_from_before_a_restart_is_ignored() -> None:
     node = ensemble().nodes[3]
     contexts = []
     for nonce in (1000, 2000):

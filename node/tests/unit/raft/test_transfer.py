@@ -33,7 +33,7 @@ def test_leadership_can_be_transferred_only_from_the_leader_to_a_voter() -> None
         core_of(scenario, 2).transfer()
 
 
-def test_proposals_are_rejected_during_transfer() -> None:
+def test_proposals_are_rejected_during_a_leadership_transfer() -> None:
     core = core_of(ensemble(), 1)
     assert (core.may_propose, core.transferee) == (True, NO_MEMBER)
     core.transfer(3)
@@ -66,7 +66,7 @@ def test_preferred_leader_is_chosen_by_zone_then_priority() -> None:
     assert (core.preferred_leader, core.followers(), core.first_needed_index) == (NO_MEMBER, (), 6)
 
 
-def test_new_leader_transfers_leadership_to_the_voter_with_the_longest_log() -> None:
+def test_leadership_transfer_picks_the_longest_log_if_no_follower_is_caught_up() -> None:
     """No follower is known to have caught up yet, so the target is chosen by log length instead of by priority."""
     scenario = ensemble()
     core = core_of(scenario, 1)
@@ -80,14 +80,14 @@ def test_new_leader_transfers_leadership_to_the_voter_with_the_longest_log() -> 
     assert core.transferee == 2
 
 
-def test_transfer_without_other_voters_is_rejected() -> None:
+def test_leadership_transfer_without_other_voters_is_rejected() -> None:
     core = core_of(ensemble("nodes 1"), 1)
     with pytest.raises(TransferRejected, match="no other voter"):
         core.transfer()
     assert core.preferred_leader == NO_MEMBER
 
 
-def test_leader_being_removed_has_no_preferred_leader() -> None:
+def test_leader_being_removed_selects_no_preferred_leader() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("change 1 remove 1")

@@ -49,7 +49,9 @@ def test_close_on_full_disk_logs_error_and_returns() -> None:
     assert [line["event"] for line in lines] == ["audit.failed"]
 
 
-def test_lines_are_buffered_until_writable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_audit_lines_are_buffered_until_the_file_is_writable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The test blocks log rotation by creating a directory at the rotated file's path, and later removes it."""
     monkeypatch.setattr(limits, "AUDIT_FILE_BYTES_MAX", 10)
     monkeypatch.setattr(limits, "AUDIT_FILES_KEPT", 1)

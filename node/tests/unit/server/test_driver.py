@@ -148,7 +148,7 @@ async def test_slow_entry_yields_to_event_loop(fixture: Fixture) -> None:
     assert fixture.driver.is_idle
 
 
-async def test_writes_in_one_iteration_share_an_entry(fixture: Fixture) -> None:
+async def test_writes_in_one_event_loop_iteration_share_a_log_entry(fixture: Fixture) -> None:
     await fixture.serve()
     before = len(fixture.engine.applied)
     for name in (b"W1", b"W2", b"W3"):
@@ -166,7 +166,7 @@ async def test_continuous_writes_do_not_delay_batch_indefinitely(fixture: Fixtur
     assert not fixture.writer.idle
 
 
-async def test_next_batch_accumulates_while_block_is_in_flight(fixture: Fixture) -> None:
+async def test_next_batch_accumulates_while_a_log_block_is_being_written(fixture: Fixture) -> None:
     await fixture.serve()
     fixture.write(b"W1")
     await fixture.turn()
@@ -210,7 +210,7 @@ async def test_full_disk_rejects_writes_until_space_is_available(fixture: Fixtur
     assert fixture.engine.refusing == ""
 
 
-async def test_engine_output_is_delivered_without_a_write(fixture: Fixture) -> None:
+async def test_watch_events_are_delivered_even_when_no_write_is_pending(fixture: Fixture) -> None:
     await fixture.serve()
     fixture.engine.replies.append((7, b"an event"))
     fixture.engine.actions.append((7, 1, ""))

@@ -5,7 +5,7 @@ from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionM
 MS = 1000
 
 
-def test_election_is_timed_until_leader_is_known() -> None:
+def test_election_duration_is_measured_until_a_leader_is_known() -> None:
     elections = ElectionMetrics()
     for leader, now_ms in ((0, 10), (0, 20), (2, 310), (2, 900)):
         elections.follow(leader, 1, now_ms * MS)
@@ -19,7 +19,7 @@ def test_immediate_leader_change_counts_as_election() -> None:
     assert (elections.begun, elections.times.count, elections.times.total) == (2, 2, 0)
 
 
-def test_commit_latency_is_timed_until_apply() -> None:
+def test_commit_latency_is_measured_until_the_entry_is_applied() -> None:
     metrics = DriverMetrics()
     metrics.commit.begin(7, 1 * MS)
     metrics.commit.begin(8, 2 * MS)

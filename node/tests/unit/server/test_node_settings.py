@@ -73,7 +73,7 @@ def test_tls_names_setting_requires_a_certificate() -> None:
         load_config(None, {}, {"--peer-tls-names": "*.members.svc"})
 
 
-def test_settings_keep_value_and_type_in_serving_process() -> None:
+def test_settings_keep_their_values_and_types_through_a_json_round_trip() -> None:
     config = Config.model_validate(
         {"storage": {"data_dir": "/d"}, "four_letter": {"whitelist": ["srvr"]}}
     )

@@ -28,7 +28,7 @@ def test_learner_is_observer_and_voter_is_participant() -> None:
     ("address", "expected"),
     [("a:2888", "a:2888:3888"), ("a:64535", "a:64535:65535"), ("a:64536", "a:64536:63536")],
 )
-def test_member_has_two_distinct_valid_ports(address: str, expected: str) -> None:
+def test_server_line_has_two_distinct_valid_ports(address: str, expected: str) -> None:
     """ZooKeeper's config parser rejects a member whose two ports are equal or invalid."""
     assert line_of(address) == f"server.1={expected}:participant"
 

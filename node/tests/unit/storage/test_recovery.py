@@ -108,7 +108,7 @@ def corrupt_snapshot(member: Member, index: int, term: int, *, installed: bool =
     ] ^= 1
 
 
-def test_complete_log_recovers_from_corrupt_snapshot(
+def test_node_recovers_from_a_corrupt_snapshot_if_the_log_is_complete(
     member: Member, caplog: pytest.LogCaptureFixture
 ) -> None:
     member.write(1, entries(1, 9))

@@ -73,7 +73,7 @@ def test_received_snapshot_is_readable_and_marked_installed() -> None:
     writer.close()
 
 
-def test_interrupted_transfer_resumes_at_its_offset() -> None:
+def test_interrupted_snapshot_transfer_resumes_at_its_offset() -> None:
     data, writer = Follower().start()
     sent = bytes_of_snapshot(50, 4)
     incoming = data.snapshots.receive(50, 4, len(sent))
@@ -86,7 +86,7 @@ def test_interrupted_transfer_resumes_at_its_offset() -> None:
     writer.close()
 
 
-def test_transfer_of_a_different_snapshot_starts_at_offset_zero() -> None:
+def test_snapshot_transfer_restarts_at_offset_zero_for_a_different_snapshot() -> None:
     data, writer = Follower().start()
     sent = bytes_of_snapshot(50, 4)
     incoming = data.snapshots.receive(50, 4, len(sent))
@@ -220,7 +220,7 @@ def test_matching_log_is_kept_after_received_snapshot() -> None:
     assert (recovered.restart, recovered.first_index, recovered.last_index) == (None, 1, 60)
 
 
-def test_keeping_one_snapshot_removes_all_the_others() -> None:
+def test_keep_only_deletes_all_other_snapshots() -> None:
     data, writer = Follower().start()
     for index in (40, 70):
         data.snapshots.begin(meta_of(index, 4)).finish()
@@ -233,7 +233,7 @@ def test_keeping_one_snapshot_removes_all_the_others() -> None:
     writer.close()
 
 
-def test_keeping_one_snapshot_also_retains_snapshots_received_later() -> None:
+def test_keep_only_does_not_delete_snapshots_received_later() -> None:
     """A snapshot received later must be kept, because the Raft core may already have started a new log after it."""
     data, writer = Follower().start()
     first = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)

@@ -127,7 +127,7 @@ fn check_response_order(bug: Option<Bug>) {
 
 /// Also checks that no response is lost and no thread deadlocks.
 #[test]
-fn responses_are_delivered_in_engine_order() {
+fn responses_are_delivered_in_the_order_the_engine_produced_them() {
     check_response_order(None);
 }
 
@@ -139,7 +139,7 @@ fn model_check_detects_responses_delivered_after_the_lock_is_released() {
 
 #[test]
 #[should_panic(expected = "out of order")]
-fn model_check_detects_queued_responses_that_are_collected_too_late() {
+fn model_check_detects_reordering_when_queued_responses_are_collected_late() {
     check_response_order(Some(Bug::LateMail));
 }
 

@@ -189,11 +189,11 @@ fn pipelined_sessions_receive_responses_and_events_in_order() {
 }
 
 #[test]
-fn workload_detects_responses_delivered_after_the_lock_is_released() {
+fn stress_test_detects_responses_delivered_after_the_engine_lock_is_released() {
     assert!(run(Some(Bug::LateDelivery), ROUNDS_MAX).is_err());
 }
 
 #[test]
-fn workload_detects_queued_responses_that_are_collected_too_late() {
+fn stress_test_detects_reordering_when_queued_responses_are_collected_late() {
     assert!(run(Some(Bug::LateMail), ROUNDS_MAX).is_err());
 }

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_batches_are_not_tracked() {
+    fn leader_generated_batches_are_not_deduplicated() {
         let mut members = AppliedBatches::default();
         for _ in 0..2 {
             assert_eq!(members.admit(BatchId::of_leader(5)), Verdict::Apply);

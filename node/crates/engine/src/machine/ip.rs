@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prefixes_match_by_their_leading_bits() {
+    fn ip_address_matches_a_cidr_prefix_by_its_leading_bits() {
         for (address, expression) in [
             ("10.1.2.3", "10.1.2.3"),
             ("10.1.2.3", "10.0.0.0/8"),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_expressions_are_rejected() {
+    fn invalid_ip_acl_expressions_are_rejected() {
         for good in
             ["1.2.3.4", "1.2.3.4/0", "1.2.3.4/32", "::", "::1/128", "1:2:3:4:5:6:7:8", "a::b"]
         {

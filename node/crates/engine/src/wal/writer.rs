@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn block_waits_until_a_segment_has_space() -> Result<(), Malformed> {
+    fn block_is_not_written_until_a_segment_has_space() -> Result<(), Malformed> {
         let mut log = writer();
         for number in 1..4 {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 1400)]).is_ok());

@@ -206,7 +206,7 @@ def test_wildcard_member_address_is_replaced_by_the_configured_peer_address(
     assert config.client_address == "first:2181"
 
 
-def test_own_host_is_inferred_from_the_addresses_of_the_other_members() -> None:
+def test_own_host_name_is_inferred_from_the_addresses_of_the_other_members() -> None:
     others = [Member(2, "127.0.0.2", 2888), Member(3, "127.0.0.3", 2888)]
     assert find_own_host(Member(1, "0.0.0.0", 2888), others) == "127.0.0.1"
 

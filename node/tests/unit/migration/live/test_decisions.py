@@ -58,7 +58,7 @@ def test_ephemeral_and_unreadable_znodes_are_not_copied() -> None:
     assert list(findings.ephemerals.paths) == ephemerals
 
 
-def test_reads_are_split_by_data_size() -> None:
+def test_source_reads_are_batched_by_total_data_size() -> None:
     lengths = [PIECE_BYTES // 2, PIECE_BYTES // 2, 1, PIECE_BYTES + 1, 0]
     expected = [lengths[:2], [1], [PIECE_BYTES + 1], [0]]
     assert [lengths[piece] for piece in split_by_size(lengths, PIECE_BYTES)] == expected
@@ -113,7 +113,7 @@ async def test_failed_traversal_retrieves_all_task_exceptions() -> None:
     assert unhandled == []
 
 
-def test_report_counts_all_paths_but_lists_only_the_first() -> None:
+def test_report_counts_all_paths_but_lists_only_a_limited_number() -> None:
     named = PathReport()
     for _ in range(2):
         for number in range(LISTED_PATHS_MAX + 5):

@@ -76,7 +76,7 @@ async def test_cversion_from_the_get_acl_response_is_ignored(
     assert wire.parse_stat(found.body).cversion == 2 * deleted
 
 
-async def test_ignored_watch_request_does_not_block_migration(
+async def test_source_that_ignores_watch_requests_does_not_block_the_migration(
     source: FakeServer, target: FakeServer
 ) -> None:
     """RaftKeeper 2.x (C++) ignores unknown requests and keeps the connection open."""

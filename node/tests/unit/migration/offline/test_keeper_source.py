@@ -160,7 +160,7 @@ def test_stale_duplicate_log_is_rejected_but_identical_duplicate_is_accepted(
 
 
 @pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
-def test_log_ending_before_snapshot_counts_as_missing(
+def test_log_that_ends_before_the_snapshot_is_treated_as_missing(
     tmp_path: Path, write: Callable[[Path], None]
 ) -> None:
     write(tmp_path)

@@ -255,7 +255,7 @@ def test_missing_log_file_is_detected(tmp_path: Path) -> None:
         load(tmp_path)
 
 
-def test_log_ending_before_snapshot_counts_as_missing(tmp_path: Path) -> None:
+def test_log_that_ends_before_the_snapshot_is_treated_as_missing(tmp_path: Path) -> None:
     server = Server()
     for number in range(9):
         server.begin()

@@ -103,7 +103,7 @@ def test_catch_up_read_is_limited_to_one_message_and_schedules_the_driver(fixtur
     assert fixture.scheduled == 1
 
 
-def test_reads_respect_rate_limit(fixture: Fixture) -> None:
+def test_catch_up_reads_respect_the_rate_limit(fixture: Fixture) -> None:
     fixture.request(2)
     assert fixture.run(10 * ENTRY_US, again=True) in (10, 11)
 
@@ -159,7 +159,7 @@ def test_reads_are_limited_to_one_per_loop_iteration_without_a_rate_limit() -> N
     assert len(fixture.core.disk_read) == 2
 
 
-def test_newer_request_replaces_pending_one(fixture: Fixture) -> None:
+def test_newer_catch_up_request_replaces_the_pending_one(fixture: Fixture) -> None:
     fixture.request(2)
     fixture.reads.take([DiskRead(2, 4, 5, 6)])
     assert fixture.run(10 * ENTRY_US) == 1
@@ -174,7 +174,9 @@ def test_purged_entries_yield_empty_result(fixture: Fixture) -> None:
 
 
 @pytest.mark.parametrize("deposed", [True, False])
-def test_requests_from_earlier_leadership_are_dropped(fixture: Fixture, deposed: bool) -> None:
+def test_catch_up_requests_from_an_earlier_term_as_leader_are_dropped(
+    fixture: Fixture, deposed: bool
+) -> None:
     fixture.request(2, term=4)
     if deposed:
         fixture.core.follow(2, term=5)

@@ -99,7 +99,7 @@ def test_peer_digest_at_the_current_index_triggers_one_broadcast() -> None:
     assert fixture.take_sent() == []
 
 
-def test_mismatching_digest_gets_one_reply() -> None:
+def test_mismatching_peer_digest_is_answered_once_with_the_local_digest() -> None:
     fixture = started_at(990)
     fixture.consistency.on_digest(2, 990, 7, BAD)
     assert fixture.take_sent() == [(2, 990, 7, GOOD)]

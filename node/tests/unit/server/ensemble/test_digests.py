@@ -9,7 +9,7 @@ GOOD, BAD = 0x600D, 0xBAD
 EVERY = limits.DIGEST_EVERY_ENTRIES
 
 
-def test_matching_digests_advance_compared_index() -> None:
+def test_matching_digests_advance_the_last_compared_index() -> None:
     digests = Digests(1)
     assert not digests.record_peer(2, EVERY, 5, GOOD, THREE)
     assert not digests.record_own(EVERY, 5, GOOD, THREE)

@@ -65,7 +65,7 @@ def test_activity_report_is_ignored_if_from_another_term_and_drops_link_if_malfo
     assert (member.engine.merged, member.links.dropped) == ([b"new"], [3])
 
 
-def test_lease_is_renewed_only_after_earlier_terms_apply_and_a_quorum_confirms() -> None:
+def test_lease_renewal_needs_a_quorum_and_all_entries_of_earlier_terms_applied() -> None:
     member = Member(leader_id=1)
     member.engine.applied_index = 4
     member.leases.on_touches(2, 6, b"confirmed")

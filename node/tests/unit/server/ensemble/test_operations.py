@@ -58,7 +58,9 @@ def operations(driver: FakeDriver) -> Operations:
     return Operations(driver)  # type: ignore[arg-type]
 
 
-async def test_change_completes_when_final_membership_commits(driver: FakeDriver) -> None:
+async def test_membership_change_completes_when_the_final_membership_commits(
+    driver: FakeDriver,
+) -> None:
     change: Any = object()
     task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=5))
     await asyncio.sleep(0)
@@ -76,7 +78,9 @@ async def test_change_completes_when_final_membership_commits(driver: FakeDriver
     assert await task == 12
 
 
-async def test_change_overwritten_by_new_leader_raises_not_leader(driver: FakeDriver) -> None:
+async def test_membership_change_overwritten_by_a_new_leader_raises_not_leader(
+    driver: FakeDriver,
+) -> None:
     change: Any = object()
     task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=5))
     await asyncio.sleep(0)
@@ -98,7 +102,9 @@ async def test_timed_out_membership_change_leaves_no_pending_waiter(driver: Fake
     assert driver.waiters.waiting == []
 
 
-async def test_transfer_completes_only_when_new_leader_is_known(driver: FakeDriver) -> None:
+async def test_leadership_transfer_completes_only_when_the_new_leader_is_known(
+    driver: FakeDriver,
+) -> None:
     driver.core.lead(3)
     task = asyncio.ensure_future(operations(driver).transfer(2, timeout_s=5))
     await asyncio.sleep(0)
@@ -112,7 +118,7 @@ async def test_transfer_completes_only_when_new_leader_is_known(driver: FakeDriv
     assert await task == 2
 
 
-async def test_failed_barrier_raises_not_leader(driver: FakeDriver) -> None:
+async def test_failed_read_barrier_raises_not_leader(driver: FakeDriver) -> None:
     passing = asyncio.ensure_future(operations(driver).barrier(timeout_s=5))
     failing = asyncio.ensure_future(operations(driver).barrier(timeout_s=5))
     await asyncio.sleep(0)
@@ -135,6 +141,8 @@ async def test_drain_reports_remaining_clients_and_lasts_until_undrain(driver: F
     )
 
 
-async def test_draining_only_clients_keeps_leadership(driver: FakeDriver) -> None:
+async def test_leader_keeps_leadership_when_only_its_clients_are_drained(
+    driver: FakeDriver,
+) -> None:
     assert await operations(driver).drain(leadership=False, timeout_s=0.01) == 2
     assert (driver.draining, driver.leader_placement.drained) == (True, False)

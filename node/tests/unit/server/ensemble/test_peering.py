@@ -217,7 +217,7 @@ def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
     assert fixture.engine.queued == []
 
 
-def test_third_concurrent_batch_is_delayed_by_the_minimum_proposal_interval(
+def test_third_in_flight_batch_waits_for_the_minimum_proposal_interval(
     fixture: Fixture,
 ) -> None:
     fixture.core.lead(term=6)
@@ -260,7 +260,7 @@ def test_leader_delays_a_batch_for_local_clients_that_write_back_to_back(fixture
     assert fixture.propose()
 
 
-def test_follower_delays_and_flags_a_batch_for_clients_that_write_back_to_back(
+def test_follower_delays_a_batch_and_tells_the_leader_if_clients_write_back_to_back(
     fixture: Fixture,
 ) -> None:
     fixture.core.follow(2, 6)
@@ -294,7 +294,7 @@ def test_commit_notifications_are_deferred_until_continuous_writes_stop(fixture:
     assert (fixture.core.holds_notices, fixture.readys) == (False, 1)
 
 
-def test_leader_does_not_propose_during_transfer(fixture: Fixture) -> None:
+def test_leader_does_not_propose_during_a_leadership_transfer(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     fixture.core.may_propose = False
@@ -394,7 +394,7 @@ def test_link_stays_open_if_the_removal_entry_is_truncated(fixture: Fixture) -> 
     assert set(fixture.links.members) == {2, 3}
 
 
-def test_new_member_is_dialed_only_after_commit(fixture: Fixture) -> None:
+def test_new_member_is_dialed_only_after_its_addition_commits(fixture: Fixture) -> None:
     """The handshake binds the new member's disk to its ID, and an uncommitted ID could still be reassigned."""
     fixture.change(Membership.of(voters=[1, 2, 3], learners=[4]))
     fixture.peering.connect_new_members()

@@ -75,7 +75,7 @@ def test_follower_responds_only_after_new_membership_arrives(fixture: Fixture) -
     assert fixture.executed == []
 
 
-def test_leader_rejection_is_returned_once(fixture: Fixture) -> None:
+def test_reconfig_rejected_by_the_leader_gets_exactly_one_response(fixture: Fixture) -> None:
     fixture.request(b"join")
     fixture.reconfigs.on_reconfig_result(3, 1, 8, 0)
     assert fixture.engine.responses == []

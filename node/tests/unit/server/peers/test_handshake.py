@@ -223,7 +223,7 @@ def test_delayed_hello_does_not_replace_a_recent_outgoing_link() -> None:
     assert is_crossed(2, hello(), LinkState(linked=True, dialed_by_us=True, run=7, age_s=0.1))
 
 
-def test_peer_text_is_sanitized_for_logging() -> None:
+def test_text_received_from_a_peer_is_sanitized_for_logging() -> None:
     assert printable("a\x1b[31m\nb") == "a?[31m?b"
     assert len(printable("x" * 10_000)) == link_limits.REASON_BYTES_MAX
 

@@ -120,7 +120,7 @@ def test_many_small_messages_do_not_delay_heartbeats() -> None:
     assert max(receiver.heartbeat_delays_us) < ELECTION_TIMEOUT_US
 
 
-def test_two_transfers_share_a_bottleneck_without_building_a_queue() -> None:
+def test_two_bulk_data_streams_share_a_bottleneck_without_building_a_queue() -> None:
     """A snapshot transfer has its own connection, so it sees the other connection's queued data as added latency."""
     path = Bottleneck(5)
     connections = [path.connect(), path.connect()]

@@ -378,7 +378,7 @@ def test_restore_waits_for_clients_to_disconnect() -> None:
     assert not fixture.installer.is_replacing
 
 
-def test_loading_yields_to_event_loop() -> None:
+def test_snapshot_loading_yields_to_the_event_loop() -> None:
     fixture = Fixture()
     fixture.install(50)
     fixture.run(1)
@@ -411,7 +411,7 @@ def test_newer_snapshot_replaces_one_being_loaded() -> None:
     assert fixture.calls.count("ready") == 1
 
 
-def test_load_stops_when_core_accepts_newer_snapshot() -> None:
+def test_snapshot_load_stops_when_the_raft_core_accepts_a_newer_snapshot() -> None:
     fixture = Fixture()
     fixture.install(50)
     fixture.installer.on_core_fetch()

@@ -129,7 +129,7 @@ async def test_snapshot_is_written_in_worker_thread() -> None:
     await fixture.snapshotter.close()
 
 
-async def test_snapshot_waits_for_entry_in_progress() -> None:
+async def test_snapshot_waits_for_a_partially_applied_entry_to_finish() -> None:
     fixture = Fixture()
     fixture.entry_in_progress = True
     taken = asyncio.create_task(fixture.snapshotter.take(DEADLINE_S))

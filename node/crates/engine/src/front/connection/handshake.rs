@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn only_identical_password_matches() {
+    fn session_password_must_match_exactly() {
         assert!(passwords_match([3; 16], &[3; 16]));
         assert!(!passwords_match([3; 16], &[3; 15]));
         assert!(!passwords_match([3; 16], &[0; 16]));

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_is_complete_when_seven_eighths_of_the_clients_have_written_again() {
+    fn batch_stops_waiting_once_seven_eighths_of_expected_clients_have_written() {
         let (mut clients, mut connections) = after(20, 16, 100);
         assert!(clients.are_prompt() && clients.have_returned());
         for connection in &mut connections {

@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn remote_activity_extends_but_never_shortens_a_session() {
+    fn activity_reported_by_a_follower_extends_but_never_shortens_a_session() {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.advance(1_400_000);

@@ -40,7 +40,7 @@ fn applying_an_empty_entry_completes_a_pending_sync() {
 }
 
 #[test]
-fn sync_behind_a_write_waits_for_both_write_and_barrier() {
+fn sync_after_a_write_waits_for_both_the_write_and_the_read_barrier() {
     for barrier_first in [false, true] {
         let mut node = Node::new();
         let client = node.client();

@@ -128,7 +128,7 @@ fn work_per_request_is_bounded_with_long_paths() {
 }
 
 #[test]
-fn work_is_bounded_for_requests_with_many_parts() {
+fn work_is_bounded_for_requests_with_many_operations_or_list_items() {
     let mut bench = Bench::new(Config { apply_steps_max: STEPS_MAX as usize, ..config() });
     bench.fill_children("/t", 500, Arguments::at(""));
     let empty_list = bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/t") });
@@ -148,7 +148,7 @@ fn work_is_bounded_for_requests_with_many_parts() {
 }
 
 #[test]
-fn connections_served_together_share_one_work_limit() {
+fn connections_served_in_one_poll_iteration_share_one_work_limit() {
     let mut bench = Bench::new(config());
     bench.fill_children("/t", 2000, Arguments::at(""));
     let count = request(1, ops::GET_ALL_CHILDREN_NUMBER, &text("/t"));
@@ -287,7 +287,7 @@ fn watch_lookup_counts_toward_the_work_limit() {
 
 /// A ping gets its response during a long write, and a read waits for at most one write.
 #[test]
-fn other_clients_are_served_during_an_entry_of_failing_multis() {
+fn other_clients_are_served_while_an_entry_of_failing_multis_is_applied() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
     bench.fill_children("/t", 1000, Arguments::at(""));
     let body = multi([bench.part(ops::REMOVE_RECURSIVE, "/t"), bench.part(ops::CHECK, "/missing")]);

@@ -31,7 +31,7 @@ fn ordinary_clients_cannot_import_even_if_acls_are_skipped() {
 }
 
 #[test]
-fn wrong_tokens_fail_authentication() {
+fn wrong_import_token_fails_authentication() {
     let token = SuperuserToken { secret: SECRET, file: String::new() };
     for superuser_token in [None, Some(token)] {
         let mut node = Node::with(Config { superuser_token, ..config() });

@@ -93,7 +93,7 @@ fn oversized_frame_closes_the_connection_with_a_reason() {
 }
 
 #[test]
-fn input_before_the_session_opens_is_limited() {
+fn input_buffered_before_the_session_is_established_is_limited() {
     let mut node = Node::new();
     let conn = node.front.connect("::1", 1);
     node.feed_raw(conn, &connect_request(0, [0; 16], 5000));

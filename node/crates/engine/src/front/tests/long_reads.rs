@@ -120,7 +120,7 @@ fn read_that_delays_writes_for_too_long_is_aborted() {
 }
 
 #[test]
-fn suspended_reads_share_one_limit_on_delaying_writes() {
+fn total_write_delay_caused_by_concurrent_long_reads_is_bounded() {
     let (mut bench, other) =
         with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     bench.fill_children("/wide", 2000, Arguments::at(""));

@@ -200,7 +200,7 @@ fn load_shedding_closes_the_oldest_connections_after_sending_their_responses() {
 }
 
 #[test]
-fn shedding_skips_clients_that_would_lose_their_session() {
+fn load_shedding_skips_clients_that_would_lose_their_session() {
     let mut node = Node::new();
     let clickhouse = node.client();
     node.call(clickhouse, &get(1, "/keeper/feature_flags"));

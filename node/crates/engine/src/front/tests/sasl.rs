@@ -92,7 +92,7 @@ fn oversized_user_name_fails_authentication() {
 
 /// ZooKeeper without SASL also sends a null token, and clients would hang on any other response.
 #[test]
-fn token_gets_a_null_response_when_sasl_is_disabled() {
+fn sasl_request_gets_a_null_token_when_sasl_is_disabled() {
     let mut node = Node::new();
     let client = node.client();
     let responses = node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());

@@ -204,7 +204,7 @@ fn invalid_import_records_leave_the_state_unchanged() {
 }
 
 #[test]
-fn rejected_requests_change_neither_tree_nor_epoch() {
+fn rejected_import_requests_change_neither_the_tree_nor_the_epoch() {
     let mut world = superuser();
     import(&mut world, &[]);
     let (before, good) = (world.machine.tree.digest, put("/a", &META));
@@ -237,7 +237,7 @@ fn conditional_import_does_not_overwrite_concurrent_client_writes() {
 }
 
 #[test]
-fn appending_cannot_grow_a_value_without_bound() {
+fn import_append_records_cannot_grow_a_value_without_bound() {
     let mut world = superuser();
     let more = record(APPEND, "/a", &META, Some(&vec![7; 200_000]), ANYONE);
     assert_eq!(errors(&mut world, &[put("/a", &META), more.clone(), more]), [OK, OK, BAD]);

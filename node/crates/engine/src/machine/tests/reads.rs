@@ -219,7 +219,7 @@ fn znode_and_acl_accesses_count_as_work_even_for_small_responses() {
 }
 
 #[test]
-fn response_estimate_is_independent_of_tree_size() {
+fn response_size_estimate_is_independent_of_tree_size() {
     let mut world = World::new();
     let user = format!("{}:hash", "u".repeat(5_000));
     let request = create("/large", &vec![0; 500_000], &[(31, "digest", &user)], 0);

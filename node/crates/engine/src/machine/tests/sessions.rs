@@ -39,7 +39,7 @@ fn sessions_get_sequential_ids_and_distinct_passwords() {
 }
 
 #[test]
-fn attach_moves_session_to_the_new_connection() {
+fn reconnect_moves_the_session_to_the_new_connection() {
     let mut world = World::new();
     world.conn = 2;
     assert_eq!(world.create("/a"), ErrorCode::SESSION_MOVED);

@@ -161,7 +161,7 @@ fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
 }
 
 #[test]
-fn digest_covers_batches_sessions_and_acls() {
+fn state_digest_covers_applied_batches_sessions_and_acls() {
     let mut world = populated();
     let mut seen = std::collections::BTreeSet::from([world.machine.digest()]);
     assert_eq!(world.machine.admit(batch(1)), Verdict::Apply);
@@ -224,7 +224,7 @@ fn incremental_verification_matches_a_single_pass() {
 }
 
 #[test]
-fn incremental_verification_error_persists() {
+fn incremental_snapshot_verification_keeps_failing_after_an_error() {
     let mut world = populated();
     let bytes = snapshot(&mut world.machine, 1 << 20).concat();
     let mut machine = Machine::new(1);

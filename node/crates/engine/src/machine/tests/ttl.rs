@@ -104,7 +104,7 @@ fn znode_timestamps_recover_after_a_clock_jump_far_into_the_future() {
 }
 
 #[test]
-fn only_containers_and_ttl_znodes_are_collected() {
+fn only_container_and_ttl_znodes_are_garbage_collected() {
     let mut world = World::new();
     assert_eq!(world.create("/p"), ErrorCode::OK);
     let czxid = world.effects.zxid;
@@ -115,7 +115,7 @@ fn only_containers_and_ttl_znodes_are_collected() {
 }
 
 #[test]
-fn collection_scan_resumes_and_finds_each_znode_once() {
+fn garbage_collection_scan_resumes_and_finds_each_znode_once() {
     let mut world = World::new();
     for number in 0..5 {
         let path = format!("/c{number}");

@@ -309,7 +309,7 @@ fn removing_large_znodes_releases_memory() {
 }
 
 #[test]
-fn stale_ids_read_as_empty_znodes() {
+fn nonexistent_znode_id_reads_as_empty_and_cannot_be_modified() {
     let mut store = Store::new(1);
     for id in [NodeId(1), NodeId(77_777), NodeId(u32::MAX), NodeId(u32::MAX - 1)] {
         assert_eq!(store.read(id), None);
