@@ -377,7 +377,7 @@ async def test_sigkill_resets_the_link_but_sigstop_does_not() -> None:
         await async_wait_until(lambda: one.transport.is_up(2))
         process.send_signal(signal.SIGSTOP)
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await asyncio.sleep(0.2)  # Give an unwanted event time to occur.
+        await asyncio.sleep(0.2)  # Verify that the stopped peer is not reported as lost.
         assert one.events == [("up", 2)]
         process.kill()
         await async_wait_until(lambda: one.events[1:])

@@ -1,4 +1,4 @@
-"""Wrappers through which the checkers observe a full node's core and engine."""
+"""Wrappers around `RaftCore` and `Engine` that report their activity to the simulator's invariant checkers."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -66,7 +66,7 @@ class ObservedEngine:
         self._machine.world.checks.serves(self._machine)
         return self._engine.connect(address, now_us)
 
-    # These methods only forward to the engine. They exist so that mutations can replace them.
+    # These methods only forward to the engine. They exist so that mutation tests can patch them.
 
     def feed(self, conn: int, data: bytes, now_us: int) -> bytes:
         return self._engine.feed(conn, data, now_us)

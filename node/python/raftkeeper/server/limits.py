@@ -41,10 +41,9 @@ A typical request fits, but only a few dozen pipelined requests do.
 """
 
 REMOTE_SLICE_US: Final = 2_000
-"""Time that the scheduler spends on work triggered by remote requests, such as HTTP, before it pauses that work.
+"""Maximum time spent on auxiliary requests, such as HTTP requests, before the scheduler pauses them.
 
-A client write needs several event loop iterations. During the pause it can complete them all
-without waiting behind such work.
+The pause lasts several event loop iterations, so that a client write can finish without delay.
 """
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000

@@ -181,7 +181,9 @@ async def test_whitelist_applies_to_every_name_and_alias(served: tuple[NodeView,
         assert {(await fetch(f"{address}/commands/{one}"))[0] for one in names} == {403}
 
 
-async def test_only_listing_commands_reveal_paths_or_sessions(served: tuple[NodeView, str]) -> None:
+async def test_only_cons_dump_wchc_and_wchp_expose_paths_or_session_ids(
+    served: tuple[NodeView, str],
+) -> None:
     """With the four commands that list paths or sessions disabled, no response contains a path or a session ID."""
     view, address = served
     words = {*FOUR_LETTER_WORDS} - {"cons", "dump", "wchc", "wchp"}

@@ -172,9 +172,8 @@ impl Front {
         self.proposals.discard_queued_batches(member);
     }
 
-    /// On the leader: builds the next entry from the leader's own requests, such as session expiries, and the queued
-    /// batches. The writes of its own clients are queued first, unless at least `pending_bytes_max` bytes are in
-    /// flight.
+    /// Builds the next log entry from internal requests, such as session expiries, and the queued batches. Before doing
+    /// so, queues the writes of local clients, unless `pending_bytes_max` bytes are already in flight. Leader only.
     pub fn next_entry(&mut self, wall_ms: i64, pending_bytes_max: usize) -> Option<Proposal> {
         let is_prompt = self.proposals.has_prompt_clients();
         if let Some((_, bytes)) = self.next_batch(pending_bytes_max) {

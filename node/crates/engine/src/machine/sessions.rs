@@ -14,8 +14,9 @@ use crate::jute::{Malformed, Reader, Writer};
 use super::digest;
 use super::effects::{Attached, Effects, SessionOpened};
 
-/// Sizes of the cluster ID and of the secret from which session passwords are derived.
+/// Size of the cluster ID.
 pub const CLUSTER_ID_BYTES: usize = 16;
+/// Size of the secret from which session passwords are derived.
 pub const SECRET_BYTES: usize = 32;
 
 /// The replicated attributes of a session.

@@ -1,4 +1,4 @@
-"""Test support for running a translation through the command line."""
+"""Test helpers that translate a configuration file through the command line."""
 
 import tomllib
 from pathlib import Path
