@@ -38,8 +38,10 @@ def test_connections_even_out_after_a_rollout(ensemble: Ensemble, api: Api, name
         assert max(counts) - min(counts) <= SPREAD_MAX, counts
         return counts
 
+    # test_rollout.py checks the sessions during a rollout.
+    expired_before = load.report().counts["expired"]
     ensemble.change(disruption={"rebalanceClients": True})
     balanced = ensemble.wait("the connections to even out", even, TIMEOUT_S)
     report = load.finish(ensemble.addresses())
-    assert report.counts["expired"] == 0, report
+    assert report.counts["expired"] == expired_before, report
     print(f"{uneven} became {balanced}; {report}")
