@@ -150,7 +150,7 @@ def read_navigation(root: Path) -> list[dict[str, Any]]:
     if unlisted := sorted(set(index.parent.rglob("*.md")) - listed):
         missing = ", ".join(str(page.relative_to(root)) for page in unlisted)
         raise DocumentationError(
-            f"not in the navigation: {missing}; add a list item to docs/README.md"
+            f"pages are missing from the navigation ({missing}); add a list item for each to docs/README.md"
         )
     return navigation
 

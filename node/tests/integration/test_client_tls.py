@@ -265,7 +265,7 @@ def test_invalid_certificate_fails_startup(tmp_path: Path) -> None:
     node.launch()
     assert node.wait() == 1
     (failed,) = node.events("node.failed")
-    assert failed["reason"].startswith("client.tls_certificate, tls_key or tls_ca cannot be used")
+    assert failed["reason"].startswith("cannot load client.tls_certificate, tls_key or tls_ca")
 
 
 def send_ruok(node: Node, context: ssl.SSLContext) -> bytes:

@@ -281,14 +281,20 @@ async def test_forced_recovery_is_recorded_in_the_bootstrap_config_map(env: Harn
 async def test_recovery_is_not_started_from_a_stale_observation(env: Harness) -> None:
     healthy = await env.observe()
     report = await env.act(recovery(env, healthy), healthy)
-    assert (report.result, report.message) == (STALE, "the ensemble has a leader")
+    assert (report.result, report.message) == (
+        STALE,
+        "recovery is not needed: the ensemble has a leader",
+    )
     env.keepers.leader_id = 0
     report = await env.act(recovery(env, healthy), healthy)
-    assert (report.result, report.message) == (STALE, "a majority of the voters can still recover")
+    assert (report.result, report.message) == (
+        STALE,
+        "recovery is not needed: a majority of the voters can still recover",
+    )
     await lose_two(env)
     report = await env.act(recovery(env, healthy), healthy)
     assert report.result is STALE
-    assert "zoo-0, zoo-1 appeared after the cluster was last read" in report.message
+    assert "appeared after the cluster was last read (zoo-0, zoo-1)" in report.message
     observed = await env.observe()
     old = replace(recovery(env, observed), resource_version="1")
     assert (await env.act(old, observed)).result is STALE
@@ -467,7 +473,7 @@ async def test_volume_of_a_member_is_never_deleted(env: Harness) -> None:
     moved.address = "elsewhere.example:2888"
     env.get("persistentvolumeclaims", "data-zoo-0")["metadata"]["labels"][labels.MEMBER] = "1"
     report = await env.act(action)
-    assert (report.result, "holds member 1" in report.message) == (STALE, True)
+    assert (report.result, "holds the data of member 1" in report.message) == (STALE, True)
     env.keepers.rows.remove(moved)
     observed = await env.observe()
     env.keepers.leader_id = 0

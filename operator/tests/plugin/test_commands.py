@@ -337,7 +337,7 @@ def test_cutover_waits_for_the_result_of_its_own_request() -> None:
 
 def test_cutover_is_not_requested_during_the_initial_copy() -> None:
     api = importing("Copying")
-    with pytest.raises(RequestFailed, match="is Copying, expected ReadyForCutOver"):
+    with pytest.raises(RequestFailed, match="is in phase Copying, expected ReadyForCutOver"):
         output_of(api, "cutover", "zoo")
     assert not api.changed
 

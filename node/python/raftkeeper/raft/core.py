@@ -110,7 +110,7 @@ class RaftCore(Elections):
             InvariantViolation: The log is not empty.
         """
         invariant(
-            self.log.last_index == 0, "only a member with an empty log bootstraps an ensemble"
+            self.log.last_index == 0, "only a member with an empty log may bootstrap an ensemble"
         )
         self.may_have_ready = True
         self.term = max(self.term, 1)
@@ -346,7 +346,7 @@ class RaftCore(Elections):
     def persisted(self, number: int) -> None:
         """Report that the hard state and entries of Ready `number`, and of all earlier ones, are durable."""
         if number > self._ready_number:
-            raise_violation(f"Ready {number} was issued before it is reported as persisted")
+            raise_violation(f"Ready {number} must be issued before it is reported as persisted")
         if number <= self._persisted_number:
             return
         self._persisted_number = number
@@ -378,13 +378,13 @@ class RaftCore(Elections):
         """Report that the state machine has applied all entries up to `index`."""
         if not self.applied_index <= index <= self.applying_index:
             raise_violation(
-                f"applied index {index} is between {self.applied_index} and {self.applying_index}"
+                f"applied index {index} must be between {self.applied_index} and {self.applying_index}"
             )
         self.applied_index = index
 
     def compact(self, index: Index) -> None:
         """Report that the log on disk was purged up to `index`, which a durable snapshot must cover."""
-        invariant(index <= self.applied_index, f"compaction index {index} is already applied")
+        invariant(index <= self.applied_index, f"compaction index {index} must already be applied")
         self.log.compact(index)
         self.memberships.compact(index)
 

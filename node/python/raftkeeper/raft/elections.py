@@ -222,7 +222,7 @@ class Elections(RaftState):
         if self.leader_id != leader_id or self.leader is not None:
             invariant(
                 self.leader is None and self.leader_id == NO_MEMBER,
-                f"term {self.term} has one leader (found {self.leader_id} and {leader_id})",
+                f"term {self.term} must have only one leader (found {self.leader_id} and {leader_id})",
             )
             self._become_follower(self.term, leader_id)
         self.follower.timer.on_leader_contact()
@@ -244,7 +244,7 @@ class Elections(RaftState):
             return False
         if message.term - self.term > TERMS_AHEAD_MAX:
             raise InvalidMessage(
-                f"sent term {message.term}, which is too far ahead of the local term {self.term}"
+                f"the peer's term {message.term} is too far ahead of the local term {self.term}"
             )
         match message:
             case PreVoteRequest() | PreVoteReply(granted=True):

@@ -60,7 +60,7 @@ class RaftLog:
         invariant(
             self.first_index <= snapshot_index + 1 <= last_index + 1
             and self.term_at(snapshot_index) == snapshot_term,
-            f"the log {self.first_index}..{last_index} continues the snapshot at {snapshot}",
+            f"the log {self.first_index}..{last_index} must continue the snapshot at {snapshot}",
         )
 
     def term_at(self, index: Index) -> Term | None:
@@ -105,11 +105,11 @@ class RaftLog:
     def append(self, entry: Entry) -> None:
         if entry.index != self.last_index + 1:
             raise_violation(
-                f"appended entry {entry.index} directly follows entry {self.last_index}"
+                f"appended entry {entry.index} must directly follow entry {self.last_index}"
             )
         last_term = self._run_terms[-1]
         if entry.term != last_term:
-            invariant(entry.term > last_term, f"the term does not decrease at entry {entry.index}")
+            invariant(entry.term > last_term, f"the term must not decrease at entry {entry.index}")
             self._run_starts.append(entry.index)
             self._run_terms.append(entry.term)
         self.last_index = entry.index
@@ -118,7 +118,7 @@ class RaftLog:
 
     def truncate_from(self, index: Index) -> None:
         """Remove the entries from `index` onward. The caller must ensure that none is committed."""
-        invariant(self.first_index <= index, f"truncation index {index} is not compacted")
+        invariant(self.first_index <= index, f"truncation index {index} must not be compacted")
         keep = bisect_right(self._run_starts, index - 1)
         del self._run_starts[keep:]
         del self._run_terms[keep:]

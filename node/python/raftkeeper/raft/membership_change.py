@@ -129,7 +129,7 @@ class ChangeRejection(Enum):
     WRONG_ROLE = "only a learner can become a voter, and only a voter can be replaced"
     NOT_CAUGHT_UP = "the learner has not caught up yet"
     LAST_VOTER = "the last voter cannot be removed"
-    EXISTS = "this incarnation is already a member"
+    EXISTS = "a member with this incarnation (data directory) already exists"
 
 
 class ChangeRejected(Exception):

@@ -130,7 +130,7 @@ class Replication:
         state, match_index = self._state, reply.match_index
         if match_index > state.log.last_index:
             raise_violation(
-                f"entry {match_index}, which a follower acknowledged, is in the leader's log"
+                f"entry {match_index}, which a follower acknowledged, must be in the leader's log"
             )
         advanced = progress.accepted(match_index)
         self.match[reply.sender] = progress.match_index
@@ -180,7 +180,7 @@ class Replication:
         invariant(
             found[0].index == disk_read.first
             and found[-1].index == disk_read.first + len(found) - 1 <= disk_read.last,
-            f"the disk read returned a prefix of entries {disk_read.first}..{disk_read.last}",
+            f"the disk read must return a prefix of entries {disk_read.first}..{disk_read.last}",
         )
         if progress.next_index == disk_read.first > self._state.log.base_index:
             self._send_append(disk_read.to, disk_read.first, found)

@@ -110,7 +110,7 @@ class RaftState:
             self.vote = NO_MEMBER
         invariant(
             self.term >= self.log.last_term,
-            f"the hard state's term {self.term} is at least the log's last term {self.log.last_term}",
+            f"the hard state's term {self.term} must be at least the log's last term {self.log.last_term}",
         )
 
     def _recover_memberships(self, initial: InitialState) -> MembershipHistory:
@@ -208,13 +208,13 @@ class RaftState:
     def commit(self, index: Index) -> None:
         """Advance the commit index to `index`, unless it is already higher."""
         if index > self.log.last_index:
-            raise_violation(f"commit index {index} is within the log")
+            raise_violation(f"commit index {index} must be within the log")
         if index > self.commit_index:
             self.commit_index = index
 
     def truncate_from(self, index: Index) -> None:
         """Remove the entries from `index` onward, and drop unsent acknowledgements of them."""
-        invariant(index > self.commit_index, f"truncation index {index} is not committed")
+        invariant(index > self.commit_index, f"truncation index {index} must not be committed")
         self._drop_acknowledgements(index)
         self.log.truncate_from(index)
         self._cap_persisted(index - 1)

@@ -34,9 +34,9 @@ class Transfer:
         """Start a transfer to `to`, or to the best available voter if it is NO_MEMBER, and block proposals."""
         to = to or self._find_best()
         if to == NO_MEMBER:
-            raise TransferRejected("no other voter is reachable")
+            raise TransferRejected("no other voter is reachable to take over leadership")
         if to == self._state.config.member_id or to not in self._state.membership.voters:
-            raise TransferRejected(f"member {to} is not another voter")
+            raise TransferRejected(f"member {to} is not a voter, or is already the leader")
         if self.to not in (NO_MEMBER, to):
             raise TransferRejected(
                 f"a leadership transfer to member {self.to} is already in progress"

@@ -101,7 +101,7 @@ def _describe_bind_error(error: OSError, address: str, port: int, section: str, 
     if error.errno == errno.EADDRINUSE:
         return f"port {port} on {address} is in use: stop the process that uses it, or change {section}.{key}"
     if error.errno == errno.EACCES:
-        return f"no permission for port {port} on {address}: choose {section}.{key} above 1023"
+        return f"no permission to listen on port {port} of {address}: set {section}.{key} to a port above 1023"
     if error.errno == errno.EADDRNOTAVAIL:
         return f"{address} is not an address of this host: correct {section}.listen"
     return f"cannot bind {address}:{port} ({section}.listen, {section}.{key}): {error.strerror}"

@@ -190,9 +190,10 @@ async def open_data(
             hint="add the others with `raftkeeper member add HOST:PORT`",
         )
     if core.members and not config.has_peer_port:
+        members = ", ".join(map(str, sorted(core.members)))
         raise NodeError(
-            "the data directory belongs to an ensemble with other members "
-            f"{sorted(core.members)}: set peer.enabled"
+            f"the data directory belongs to an ensemble (other members: {members}), but the "
+            "peer port is disabled; set peer.enabled to true"
         )
     return OpenData(directory, identity, engine, core, recovered.snapshot, snapshot_load_us)
 

@@ -88,7 +88,7 @@ class ClientTls:
         except UNUSABLE as error:
             reason = describe_unusable(error, paths)
             raise NodeError(
-                f"client.tls_certificate, tls_key or tls_ca cannot be used: {reason}"
+                f"cannot load client.tls_certificate, tls_key or tls_ca: {reason}"
             ) from error
 
     def newest(self) -> TlsConfig:

@@ -181,7 +181,7 @@ class LogScan:
             if self._image.torn is not None:
                 torn_segment, torn_offset, _ = self._image.torn
                 raise _corruption(
-                    torn_segment, torn_offset, "corrupt block followed by valid blocks"
+                    torn_segment, torn_offset, "a corrupt block is followed by valid blocks"
                 )
             locations, after, crc, previous = block
             self._check_block(segment, offset, locations, previous)
@@ -246,10 +246,10 @@ class LogScan:
             return
         if self._image.torn is not None:
             torn_segment, torn_offset, _ = self._image.torn
-            raise _corruption(torn_segment, torn_offset, "corrupt block followed by more data")
+            raise _corruption(torn_segment, torn_offset, "a corrupt block is followed by more data")
         for later in range(offset + SECTOR_BYTES, len(data), SECTOR_BYTES):
             if scan_block(data, later, segment.salt):
-                raise _corruption(segment, offset, "corrupt block followed by valid blocks")
+                raise _corruption(segment, offset, "a corrupt block is followed by valid blocks")
         self._image.torn = (segment, offset, offset + len(rest.rstrip(b"\0")))
 
     def _find_early_end(self) -> StorageError | None:

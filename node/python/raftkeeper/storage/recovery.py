@@ -220,9 +220,9 @@ def _check_log_covers_snapshot(
     reaches = begins <= snapshot_index + 1 and image.restart_index <= snapshot_index
     if index.is_empty or not reaches:
         older = (
-            f"the previous one ends at entry {snapshot_index}"
+            f"the previous snapshot ends at entry {snapshot_index}"
             if snapshot_index
-            else "there is no older one"
+            else "there is no older snapshot"
         )
         raise StorageError(
             corruption.path,

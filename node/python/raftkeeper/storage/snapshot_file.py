@@ -138,7 +138,7 @@ def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     declared = zstandard.frame_content_size(frame)
     if declared > bytes_max:
         raise zstandard.ZstdError(
-            f"the frame declares {declared} bytes, but the limit is {bytes_max}"
+            f"the compressed frame declares {declared} bytes, but the limit is {bytes_max}"
         )
     return zstandard.ZstdDecompressor().decompress(frame, max_output_size=bytes_max)
 

@@ -116,11 +116,11 @@ def test_propose_and_read_raise_not_leader_when_there_is_no_leader() -> None:
 
 def test_misuse_of_the_core_api_raises_an_error() -> None:
     core = leader()
-    with pytest.raises(InvariantViolation, match="Ready 99 was issued"):
+    with pytest.raises(InvariantViolation, match="Ready 99 must be issued"):
         core.persisted(99)
-    with pytest.raises(InvariantViolation, match="is between"):
+    with pytest.raises(InvariantViolation, match="must be between"):
         core.applied(99)
-    with pytest.raises(InvariantViolation, match="is already applied"):
+    with pytest.raises(InvariantViolation, match="must already be applied"):
         core.compact(99)
     with pytest.raises(InvariantViolation, match="only voters"):
         RaftCore(RaftConfig(1, nonce=0), InitialState()).campaign()

@@ -24,9 +24,9 @@ from raftkeeper.raft import (
 
 def test_two_leaders_in_one_term_raise_an_invariant_violation() -> None:
     scenario = ensemble()
-    with pytest.raises(InvariantViolation, match="term 2 has one leader"):
+    with pytest.raises(InvariantViolation, match="term 2 must have only one leader"):
         core_of(scenario, 1).step(Append(3, 1, 2, 2, 2, (), 0, 1))
-    with pytest.raises(InvariantViolation, match="term 2 has one leader"):
+    with pytest.raises(InvariantViolation, match="term 2 must have only one leader"):
         core_of(scenario, 2).step(Heartbeat(3, 2, 2, 0, 1))
 
 
@@ -43,7 +43,7 @@ def test_new_leader_resets_election_timeout_once() -> None:
 
 def test_committed_entry_cannot_be_truncated() -> None:
     core = core_of(ensemble(), 2)
-    with pytest.raises(InvariantViolation, match="truncation index 2 is not committed"):
+    with pytest.raises(InvariantViolation, match="truncation index 2 must not be committed"):
         core.truncate_from(2)
 
 

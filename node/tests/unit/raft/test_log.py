@@ -49,9 +49,9 @@ def test_log_inconsistent_with_snapshot_is_rejected(
 
 def test_append_rejects_gap_and_decreasing_term() -> None:
     log = log_of((1, 2))
-    with pytest.raises(InvariantViolation, match="entry 3 directly follows"):
+    with pytest.raises(InvariantViolation, match="entry 3 must directly follow"):
         log.append(Entry(3, 2, 2, b""))
-    with pytest.raises(InvariantViolation, match="does not decrease"):
+    with pytest.raises(InvariantViolation, match="must not decrease"):
         log.append(Entry(2, 1, 2, b""))
 
 
@@ -71,7 +71,7 @@ def test_truncate_drops_terms_and_payloads() -> None:
     assert [log.term_at(index) for index in (3, 4)] == [1, None]
     log.append(Entry(4, 3, 2, b"y"))
     assert (log.first_cached, log.entries(4, 4)) == (4, (Entry(4, 3, 2, b"y"),))
-    with pytest.raises(InvariantViolation, match="not compacted"):
+    with pytest.raises(InvariantViolation, match="must not be compacted"):
         log.truncate_from(0)
 
 

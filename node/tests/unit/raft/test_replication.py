@@ -61,7 +61,7 @@ def test_failed_disk_read_is_retried_after_next_heartbeat() -> None:
     assert node.to_read == []
     scenario.do("tick 1")
     assert node.to_read == [disk_read]
-    with pytest.raises(InvariantViolation, match="disk read returned a prefix"):
+    with pytest.raises(InvariantViolation, match="disk read must return a prefix"):
         core.entries_read(disk_read, (Entry(disk_read.first + 1, 2, 2, b"x"),))
     core_of(scenario, 2).entries_read(disk_read, ())
 

@@ -26,7 +26,7 @@ def test_term_too_far_ahead_is_rejected(kind: type) -> None:
     more = {Heartbeat: (0, 1), VoteRequest: (9, 9, True), PreVoteReply: (False,)}[kind]
     with pytest.raises(
         InvalidMessage,
-        match="sent term 9223372036854775807, which is too far ahead of the local term 2",
+        match="the peer's term 9223372036854775807 is too far ahead of the local term 2",
     ):
         core.step(kind(1, 2, (1 << 63) - 1, *more))
     assert core.ready().hard_state is None

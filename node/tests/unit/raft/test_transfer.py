@@ -27,7 +27,7 @@ def test_leadership_can_be_transferred_only_from_the_leader_to_a_voter() -> None
     core_of(scenario, 4).step(TimeoutNow(1, 4, 2))
     core_of(scenario, 2).step(TimeoutNow(3, 2, 2))
     assert core_of(scenario, 4).term == core_of(scenario, 2).term == 2
-    with pytest.raises(TransferRejected, match="4 is not another voter"):
+    with pytest.raises(TransferRejected, match="4 is not a voter, or is already the leader"):
         core_of(scenario, 1).transfer(4)
     with pytest.raises(NotLeader):
         core_of(scenario, 2).transfer()

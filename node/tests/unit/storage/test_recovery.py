@@ -129,7 +129,7 @@ def test_corrupt_snapshot_not_covered_by_log_fails_startup(
     member.snapshot(50, 2, installed=True)
     member.write(2, entries(51, 53, term=2))
     corrupt_snapshot(member, 50, 2, installed=True)
-    message = "is corrupt, there is no older one, and the log begins at entry 51"
+    message = "is corrupt, there is no older snapshot, and the log begins at entry 51"
     with pytest.raises(StorageError, match=message):
         member.recover()
 
@@ -143,7 +143,7 @@ def test_recovery_does_not_fall_back_to_a_snapshot_older_than_the_installed_one(
         member.snapshot(index, 2, installed=True)
         member.write(2, [])
     corrupt_snapshot(member, 90, 2, installed=True)
-    with pytest.raises(StorageError, match="is corrupt, the previous one ends at entry 50"):
+    with pytest.raises(StorageError, match="is corrupt, the previous snapshot ends at entry 50"):
         member.recover()
     member.files.remove(ROOT / "snapshots" / snapshot_name(90, 2, installed=True))
     with pytest.raises(StorageError, match="the snapshot covering entry 90 is missing"):

@@ -76,7 +76,8 @@ async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -
     known = {*action.pods, *action.volumes}
     if new := [name_of(item) for item in found if uid_of(item) not in known]:
         raise PreconditionFailed(
-            f"{', '.join(sorted(new))} appeared after the cluster was last read"
+            "cannot start the recovery: pods or volumes appeared after the cluster was last "
+            f"read ({', '.join(sorted(new))})"
         )
 
 
@@ -88,9 +89,11 @@ async def _check_majority_is_lost(context: ActionContext) -> None:
     pods = tuple(replace(pod, node=responses.nodes.get(pod.name)) for pod in state.pods)
     facts = Facts(replace(state, pods=pods, ensemble=responses.ensemble))
     if facts.state.ensemble is not None:
-        raise PreconditionFailed("the ensemble has a leader")
+        raise PreconditionFailed("recovery is not needed: the ensemble has a leader")
     if not majority_is_lost(facts) and not moved_nodes(facts):
-        raise PreconditionFailed("a majority of the voters can still recover")
+        raise PreconditionFailed(
+            "recovery is not needed: a majority of the voters can still recover"
+        )
 
 
 async def _replace(context: ActionContext, config_map: Object, resource_version: str) -> None:

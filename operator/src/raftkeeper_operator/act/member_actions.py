@@ -104,7 +104,7 @@ def _leader(context: ActionContext) -> tuple[KeeperAccess, str]:
     access, pod = context.observation.access, context.observation.responses.leader_pod
     endpoint = context.observation.endpoints.get(pod, "")
     if access is None or not endpoint:
-        raise PreconditionFailed("there is no leader")
+        raise PreconditionFailed("the ensemble has no leader")
     return access, endpoint
 
 

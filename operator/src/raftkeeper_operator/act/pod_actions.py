@@ -164,7 +164,7 @@ def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
     member = label(claim, labels.MEMBER)
     same = label(claim, labels.ENSEMBLE) in {"", ensemble.cluster_id}
     if member.isdecimal() and same and ensemble.member(int(member)) is not None:
-        raise PreconditionFailed(f"volume {name} holds member {member}")
+        raise PreconditionFailed(f"volume {name} still holds the data of member {member}")
     known = member.isdecimal() and label(claim, labels.ENSEMBLE) == ensemble.cluster_id
     if not known and ordinal_of(name) >= 0 and ensemble.at(name.partition("-")[2]):
         raise PreconditionFailed(f"volume {name} belongs to the pod of a current member")

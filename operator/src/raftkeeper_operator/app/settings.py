@@ -78,9 +78,9 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
     add(
         "--runbook-base",
         "",
-        "base URL under which this release's docs/ directory is published, for runbook links in alerts",
+        "base URL of this release's published docs/ directory, used for runbook links in alerts",
     )
-    add("--user-ids", "Fixed", "default for spec.userIds of clusters: Fixed or Platform")
+    add("--user-ids", "Fixed", "default value of a cluster's spec.userIds: Fixed or Platform")
     add(
         "--concurrent-upgrades",
         "1",

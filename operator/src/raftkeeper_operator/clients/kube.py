@@ -81,7 +81,9 @@ class Kube:
             continue_token = page.get("metadata", {}).get("continue", "")
             if not continue_token:
                 return
-        raise Unreachable(0, "TooMany", f"{path} has more than {PAGES_MAX * limit} objects")
+        raise Unreachable(
+            0, "TooMany", f"cannot list {path}: it has more than {PAGES_MAX * limit} objects"
+        )
 
     async def apply(self, desired: Object, *, subresource: str = "") -> Object:
         """Apply an object server-side, removing fields that the operator previously set and now omits."""

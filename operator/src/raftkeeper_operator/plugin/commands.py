@@ -121,8 +121,8 @@ def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: flo
     before = views.read_status(cluster).import_ or ImportStatus(phase="Pending")
     if not (cancel or spec.get("cutOver") or before.phase in {"ReadyForCutOver", "Completed"}):
         raise RequestFailed(
-            f"the import into {name} is {before.phase}, expected ReadyForCutOver; keep using the "
-            f"source, and see `kubectl raftkeeper status {name}`"
+            f"cannot cut over: the import into {name} is in phase {before.phase}, expected "
+            f"ReadyForCutOver; keep using the source, and see `kubectl raftkeeper status {name}`"
         )
     change = {"bootstrap": {"import": {"cutOver": not cancel}}}
     generation = context.api.change_spec(CLUSTERS, name, change)["metadata"]["generation"]
@@ -140,7 +140,9 @@ def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: flo
     if result.phase == "Failed":
         raise RequestFailed(str(result.message))
     if cancel and result.phase == "Completed":
-        raise RequestFailed(f"the cut-over has already completed, and {name} admits clients")
+        raise RequestFailed(
+            f"cannot cancel the cut-over: it has already completed, and {name} admits clients"
+        )
     context.console.print(views.show_import(result))
 
 

@@ -98,7 +98,7 @@ def _add_timeout(parser: argparse.ArgumentParser, default_s: float) -> None:
         type=float,
         default=default_s,
         metavar="SECONDS",
-        help="maximum time to wait (default: %(default)g)",
+        help="maximum time to wait, in seconds (default: %(default)g)",
     )
 
 

@@ -74,7 +74,7 @@ def parse_secrets(text: bytes) -> tuple[bytes, ...]:
             f"the file contains {len(known)} secrets, but at most {COUNT_MAX} are allowed"
         )
     if min(map(len, known)) < LENGTH_MIN:
-        raise ValueError(f"a secret is shorter than {LENGTH_MIN} characters")
+        raise ValueError(f"the file contains a secret shorter than {LENGTH_MIN} characters")
     return known
 
 
@@ -184,7 +184,7 @@ class Transcript:
         if type(nonce) is not bytes or type(proofs) is not tuple or len(proofs) > COUNT_MAX:
             raise codec.CodecError("expected a proof frame")
         if not all(type(proof) is bytes for proof in proofs):
-            raise codec.CodecError("proof is not a byte string")
+            raise codec.CodecError("the peer's authentication proof is not a byte string")
         expected = [self._proof(secret, role, nonce) for secret in self._known]
         self.add(body)
         return any(hmac.compare_digest(good, proof) for good in expected for proof in proofs)

@@ -98,7 +98,7 @@ class MemberTickets:
         if principal != self.principal and not any(
             fnmatchcase(principal, pattern) for pattern in self._members
         ):
-            raise AuthenticationFailed(f"{principal} is not in peer.kerberos_members")
+            raise AuthenticationFailed(f"principal {principal} is not in peer.kerberos_members")
 
 
 def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
@@ -107,7 +107,7 @@ def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
         result = context.step(token)
         # gssapi may defer an error from `step` until these attributes are read.
         if not context.complete or MUTUAL not in context.actual_flags:
-            raise AuthenticationFailed("mutual authentication did not complete")
+            raise AuthenticationFailed("mutual Kerberos authentication did not complete")
     return result or b""
 
 

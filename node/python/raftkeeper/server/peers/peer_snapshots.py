@@ -348,7 +348,9 @@ class SnapshotFetcher:
                     connection.abort()
             if self._metrics.snapshot_bytes_fetched > bytes_before:
                 tries = 0
-        raise FetchFailed(f"no progress after {link_limits.SNAPSHOT_TRIES} connections: {reason}")
+        raise FetchFailed(
+            f"the snapshot download made no progress in {link_limits.SNAPSHOT_TRIES} attempts: {reason}"
+        )
 
     async def _receive(self, connection: PeerConnection, covers_index: int) -> SnapshotMeta:
         connection.write(codec.pack({"covers_index": covers_index}))
@@ -401,7 +403,9 @@ class SnapshotFetcher:
                 link_limits.FRAGMENT_BYTES_MAX, link_limits.SNAPSHOT_IDLE_TIMEOUT_S
             )
             if not chunk or offset + len(chunk) > size:
-                raise CodecError("received an empty chunk or more data than the snapshot's size")
+                raise CodecError(
+                    "received a snapshot chunk that is empty or exceeds the announced size"
+                )
             await self._in_thread(incoming.add, chunk)
             offset += len(chunk)
             connection.write(codec.pack({"received": offset}))

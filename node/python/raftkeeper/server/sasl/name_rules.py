@@ -50,7 +50,7 @@ def parse_rules(text: str) -> tuple[Rule, ...]:
         found = _RULE.match(text, at)
         if not found:
             raise ValueError(
-                f"{text[at:]!r} does not begin with RULE: or DEFAULT, or the rule is malformed"
+                f"invalid rule {text[at:]!r}: expected DEFAULT or a rule such as RULE:[2:$1]s/hbase/hb/"
             )
         at = found.end()
         components, template, condition, pattern, replacement, replaces_all = found.groups("")

@@ -33,8 +33,9 @@ class Client(Section):
     )
     advertise: bool = Field(
         True,
-        description="Advertise client.address in /zookeeper/config. If false, the recorded address, if "
-        "any, is left unchanged; set it through the admin API (`PATCH /v1/members/{id}`).",
+        description="Publish client.address in /zookeeper/config. If false, the node does not update its "
+        "published address, and you can set one through the admin API (`PATCH "
+        "/v1/members/{id}`).",
     )
     plaintext: bool = Field(
         True,
@@ -60,9 +61,9 @@ class Client(Section):
     tls_ca: str = Field("", description="PEM file with the CA used to verify client certificates.")
     tls_client_auth: Literal["none", "want", "need"] = Field(
         "none",
-        description="Whether a client certificate is not requested (`none`), optional (`want`) or required "
-        "(`need`). The certificate subject becomes the client's identity in the x509 ACL "
-        "scheme.",
+        description="Client certificate policy: `none` does not request a certificate, `want` makes it "
+        "optional and `need` requires it. The certificate subject becomes the client's "
+        "identity in the x509 ACL scheme.",
     )
     connections_max: int = Field(
         16_000,
@@ -75,8 +76,8 @@ class Client(Section):
         ge=0,
         le=1_000_000,
         description="Maximum number of connections from one IP address; 0 for no limit. The default is "
-        "three quarters of the default total, so that one misbehaving host cannot lock out the "
-        "others. ZooKeeper's default is 60.",
+        "three quarters of the default limit on all connections, so that one misbehaving host "
+        "cannot lock out the others. ZooKeeper's default is 60.",
     )
     frame_bytes_max: int = Field(
         0xFFFFF,
@@ -105,21 +106,22 @@ class Client(Section):
         64 * MIB,
         ge=64 * KIB,
         le=4096 * MIB,
-        description="Maximum size of the unsent responses and watch events of one connection, above which "
-        "it is closed. Also limits the size of one value or child list in a response; a "
-        "million child names take about 20 MiB. A multiRead response may be larger because it "
-        "is streamed.",
+        description="Maximum size of the unsent responses and watch events of one connection. A connection "
+        "that exceeds it is closed. This also limits the size of one value or child list in a "
+        "response; a million child names take about 20 MiB. A multiRead response is streamed, "
+        "so its total size may exceed the limit.",
     )
     memory_bytes_max: int = Field(
         0,
         ge=0,
         le=1024 * 1024 * MIB,
-        description="Memory budget shared by all clients: watches (up to half), queued writes (about an "
-        "eighth), unsent responses, partial requests, identities and TLS buffers. Large "
-        "requests wait while memory is low. When it is exhausted, the node closes the largest "
-        "connection from the address that uses the most. A million watches on short paths take "
-        "200 MiB. Must be at least 4 MiB, and is raised to four times client.frame_bytes_max "
-        "if lower. 0 uses an eighth of the memory limit, up to 512 MiB.",
+        description="Memory budget shared by all clients for watches (up to half of it), queued writes "
+        "(about an eighth), unsent responses, partial requests, identities and TLS buffers. A "
+        "million watches on short paths take 200 MiB. Large requests wait while the budget is "
+        "low. When it is exhausted, the node closes the connection that uses the most memory "
+        "from the IP address that uses the most. 0 uses an eighth of the memory limit, up to "
+        "512 MiB; any other value must be at least 4 MiB. The node raises the budget to four "
+        "times client.frame_bytes_max if it is lower.",
     )
     linearizable_reads: bool = Field(
         False,
@@ -144,7 +146,9 @@ class Client(Section):
     def check_memory_bytes(cls, value: int) -> int:
         """Reject a client memory budget that is too small to hold a few large requests."""
         if 0 < value < 4 * MIB:
-            raise ValueError(f"must be at least {4 * MIB}, or 0 to derive it from the memory limit")
+            raise ValueError(
+                f"must be at least {4 * MIB} (4 MiB), or 0 to derive it from the memory limit"
+            )
         return value
 
     @field_validator("address")
@@ -160,7 +164,8 @@ class Client(Section):
         """Require at least one client port and complete TLS settings."""
         if not self.plaintext and not self.tls_port:
             raise ValueError(
-                "plaintext is false and tls_port is 0, so clients cannot connect: enable one of them"
+                "plaintext is false and tls_port is 0, so clients cannot connect: set "
+                "plaintext to true, or set tls_port"
             )
         if self.tls_port and not self.tls_certificate:
             raise ValueError("tls_port requires tls_certificate")
@@ -194,7 +199,7 @@ class Session(Section):
     def check_order(self) -> Self:
         """Require that the minimum timeout does not exceed the maximum."""
         if self.min_timeout_ms > self.max_timeout_ms:
-            raise ValueError("min_timeout_ms must not be above max_timeout_ms")
+            raise ValueError("min_timeout_ms must not exceed max_timeout_ms")
         return self
 
 
@@ -216,9 +221,11 @@ class FourLetter(Section):
     )
     ruok_while_starting: bool = Field(
         False,
-        description="Respond to `ruok` even while the node waits for its ensemble, loads its data or cannot serve "
-        "for another reason, as ZooKeeper does. Enable it if a liveness probe uses `ruok`. If false, client.port "
-        "accepts connections only once the node serves. client.tls_port always opens at that point.",
+        description="Respond to `ruok` even while the node waits for its ensemble, loads its data or "
+        "cannot serve for another reason, as ZooKeeper does. Enable it if a liveness probe "
+        "uses `ruok`. If false, client.port accepts connections only once the node is serving. "
+        "This setting does not affect client.tls_port, which opens only once the node is "
+        "serving.",
     )
 
     @field_validator("whitelist", mode="before")
@@ -356,7 +363,8 @@ class Auth(Section):
         bits = SHA1_BITS if algorithm == "SHA1" else int(algorithm[-3:])
         if not user or len(hashed) * 8 != bits:
             raise ValueError(
-                f"must have the form user:base64({algorithm}(user:password)), {bits // 8} bytes in base64"
+                f"must have the form user:base64({algorithm}(user:password)), where the hash is "
+                f"{bits // 8} bytes long before encoding"
             )
         return value
 

@@ -56,7 +56,8 @@ class Snapshot(Section):
         256 * MIB,
         ge=64 * KIB,
         le=1024 * 1024 * MIB,
-        description="Take a snapshot after this many bytes of log. This limits log replay at startup.",
+        description="Take a snapshot after this many bytes have been written to the log. This limits log "
+        "replay at startup.",
     )
     every_entries: int = Field(
         1_000_000,
@@ -84,8 +85,9 @@ class Memory(Section):
         0,
         ge=0,
         le=16 * 1024 * 1024 * MIB,
-        description="Memory limit of this node, at least 64 MiB. The maximum size of the data and the sizes of all "
-        "large buffers are derived from it. 0 uses the cgroup limit, or physical memory if there is none.",
+        description="Memory limit of this node, which determines how much data it can hold and the size of "
+        "its buffers. 0 uses the cgroup limit, or physical memory if there is none; any other "
+        "value must be at least 64 MiB.",
     )
 
     @model_validator(mode="after")
@@ -93,7 +95,8 @@ class Memory(Section):
         """Reject a memory limit that an empty node would exhaust, which would block writes on all members."""
         if 0 < self.limit_bytes < 64 * MIB:
             raise ValueError(
-                f"limit_bytes is {self.limit_bytes}: use at least {64 * MIB} (64 MiB), or 0 to detect it"
+                f"limit_bytes is {self.limit_bytes}: use at least {64 * MIB} (64 MiB), or 0 to "
+                "detect the limit automatically"
             )
         return self
 
@@ -159,7 +162,8 @@ class Admin(Section):
 
     listen: str = Field(
         "127.0.0.1",
-        description="Address of the admin API. Use TLS on non-loopback addresses, or tokens are sent in plaintext.",
+        description="Address of the admin API. Enable TLS on non-loopback addresses; otherwise tokens are "
+        "sent in plaintext.",
     )
     port: Port = Field(8081, description="Port of the admin API.")
     token_file: str = Field(

@@ -44,8 +44,9 @@ class Ensemble(Section):
     )
     recovery: str = Field(
         "",
-        description="The most recent forced recovery, as `EPOCH@host:2888`: an increasing epoch and the "
-        "peer address of the surviving member. Use the same value on every node. The survivor "
+        description="Force a recovery after permanent quorum loss. The value has the form "
+        "`EPOCH@host:2888`: an epoch higher than that of any earlier recovery, and the peer "
+        "address of the surviving member. Use the same value on every node. The survivor "
         "restarts as a single-member ensemble. Other nodes move their older data aside and "
         "wait to be added, so that a returning disk cannot revive the old ensemble. Nodes with "
         "an empty data directory no longer bootstrap. See "
@@ -74,15 +75,17 @@ class Ensemble(Section):
         25,
         ge=5,
         le=1_000,
-        description="Heartbeat interval. It determines how quickly a hung leader is detected. A killed "
-        "leader is detected immediately, because its connections are reset.",
+        description="Heartbeat interval, which determines how quickly an unresponsive leader is detected. "
+        "If the leader's process exits, the other members detect it immediately, because its "
+        "connections are reset.",
     )
     election_ticks: int = Field(
         10,
         ge=4,
         le=100,
-        description="Minimum election timeout, in ticks; the maximum is almost twice as long. Set it above "
-        "the longest pause expected under load to avoid unnecessary elections.",
+        description="Minimum election timeout, in ticks (heartbeat intervals). Each timeout is chosen at "
+        "random between this value and almost twice this value. Set it above the longest pause "
+        "expected under load to avoid unnecessary elections.",
     )
     feature_level_max: int = Field(
         FEATURE_LEVEL,
@@ -127,9 +130,12 @@ class Ensemble(Section):
         """Check that `member`, `members` and `join` are consistent."""
         ids = [_member_id(item) for item in self.members]
         if ids and self.member and self.member not in ids:
-            raise ValueError(f"member must be one of the IDs in members: {sorted(ids)}")
+            listed = ", ".join(map(str, sorted(ids)))
+            raise ValueError(
+                f"member is {self.member}, but must be one of the IDs in members ({listed})"
+            )
         if self.member and not ids:
-            raise ValueError("member is set, but members is empty")
+            raise ValueError("member is set, but members is empty: set members, or remove member")
         if self.join and ids:
             raise ValueError(
                 "join and members are mutually exclusive: use join for an existing ensemble, or "
@@ -178,9 +184,9 @@ class Peer(Section):
         16 * MIB,
         ge=0,
         le=100 * 1024 * MIB,
-        description="Total rate limit for reading old log entries from disk for lagging members; 0 for no "
-        "limit. Each member is also allowed twice the current write rate, so that it "
-        "eventually catches up. Entries still in memory are not counted.",
+        description="Total rate limit for reading old log entries from disk to send to lagging members; 0 "
+        "for no limit. In addition to this limit, each member may receive twice the current "
+        "write rate, so that it eventually catches up. Entries still in memory are not counted.",
     )
     snapshot_bytes_per_s: int = Field(
         32 * MIB,

@@ -180,8 +180,9 @@ class SnapshotInstaller:
         self._majority = majority
         if self.diverged:
             return
+        members = ", ".join(map(str, sorted(majority)))
         self.diverged = (
-            f"the state of this member differs from that of members {sorted(majority)}: it has "
+            f"the state of this member differs from that of the majority (members {members}): it has "
             "stopped serving and is fetching a snapshot"
         )
         self._suspend(self.diverged)

@@ -426,7 +426,7 @@ def test_bootstrap_member_dials_only_after_first_entry_is_durable() -> None:
 
 def test_invalid_message_drops_link(fixture: Fixture, monkeypatch: pytest.MonkeyPatch) -> None:
     def reject(_message: object) -> None:
-        raise InvalidMessage("sent term 9, which is too far ahead of the local term 2")
+        raise InvalidMessage("the peer's term 9 is too far ahead of the local term 2")
 
     monkeypatch.setattr(fixture.core, "step", reject)
     fixture.receive(Heartbeat(2, 1, 9, 10, 1))
