@@ -90,7 +90,7 @@ fn run_worker(
     start.ready.wait();
     start.go.wait();
     let mut worker = opened?;
-    let window = start.window.get().ok_or("the window was not set")?;
+    let window = start.window.get().ok_or("the measurement window was not set")?;
     let measured = worker.measure(*window)?;
     worker.finish(options.clean)?;
     Ok(measured)

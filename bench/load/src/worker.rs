@@ -92,7 +92,7 @@ impl Worker {
     /// lost.
     pub fn finish(&mut self, clean: bool) -> Result<(), String> {
         if self.sessions.iter().any(|session| !session.alive) {
-            return Err("connections were lost, so the created znodes were not deleted".into());
+            return Err("cannot delete the znodes that this run created: connections were lost".into());
         }
         let xid = self.sessions.iter().map(|session| session.next_xid).max().unwrap_or(1);
         let mut next_xid = xid;

@@ -134,7 +134,7 @@ def test_data_directory_is_imported_only_if_its_log_position_is_the_expected_one
     position = ",".join(map(str, json.loads(printed)["position"]))
 
     stale = target.start("directory", data, "--expect-position", "0,1")
-    assert "its server has run again" in target.result(stale, 1)["error"]
+    assert "its server has run since" in target.result(stale, 1)["error"]
     assert not target.record()
 
     target.result(target.start("directory", data, "--expect-position", position), 0)

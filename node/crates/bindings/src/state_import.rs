@@ -208,7 +208,7 @@ const fn to_meta(stat: Stat) -> Meta {
 }
 
 fn no_file() -> PyErr {
-    PyValueError::new_err("no file is open")
+    PyValueError::new_err("cannot continue the import: no source file is open")
 }
 
 fn to_engine_error(error: zookeeper_format::Corrupt) -> PyErr {

@@ -210,7 +210,7 @@ impl Connection {
     pub const fn overdue(&self, now_us: i64, stall_us: i64) -> Option<&'static str> {
         let (us_max, reason) = match self.stage {
             _ if self.is_closing || self.is_slow => {
-                (stall_us, "the client stopped reading responses (client.unsent_stall_ms exceeded)")
+                (stall_us, "the client read no responses for longer than client.unsent_stall_ms")
             }
             Stage::Hello { .. } | Stage::Handshake => {
                 (FIRST_BYTES_US_MAX, "TLS: handshake timed out")

@@ -55,12 +55,15 @@ impl ConnectionLimits {
         let (open, from_address) = (self.slots.len(), self.all.total_of(address));
         let victim = if self.per_address_max > 0 && from_address >= self.per_address_max {
             Some(self.stale_of(address, now_us).ok_or_else(|| {
-                    format!("{from_address} connections from {address}; the limit is client.connections_per_address_max")
-                })?)
+                format!(
+                    "too many connections from {address} ({from_address} open): reached \
+                     client.connections_per_address_max"
+                )
+            })?)
         } else if open >= self.total_max {
             let victim = self.victim(from_address + 1, now_us);
             Some(victim.ok_or_else(|| {
-                format!("{open} connections are open; the limit is client.connections_max")
+                format!("too many connections ({open} open): reached client.connections_max")
             })?)
         } else {
             None

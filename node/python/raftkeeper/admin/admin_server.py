@@ -65,7 +65,7 @@ class AdminServer:
             raise NodeError(str(error)) from error
         except (ssl.SSLError, OSError) as error:
             raise NodeError(
-                f"cannot load admin.tls_certificate, tls_key or tls_client_ca: {error}"
+                f"cannot load admin.tls_certificate, admin.tls_key or admin.tls_client_ca: {error}"
             ) from error
         await self._port.start(sock, tls.context if tls is not None else None)
 

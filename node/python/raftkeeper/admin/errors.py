@@ -71,7 +71,10 @@ _REASONS = {
         Code.NOT_CAUGHT_UP,
         "check that the node is running and reachable, and wait until /v1/members shows it as caught_up",
     ),
-    ChangeRejection.LAST_VOTER: (Code.LAST_VOTER, "replace it with a caught-up learner instead"),
+    ChangeRejection.LAST_VOTER: (
+        Code.LAST_VOTER,
+        "add a learner, then use `raftkeeper member replace`",
+    ),
     ChangeRejection.EXISTS: (Code.CONFIG_INDEX_STALE, "read /v1/members again"),
 }
 
@@ -97,7 +100,8 @@ def not_leader(leader_id: int, address: str = "") -> AdminApiError:
     return AdminApiError(
         Code.NOT_LEADER,
         f"this member is not the leader; the leader is member {leader_id}",
-        "send the request to the leader; the raftkeeper command finds it among --endpoints",
+        "send the request to the leader; the raftkeeper command does this automatically if the "
+        "leader is listed in --endpoints",
         leader_id=leader_id,
         leader_address=address,
     )

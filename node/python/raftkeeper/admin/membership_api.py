@@ -99,7 +99,10 @@ class MembershipApi:
             },
         )
         if body["role"] != "learner":
-            raise bad_request("new members must be added as learners", "add it, then promote it")
+            raise bad_request(
+                "new members must be added as learners",
+                "add the member as a learner, then promote it",
+            )
         new = NewMember(
             body["address"],
             _incarnation(body["incarnation"]),
@@ -232,7 +235,7 @@ def _incarnation(text: str) -> bytes:
     if len(incarnation) != INCARNATION_BYTES:
         raise bad_request(
             f"{text!r} is not a valid incarnation",
-            "copy the 32 hexadecimal digits from /v1/status on the new node",
+            "use the 32-digit hexadecimal incarnation that /v1/status shows on the new node",
         )
     return incarnation
 

@@ -222,13 +222,13 @@ class MembershipChanges:
             raise AdminApiError(
                 Code.TRANSFER_REJECTED,
                 str(error),
-                "check in /v1/members that the target is caught up",
+                "check that /v1/members shows the target member as caught up",
             ) from error
         except TimeoutError as error:
             raise AdminApiError(
                 Code.TRANSFER_REJECTED,
                 f"leadership transfer timed out after {timeout_s:g} s; the leader is unchanged",
-                "check in /v1/members that the target is active, then retry",
+                "check that /v1/members shows the target member as active, then retry",
                 leader_id=self._views.status().leader_id,
             ) from error
         return {"operation": "transfer", "leader_id": leader_id, "changed": True}
@@ -273,7 +273,9 @@ class MembershipChanges:
         reason = why_too_low(node.feature_level, in_use, f"the node at {address}")
         if reason:
             raise AdminApiError(
-                Code.FEATURE_LEVEL_TOO_LOW, reason, "install the release that this member runs"
+                Code.FEATURE_LEVEL_TOO_LOW,
+                reason,
+                "upgrade that node to the release that this member runs",
             )
 
     async def _discover(self, address: str) -> DiscoveredNode | None:
@@ -295,7 +297,7 @@ class MembershipChanges:
         if node.member_id and node.cluster_id != cluster_id:
             raise AdminApiError(
                 Code.WRONG_ROLE,
-                f"the node at {address} belongs to another ensemble, {node.cluster_id.hex()}",
+                f"the node at {address} belongs to another ensemble (cluster ID {node.cluster_id.hex()})",
                 "if its data is no longer needed, restart it with an empty data directory",
             )
         if node.member_id and not self._role(node.member_id):
@@ -305,7 +307,8 @@ class MembershipChanges:
                 Code.WRONG_ROLE,
                 f"the node at {address} holds the data of member {node.member_id}, which was "
                 "removed from this ensemble; member IDs are never reused",
-                "stop it, empty its storage.data_dir, start it with ensemble.join, and add it again",
+                "stop the node, empty its storage.data_dir, start it with ensemble.join set to "
+                "true, and add it again",
                 member_id=node.member_id,
             )
         return node

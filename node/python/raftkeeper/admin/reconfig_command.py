@@ -80,7 +80,7 @@ def parse_request(body: bytes) -> Reconfig:
         members, at = _string(body, at)
         (version,) = struct.unpack_from(">q", body, at)
     except (struct.error, UnicodeDecodeError) as error:
-        raise ReconfigError("the request is truncated") from error
+        raise ReconfigError("the reconfig request is truncated") from error
     if members:
         # The Java client sends the lines of a configuration file, including its version line.
         lines = _split(members.replace("\n", ","))
@@ -201,7 +201,7 @@ class ReconfigCommand:
         except AdminApiError as error:
             return self._reject(_CODES.get(error.code, SYSTEM_ERROR), f"{error}; {error.hint}")
         except TimeoutError:
-            return self._reject(RECONFIG_IN_PROGRESS, f"timed out after {TIMEOUT_S} s")
+            return self._reject(RECONFIG_IN_PROGRESS, f"reconfig timed out after {TIMEOUT_S} s")
         log.info("reconfig.done", config_index=self._views.status().config_index)
         return OK
 
@@ -216,8 +216,8 @@ class ReconfigCommand:
         if request.version not in {-1, index}:
             raise AdminApiError(
                 Code.CONFIG_INDEX_STALE,
-                f"the current config version is {index:x}",
-                "read the config again",
+                f"config version mismatch: the request has {request.version:x}, but the current version is {index:x}",
+                "read the config again and retry",
             )
         known = {member.id: member for member in self._views.members()}
         is_learner = {
@@ -265,7 +265,9 @@ class ReconfigCommand:
                 new, index, cluster_id=self._cluster_id, timeout_s=TIMEOUT_S
             )
             if result["member_id"] != server.id:
-                raise ReconfigError(f"this node is already member {result['member_id']}")
+                raise ReconfigError(
+                    f"the node at {server.address} is already member {result['member_id']}"
+                )
         elif known.address != server.address or server.priority not in {None, known.priority}:
             details: dict[str, Any] = {"address": server.address}
             if server.priority is not None:

@@ -138,8 +138,8 @@ class Inspector:
         self._lock()
         if is_swapping(path):
             found.errors.append(
-                "the data directory is being replaced and the swap did not finish; start the "
-                "node or run `raftkeeper data recover` again, then repeat the inspection"
+                "the data directory is incomplete because its replacement was interrupted; "
+                "start the node or rerun `raftkeeper data recover`, then inspect it again"
             )
             return found
         try:
@@ -149,7 +149,7 @@ class Inspector:
             return found
         if found.identity is None:
             if self.files.names(path / LOG) or self.files.names(path / SNAPSHOTS):
-                found.errors.append(f"{path / IDENTITY}: the identity is missing")
+                found.errors.append(f"{path / IDENTITY}: the identity file is missing")
                 return found
             raise InspectionError(
                 f"{path} is empty or not a data directory: it has no identity file"

@@ -97,7 +97,7 @@ class BackupRecord:
                     "use a newer RaftKeeper release"
                 )
             if not isinstance(fields["taken_at"], str) or not isinstance(fields["index"], int):
-                raise TypeError("taken_at must be a string and index an integer")
+                raise TypeError("taken_at must be a string and index must be an integer")
             return cls(file_bytes=fields.pop("bytes"), **fields)
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise CorruptRecord(

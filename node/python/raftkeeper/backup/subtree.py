@@ -98,6 +98,8 @@ def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> 
     except ConnectionLost as error:
         # Do not suggest --replace here. The flag is needed only if this attempt wrote some znodes,
         # and in that case the next attempt suggests the flag itself.
-        raise BackupError("the connection was lost; run the same command again") from error
+        raise BackupError(
+            "the connection to the ensemble was lost; run the same command again"
+        ) from error
     except MigrationError as error:
         raise BackupError(str(error)) from error

@@ -59,7 +59,9 @@ def create(
     *,
     name: Annotated[
         str | None,
-        typer.Option(help="Backup name. Default: generated from the time, log index and term."),
+        typer.Option(
+            help="Backup name. By default, it is generated from the time, log index and term."
+        ),
     ] = None,
     path: Annotated[str, typer.Option(help="Back up only the subtree at this path.")] = "/",
     work_dir: Annotated[
@@ -132,7 +134,8 @@ def restore(
     source: Annotated[
         str,
         typer.Argument(
-            help="A backup (LOCATION/NAME.snap), or a location to use its newest full backup."
+            help="The backup to restore (LOCATION/NAME.snap). Pass only LOCATION to restore the "
+            "newest full backup."
         ),
     ],
     *,
@@ -246,6 +249,9 @@ def _skip_reason(settings: Config) -> str:
     """Return why this node does not bootstrap the ensemble, or '' if it does."""
     ensemble = settings.ensemble
     if not ensemble.bootstrap or not ensemble.members:
-        return "no ensemble is being bootstrapped (ensemble.members, ensemble.bootstrap)"
+        return (
+            "this node is not bootstrapping an ensemble: ensemble.members is empty or "
+            "ensemble.bootstrap is false"
+        )
     first = min(int(item.partition("=")[0]) for item in ensemble.members)
     return "" if settings.listed_member_id == first else f"only member {first} restores the backup"

@@ -36,7 +36,8 @@ def convert(
     sources: Annotated[
         list[Path],
         typer.Argument(
-            help="Data directories of the stopped members. The most recent one is converted."
+            help="Data directories of the stopped source members. The one with the most recent data "
+            "is converted."
         ),
     ],
     *,
@@ -46,8 +47,8 @@ def convert(
     log_dir: Annotated[
         list[Path] | None,
         typer.Option(
-            help="Transaction log directory, if it is not in the data directory. "
-            "Repeat for each data directory, in the same order."
+            help="Transaction log directory (ZooKeeper's dataLogDir), if it is not in the data "
+            "directory. Repeat for each data directory, in the same order."
         ),
     ] = None,
     address: Annotated[
@@ -74,7 +75,7 @@ def convert(
     index (epoch and zxid for ZooKeeper).
     """
     if to is None and not dry_run:
-        raise ConfigError(["pass the new data directory with --to, or use --dry-run"])
+        raise ConfigError(["missing --to: pass the new data directory, or use --dry-run"])
     check_address(address)
     directories = _pair_directories(sources, log_dir or [])
     if to is not None:

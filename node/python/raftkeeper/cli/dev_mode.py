@@ -35,7 +35,9 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
         temporary = tempfile.TemporaryDirectory(prefix="raftkeeper-dev-")
     except OSError as error:
         raise ConfigError(
-            [f"--dev cannot create a temporary directory: {error}; set TMPDIR"]
+            [
+                f"--dev cannot create a temporary directory: {error}; set TMPDIR to a writable directory"
+            ]
         ) from error
     with temporary as directory:
         merged = {**implied, **flags, DATA_FLAG: str(Path(directory).absolute())}

@@ -62,7 +62,7 @@ ForceOption = Annotated[
 ConfigIndexOption = Annotated[
     int | None,
     typer.Option(
-        help="Fail if the membership has changed since this config index, which `member list` shows.",
+        help="Fail unless the current config index (shown by `member list`) equals this value.",
         min=0,
     ),
 ]
@@ -224,7 +224,7 @@ def shed(
 @commands.add("leader transfer", "3")
 def transfer(
     member: Annotated[
-        int | None, typer.Argument(help="ID of the new leader. Default: the best candidate.")
+        int | None, typer.Argument(help="ID of the new leader. Default: chosen automatically.")
     ] = None,
     *,
     as_json: JsonOption = False,
@@ -248,7 +248,7 @@ def create_snapshot(*, as_json: JsonOption = False, client: Admin) -> None:
 
 @commands.add("snapshot download", "state.snap --endpoints zk-2:8081")
 def download_snapshot(
-    file: Annotated[Path, typer.Argument(help="The file to write.")],
+    file: Annotated[Path, typer.Argument(help="Path to save the snapshot to.")],
     *,
     snapshot_id: Annotated[
         str | None,

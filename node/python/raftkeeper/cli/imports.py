@@ -97,7 +97,9 @@ def ensemble(
     target: Target,
     cut_over_file: Annotated[
         Path,
-        typer.Option(help="Cut over once this file contains `true`. Stop all writers first."),
+        typer.Option(
+            help="Start the cutover when this file contains `true`. Stop all writes to the source first."
+        ),
     ],
     path: PathOption = "/",
     skip_source_check: SkipCheckOption = False,
@@ -183,8 +185,8 @@ def directory(
     found = ",".join(map(str, loaded.position.order))
     if expect_position not in {"", found}:
         raise ConversionError(
-            f"{source} is at position {found}, not {expect_position}, so its server has run again;"
-            " stop all members and compare their positions again"
+            f"{source} is at position {found}, not {expect_position}, so its server has run "
+            "since the position was read; stop all members and compare their positions again"
         )
     report = Report.of(server, loaded)
     _log("\n".join([f"read {server} up to {report.position}", *report.warnings]))

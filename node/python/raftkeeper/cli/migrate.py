@@ -36,8 +36,9 @@ SkipCheckOption = Annotated[
     bool,
     typer.Option(
         "--skip-source-check",
-        help="Migrate from a RaftKeeper 2.x member even if clients are connected to it. Reading advances "
-        "the member's zxid, so those clients can no longer fail over to another member.",
+        help="Migrate from a RaftKeeper 2.x member even if clients are connected to it. The "
+        "migration advances that member's zxid, so its clients can no longer fail over to "
+        "another member.",
     ),
 ]
 
@@ -62,7 +63,8 @@ def migrate(
     cut_over: Annotated[
         bool,
         typer.Option(
-            "--cut-over", help="Finish as soon as the copy is complete. Stop all writers first."
+            "--cut-over",
+            help="Cut over as soon as the initial copy is complete. Stop all writes to the source first.",
         ),
     ] = False,
     dry_run: Annotated[
@@ -78,7 +80,8 @@ def migrate(
         list[str] | None,
         typer.Option(
             metavar="SCHEME:SECRET",
-            help="Superuser credentials for the target. Default: --auth. Not needed on a target member's host.",
+            help="Superuser credentials for the target. Defaults to --auth. Not needed if you run "
+            "the command on the host of a target member.",
         ),
     ] = None,
     target_ca: Annotated[

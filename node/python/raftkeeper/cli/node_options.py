@@ -10,7 +10,9 @@ from raftkeeper.server.settings.sources import ConfigError
 
 ConfigOption = Annotated[
     Path | None,
-    typer.Option(help="The node's TOML file. RAFTKEEPER__* environment variables also apply."),
+    typer.Option(
+        help="The node's TOML configuration file. RAFTKEEPER__* environment variables also apply."
+    ),
 ]
 DataDirOption = Annotated[
     Path | None, typer.Option(help="The node's data directory. Default: storage.data_dir.")

@@ -43,7 +43,10 @@ def recover(
     ],
     address: AddressOption = "",
     zone: Annotated[
-        str, typer.Option(help="The node's zone. Default: ensemble.zone, or its previous zone.")
+        str,
+        typer.Option(
+            help="Availability zone of the node. Defaults to ensemble.zone, or else to the node's previous zone."
+        ),
     ] = "",
     data_dir: DataDirOption = None,
     config: ConfigOption = None,

@@ -46,9 +46,9 @@ def build_help() -> str:
     lines = [
         USAGE,
         "General:",
-        "  --config FILE\n      A TOML file; see docs/reference/configuration.md.",
-        "  --dev\n      Run a disposable node, whose temporary data is deleted on exit. With",
-        "      --client-port 0, it uses a free port and logs it in node.serving.",
+        "  --config FILE\n      Path of the TOML configuration file; see docs/reference/configuration.md.",
+        "  --dev\n      Run a temporary node whose data is deleted on exit. With",
+        "      --client-port 0, the node picks a free port and reports it in the node.serving log event.",
         "  --help\n      Show this message and exit.",
     ]
     for section, model in section_models().items():

@@ -32,7 +32,7 @@ def main(arguments: Sequence[str]) -> int:
             case ["start", file]:
                 _start(Path(file), variant_type(os.environ))
             case _:
-                _notify("expected `setup` or `start FILE`")
+                _notify("invalid arguments: expected `setup` or `start FILE`")
     except NodeError as error:
         _notify(f"cannot start: {error}")
         return EXIT_FAILED

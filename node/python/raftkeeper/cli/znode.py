@@ -102,7 +102,9 @@ def build_connector(
 
 Connection = Annotated[Connector, OptionGroup(build_connector)]
 PathArgument = Annotated[str, typer.Argument(help="Path of the znode.")]
-DataArgument = Annotated[str, typer.Argument(help="The data, or - to read standard input.")]
+DataArgument = Annotated[
+    str, typer.Argument(help="Data to store in the znode, or - to read it from standard input.")
+]
 VersionOption = Annotated[
     int, typer.Option("--version", help="Fail unless the znode has this version. -1 matches any.")
 ]

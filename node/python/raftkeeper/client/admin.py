@@ -117,13 +117,13 @@ class AdminClient:
         scheme, separator, address = endpoint.rpartition("://")
         if separator and scheme not in {"http", "https"}:
             raise AdminError(
-                f"{endpoint!r} is not host:port, http://host:port or https://host:port"
+                f"invalid endpoint {endpoint!r}: expected host:port, http://host:port or https://host:port"
             )
         if scheme == "https" and tls is None:
             tls = _client_context(None)
         host, _, port = address.rpartition(":")
         if not host or not port.isdecimal():
-            raise AdminError(f"{endpoint!r} is not host:port")
+            raise AdminError(f"invalid endpoint {endpoint!r}: expected host:port")
         host = host.strip("[]")
         # Allow for network latency on top of the server-side deadline.
         timeout_s = access.timeout_s + 2.0
@@ -152,7 +152,7 @@ class AdminClient:
             payload = None
         if not isinstance(payload, dict):
             raise AdminError(
-                f"the response from {endpoint} is not from the admin API",
+                f"{endpoint} did not return an admin API response",
                 hint="use admin.port, not the client port or the HTTP port",
             )
         return payload
@@ -329,7 +329,7 @@ def _no_leader(statuses: dict[str, dict[str, Any] | AdminError]) -> AdminError:
             hint="pass the admin addresses of all members: --endpoints a:8081,b:8081,c:8081",
         )
     return AdminError(
-        "there is no leader",
+        "the ensemble has no leader",
         code="NO_LEADER",
         hint="a majority of the voters must be running; check with `raftkeeper member status`",
     )

@@ -107,7 +107,7 @@ def test_connection_loss_error_does_not_suggest_the_replace_option(populated: En
         thread.start()
         server = Server(f"127.0.0.1:{listener.getsockname()[1]}")
         with pytest.raises(
-            BackupError, match="connection was lost; run the same command"
+            BackupError, match="connection to the ensemble was lost; run the same command"
         ) as raised:
             copy_into(populated, server, "/app", overwrite=False)
         thread.join()

@@ -75,7 +75,7 @@ async def test_endpoint_accepts_only_http_schemes(node: AdminNode) -> None:
         assert json_of(result)[f"http://{endpoint(client)}"]["role"] == "leader"
         rejected = await run(f"ftp://{endpoint(client)}", node, "member", "status")
     assert rejected.exit_code == 1
-    assert "is not host:port" in rejected.output
+    assert "expected host:port" in rejected.output
 
 
 @pytest.mark.parametrize(

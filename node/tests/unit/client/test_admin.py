@@ -54,7 +54,7 @@ def test_endpoint_that_is_not_an_admin_api_is_detected() -> None:
     page = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>"
     with one_shot_server(page) as endpoint:
         client = AdminClient(Access((endpoint,), timeout_s=5.0))
-        with pytest.raises(AdminError, match="not from the admin API"):
+        with pytest.raises(AdminError, match="did not return an admin API response"):
             client.ask(endpoint, "GET", "/v1/status")
 
 

@@ -171,7 +171,7 @@ impl IoThread {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         match connection.stage {
             Stage::Hello { .. } | Stage::Handshake => {
-                self.remove(socket, "TLS: closed during the handshake".into());
+                self.remove(socket, "TLS: the connection was closed during the handshake".into());
             }
             Stage::Command { .. } => {}
             _ => self.close(socket, Reason::default()),

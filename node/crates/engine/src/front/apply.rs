@@ -328,7 +328,7 @@ impl Front {
             let Some(connection) = self.connections.get_mut(id) else { continue };
             if connection.write_events.add(zxid, 0) >= EVENTS_PER_WATCHER_MIN {
                 self.metrics.connections_shed += 1;
-                self.close(id, Action::Abort, "too many watch events from a single write");
+                self.close(id, Action::Abort, "a single write triggered too many watch events");
                 self.watches.disconnect(id);
             }
         }
@@ -373,7 +373,11 @@ impl Front {
             // A client interprets a failed connect response as "session expired". Close the connection without a
             // response, so that the client retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
-                self.close(id, Action::Close, "too many sessions for the ensemble's memory limit");
+                self.close(
+                    id,
+                    Action::Close,
+                    "cannot open a session: the ensemble is low on memory",
+                );
             }
             ops::CREATE_SESSION | ops::ATTACH_SESSION => {
                 self.open_session(id, effects, now_us);

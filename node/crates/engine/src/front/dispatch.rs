@@ -29,8 +29,10 @@ impl Front {
         if is_unsupported_protocol(frame) {
             // Reject with protocol version 0. A ClickHouse client that asked for compression then reconnects without
             // compression, and other clients report a version mismatch.
-            return self
-                .reject_session(id, "unsupported ClickHouse protocol version (10, 11 or 12)");
+            return self.reject_session(
+                id,
+                "ClickHouse protocol versions 10, 11 and 12 are not supported",
+            );
         }
         let Ok(request) = ConnectRequest::decode(frame) else {
             self.metrics.handshakes_rejected += 1;
@@ -56,7 +58,7 @@ impl Front {
             })
         {
             self.metrics.handshakes_rejected += 1;
-            let reason = "too many sessions from this address for the ensemble's memory limit";
+            let reason = "too many sessions from this address: the ensemble is low on memory";
             return self.close(id, Action::Close, reason);
         }
         if request.session == 0 {

@@ -307,15 +307,16 @@ impl StateImport {
     pub fn finish(&mut self) -> Result<(), String> {
         if !self.placeholders.is_empty() {
             return Err(format!(
-                "missing znodes that have children: {}. Convert another member, or remove the \
-                 orphans on the old server",
+                "found orphaned znodes; these parents are missing: {}. Convert another \
+                 member's data instead, or delete the orphans on the source server",
                 self.list_paths(&self.placeholders)
             ));
         }
         if !self.without_acl.is_empty() {
             return Err(format!(
-                "znodes whose ACL is in neither the snapshot nor the log: {}. Convert another \
-                 member, or delete and recreate them on the old server",
+                "cannot find the ACLs of these znodes in the snapshot or log: {}. Convert \
+                 another member's data instead, or delete and recreate these znodes on the \
+                 source server",
                 self.list_paths(&self.without_acl)
             ));
         }

@@ -152,4 +152,4 @@ impl FileReader {
     }
 }
 
-const TOO_LONG: &str = "invalid record, or a record larger than 256 MiB";
+const TOO_LONG: &str = "a record is invalid or larger than 256 MiB";

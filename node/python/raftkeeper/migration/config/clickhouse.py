@@ -134,7 +134,7 @@ def _put_storage(translation: Translation, reader: SettingReader) -> None:
     directory = PurePosixPath(base or "/var/lib/clickhouse/coordination")
     if not base and (log or snapshots):
         directory = PurePosixPath(log or snapshots).parent
-    note = f"the systemd service's state directory; the old data is in {directory}"
+    note = f"default for the systemd service; the old data is in {directory}"
     translation.put("storage.data_dir", DATA_DIR, note)
     put_integers(
         translation,

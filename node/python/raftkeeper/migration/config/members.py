@@ -65,11 +65,17 @@ def put_members(
     listed = [f"{numbers[member.number]}={member.address}" for member in voters]
     translation.put("ensemble.members", listed, origin)
     translation.put("ensemble.member", numbers[own.number], "this node")
-    note = "the data comes from `raftkeeper data convert`; with true, empty nodes would form an empty ensemble"
+    note = (
+        "disabled so that empty nodes do not form a new ensemble; create the data with `raftkeeper "
+        "data convert`"
+    )
     translation.put("ensemble.bootstrap", False, note)
     for member in members:
         if not member.votes:
-            note = "does not vote: translate its own file, and add it once the ensemble is running"
+            note = (
+                "is not a voter: translate its configuration file separately, and add it once the "
+                "ensemble is running"
+            )
             translation.changes.append(f"{member.address} {note}")
 
 

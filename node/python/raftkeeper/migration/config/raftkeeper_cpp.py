@@ -117,10 +117,12 @@ def _put_storage(translation: Translation, reader: SettingReader) -> None:
     # directory.
     target = f"{DATA_DIR}/node"
     translation.put(
-        "storage.data_dir", target, f"in the systemd service's state directory, not log_dir = {log}"
+        "storage.data_dir", target, f"default for the systemd service; replaces log_dir = {log}"
     )
     if snapshots.parent != log.parent:
-        translation.changes.append(f"snapshot_dir = {snapshots}: snapshots are in {target} too")
+        translation.changes.append(
+            f"snapshot_dir = {snapshots}: snapshots are now stored in {target}"
+        )
     known = {
         f"{SETTINGS}.snapshot_distance": "snapshot.every_entries",
         f"{SETTINGS}.max_stored_snapshots": "snapshot.retain",
@@ -137,7 +139,7 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
     translation.put_words([word.split()[0] for word in listed if word[:1].strip()], name)
     if ignored := [word.strip() for word in listed if word[:1].isspace()]:
         translation.changes.append(
-            f"{name}: RaftKeeper 2.x ignores commands that follow a space, so these stay off: {', '.join(ignored)}"
+            f"{name}: RaftKeeper 2.x ignores commands after a space, so these stay disabled: {', '.join(ignored)}"
         )
 
 

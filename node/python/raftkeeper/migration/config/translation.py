@@ -192,7 +192,9 @@ class Translation:
         needed = 4 * (frame + batch + MIB)
         if needed > Config().storage.segment_bytes:
             rounded = -(-needed // MIB) * MIB
-            self.put("storage.segment_bytes", rounded, "holds four maximum-size requests")
+            self.put(
+                "storage.segment_bytes", rounded, "large enough for four maximum-size requests"
+            )
         return self.values
 
 

@@ -34,8 +34,9 @@ WILDCARD_ORIGIN = "ZooKeeper listens on all addresses by default"
 DIGEST = "DigestAuthenticationProvider"
 
 PROPERTIES_ELSEWHERE = (
-    "if ZooKeeper gets Java properties from elsewhere, such as a service file, add them to SERVER_JVMFLAGS in "
-    "java.env next to zoo.cfg and run this again (superDigest and jute.maxbuffer are often set that way)"
+    "if you set Java properties elsewhere, such as in a service file, add them to "
+    "SERVER_JVMFLAGS in java.env next to zoo.cfg and rerun this command (superDigest and "
+    "jute.maxbuffer are often set that way)"
 )
 
 AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
@@ -105,7 +106,7 @@ def _put_client_ports(
     listen = listen or default
     translation.put("client.listen", listen, origin)
     if secure and (secure_listen or default) != listen:
-        reason = f"both client ports listen on one address, {listen}"
+        reason = f"the plaintext and TLS client ports now both listen on {listen}"
         if (secure_listen or default) in ALL_ADDRESSES:
             translation.tasks.append(f"check that TLS clients can still connect: {reason}")
         else:
@@ -120,7 +121,7 @@ def _put_client_ports(
         _put_tls(translation, reader, "client", "ssl")
         client_auth = reader.text("ssl.clientAuth", "need").lower()
         translation.put(
-            "client.tls_client_auth", client_auth, "ssl.clientAuth, which is need by default"
+            "client.tls_client_auth", client_auth, "ssl.clientAuth, which defaults to `need`"
         )
 
 
@@ -184,16 +185,16 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
 
 
 def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path) -> None:
-    note = f"the systemd service's state directory, not dataDir = {data_dir}"
+    note = f"default for the systemd service; replaces dataDir = {data_dir}"
     translation.put("storage.data_dir", DATA_DIR, note)
     log_dir = reader.text("dataLogDir")
     if log_dir and Path(log_dir) != data_dir:
         translation.tasks.append(
-            f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory of that "
+            f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory from that"
             f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper data convert`"
         )
     if "snapCount" in reader:
-        note = "snapCount; an entry contains one or more writes"
+        note = "from snapCount; a log entry contains one or more writes"
         translation.put("snapshot.every_entries", reader.number("snapCount", 0), note)
     kibibytes = reader.number("snapSizeLimitInKb", 0)
     if kibibytes > 0:
@@ -295,7 +296,7 @@ def _put_features(translation: Translation, reader: SettingReader) -> None:
     if reader.flag("audit.enable", default=False):
         translation.put("log.audit_file", AUDIT_FILE, "audit.enable")
         translation.tasks.append(
-            f"create {Path(AUDIT_FILE).parent} for the audit log, unless systemd does (LogsDirectory=raftkeeper)"
+            f"create {Path(AUDIT_FILE).parent} for the audit log, unless systemd creates it (LogsDirectory=raftkeeper)"
         )
     has_ttl = reader.flag("extendedTypesEnabled", default=False)
     translation.put("features.ttl_nodes", has_ttl, "extendedTypesEnabled")

@@ -93,11 +93,11 @@ def read_java_properties(file: Path, translation: Translation) -> dict[str, str]
         else:
             translation.changes.append(f"-D{name}: not translated, because {reason}")
     translation.changes += [
-        f"-D{name}: not translated, because it does not end up in SERVER_JVMFLAGS or JVMFLAGS"
+        f"-D{name}: not translated, because it is not part of SERVER_JVMFLAGS or JVMFLAGS"
         for name in sorted(environment.mentioned - properties.keys())
     ]
     translation.tasks += [
-        f"{included} was not read: if it sets Java properties, copy them to java.env and run this again"
+        f"{included} was not read: if it sets Java properties, copy them to java.env and rerun this command"
         for included in environment.unread
     ]
     return {name: value for name, value in properties.items() if value is not None}
@@ -126,7 +126,8 @@ def _normalize(translation: Translation, name: str, value: str) -> str | None:
         return value
     if "$" in value:
         translation.reject(
-            name, f"its value {value} depends on a shell variable; replace that with its value"
+            name,
+            f"its value {value} depends on a shell variable; replace the variable with a literal value",
         )
     is_on = re.fullmatch(pattern, value) is not None
     if value.lower() not in (TRUE if is_on else FALSE):
@@ -140,7 +141,7 @@ def _normalize(translation: Translation, name: str, value: str) -> str | None:
 def _note_ignored(translation: Translation, written: str, name: str) -> None:
     expected = f"{name} in zoo.cfg" if _matches(name, FILE_ONLY) else f"-D{_property_name(name)}"
     translation.changes.append(
-        f"{written}: not translated, because it does not configure ZooKeeper (that would be {expected})"
+        f"{written}: not translated, because ZooKeeper ignores it in this form (it expects {expected})"
     )
 
 

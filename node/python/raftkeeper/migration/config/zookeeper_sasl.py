@@ -38,7 +38,7 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
     server = _read_section(jaas, section)
     if server is None:
         translation.changes.append(
-            f"{jaas} has no section {section}, so clients could not use SASL, and it stays off"
+            f"{jaas} has no section {section}, so clients could not use SASL, and it remains disabled"
         )
         return
     _put_mechanism(translation, jaas, server)

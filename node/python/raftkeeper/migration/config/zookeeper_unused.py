@@ -49,7 +49,7 @@ UNUSED: UnusedTable = (
     # Settings for the transaction log and snapshots
     (
         "preAllocSize txnLogSizeLimitInKb",
-        "log segments are preallocated with the size storage.segment_bytes",
+        "log segments are preallocated; storage.segment_bytes sets their size",
     ),
     (
         "forceSync",
@@ -109,7 +109,8 @@ UNUSED: UnusedTable = (
     ),
     (
         "quorum.auth.* quorum.cnxn.threads.size",
-        "set peer.kerberos_keytab for Kerberos between members, or peer.secret_file instead of a password",
+        "not supported; to authenticate members, set peer.kerberos_keytab (Kerberos) or "
+        "peer.secret_file (shared secret)",
     ),
     ("audit.impl.class", "the audit log is always written to log.audit_file"),
     # Settings for TLS
@@ -148,10 +149,10 @@ UNUSED: UnusedTable = (
         "admin.needClientAuth admin.forceHttps admin.portUnification",
         "http.port has no TLS or authentication; do not expose it to untrusted networks",
     ),
-    ("admin.idleTimeout admin.commandURL", "commands are at /commands"),
+    ("admin.idleTimeout admin.commandURL", "not configurable; commands are served at /commands"),
     ("metricsProvider.*", "metrics are at /metrics on http.port"),
     ("jvm.pause.* com.sun.* java.* sun.* log4j* logback* root.logger", "specific to the JVM"),
     ("log.dir log.file console.threshold", "logs go to standard error; see [log]"),
 )
 
-UNKNOWN = "unknown to ZooKeeper 3.9; ignored"
+UNKNOWN = "not a ZooKeeper 3.9 setting; ignored"

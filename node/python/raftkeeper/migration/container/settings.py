@@ -144,7 +144,7 @@ def _put_ensemble(
     if own is None:
         listed = ", ".join(str(member.number) for member in members)
         actual = "no member ID" if own_number is None else own_number
-        raise ConfigError([f"{myid} contains {actual}; expected one of {listed}"])
+        raise ConfigError([f"{myid} contains {actual}; expected one of these member IDs: {listed}"])
     others = [member for member in members if member != own]
     for other in others:
         if other.host in ALL_ADDRESSES:
@@ -155,7 +155,11 @@ def _put_ensemble(
         address = address or own._replace(host=find_own_host(own, others)).address
         _replace_own_address(translation, address)
     if own.votes:
-        translation.put("ensemble.bootstrap", True, "unless the volume has ZooKeeper's data")
+        translation.put(
+            "ensemble.bootstrap",
+            True,
+            "forms a new ensemble unless the volume contains ZooKeeper data",
+        )
     return True
 
 
@@ -196,4 +200,6 @@ def _put_admin_api(translation: Translation, data_dir: Path) -> None:
     port = Config().admin.port
     while port in taken:
         port += 1
-    translation.put("admin.port", port, "the first port from 8081 that zoo.cfg does not use")
+    translation.put(
+        "admin.port", port, "the lowest port, starting at 8081, that zoo.cfg does not use"
+    )

@@ -191,7 +191,7 @@ class Volume:
             epoch, zxid = self._load(source).position.order
             position = f"Position of this member (ID:epoch:zxid): {me}:{epoch}:0x{zxid:x}"
             if not me:
-                position = "This member is an observer, so choose among the others."
+                position = "This member is an observer, so choose the position of a voting member."
             raise ConversionError(ENSEMBLE_STEPS.format(variable=CONVERT_FROM, position=position))
         chosen, order = self._parse_position(convert_from)
         if source is None:

@@ -201,7 +201,7 @@ PATH_CATEGORIES: Final = {
     "ephemerals": "ephemeral znodes skipped (sessions are not migrated)",
     "unreadable": "could not be read; they and their descendants are missing",
     "unwritten": "could not be written",
-    "reserved": "hold user data at paths that RaftKeeper reserves: move them in the source",
+    "reserved": "are at paths that RaftKeeper reserves; move them on the source",
     "foreign": "were changed by other clients of the target before the cutover",
 }
 

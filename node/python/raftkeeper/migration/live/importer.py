@@ -87,7 +87,7 @@ async def _read_status(session: RequestSender) -> Status:
     ((error, body),) = await session.send_batch([_STATUS_REQUEST])
     if error != wire.OK:
         raise UnusableServer(
-            f"expected a RaftKeeper that can import znodes: {wire.describe_error(error)}"
+            f"the target is not a RaftKeeper server that supports imports: {wire.describe_error(error)}"
         )
     is_superuser, request_bytes_max = _STATUS.unpack_from(body)
     return Status(is_superuser, request_bytes_max, body[_STATUS.size + 4 :].decode())
@@ -222,7 +222,10 @@ class Importer:
                 results += import_format.parse_results(body)
             else:
                 return results
-        raise MigrationError("other migrations into the target keep interrupting this one")
+        raise MigrationError(
+            "the import was repeatedly interrupted by other migrations into the same target; run "
+            "one migration at a time"
+        )
 
 
 def _next_epoch(zxid: int) -> int:

@@ -206,7 +206,7 @@ class Migration:
                 raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
                 raise MigrationError(
-                    f"{error}. Once it is reachable, rerun with --resume to continue"
+                    f"{error}. Once the server is reachable, rerun with --resume to continue"
                 ) from error
             elif isinstance(error, CannotWrite):
                 raise MigrationError(
@@ -347,7 +347,9 @@ class Migration:
                 raise
             self._can_watch = False
         if not self._can_watch:
-            self._notify("the source has no recursive watches; scanning it periodically instead")
+            self._notify(
+                "the source does not support recursive watches; scanning it periodically instead"
+            )
             raise ConnectionLost
 
     async def _watch_target(self, target: Session, importer: Importer) -> None:

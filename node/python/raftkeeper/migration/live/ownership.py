@@ -94,7 +94,7 @@ class Ownership:
                     return await attempt(session)
             except ConnectionLost:
                 continue
-        raise MigrationError(f"cannot write {IMPORT_RECORD} in {ATTEMPTS_MAX} attempts")
+        raise MigrationError(f"failed to write {IMPORT_RECORD} after {ATTEMPTS_MAX} attempts")
 
 
 async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:

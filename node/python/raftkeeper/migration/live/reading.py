@@ -156,7 +156,7 @@ def select_for_copy(
                 continue
             copied[path] = None
         elif head.acl != wire.OPEN_ACL and _is_masked(head.acl):
-            unreadable.add(path, "no permission to read the digests in its ACL")
+            unreadable.add(path, "permission denied for reading the digests in the znode's ACL")
             continue
         elif head.stat.owner and head.stat.is_ephemeral:
             copied[path] = None

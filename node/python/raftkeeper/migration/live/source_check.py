@@ -61,7 +61,7 @@ async def check_source(server: Server, session: Session) -> str:
             f"RaftKeeper 2.x member {member} has {clients} client connections, expected 0. {EFFECT}."
             " Move its clients to the other members, or add a learner and migrate from that"
         )
-    return f"keep clients away from RaftKeeper 2.x member {member} from now on. {EFFECT}"
+    return f"do not let clients connect to RaftKeeper 2.x member {member} from now on. {EFFECT}"
 
 
 async def _has_several_addresses(host: str, port: int) -> bool:

@@ -157,7 +157,7 @@ def _why_unverified(outcome: Outcome) -> str:
         path, reason = next(iter(cutover.late.paths.items()))
         return f"{path} was {reason}; stop all writers of the source first"
     if cutover is not None and cutover.source_digest != cutover.target_digest:
-        return f"the digests differ: {cutover.source_digest:016x} and {cutover.target_digest:016x}"
+        return f"the digests differ: source {cutover.source_digest:016x}, target {cutover.target_digest:016x}"
     return "the final scan of the source did not finish"
 
 

@@ -30,8 +30,8 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
     if source is None:
         raise ConversionError(
             f"no supported data found in {directory}. Pass ZooKeeper's dataDir, or the snapshot "
-            "directory of ClickHouse Keeper or RaftKeeper 2.x. Use --log-dir for a separate "
-            "log directory"
+            "directory of ClickHouse Keeper or RaftKeeper 2.x. If the transaction log is "
+            "stored elsewhere, pass its directory with --log-dir"
         )
     if log_directory != directory and not source.has_log:
         raise ConversionError(
@@ -57,7 +57,7 @@ def load_most_recent(
     """
     if len({source.server for _, source in members}) > 1:
         kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
-        raise ConversionError(f"expected the members of one ensemble, but {kinds}")
+        raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
     positions: dict[str, str] = {}
 
     def load(directory: Path, source: Source) -> tuple[Path, Loaded]:
@@ -67,7 +67,7 @@ def load_most_recent(
             if len(members) == 1:
                 raise
             raise ConversionError(
-                f"{error}. You can omit {directory} if the other directories are a majority of the voters"
+                f"{error}. You can omit {directory} if the other directories cover a majority of the voters"
             ) from error
         positions[str(directory)] = loaded.position.text
         return directory, loaded

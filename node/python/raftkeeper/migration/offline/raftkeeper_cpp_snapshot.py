@@ -79,7 +79,9 @@ def read_snapshot(
                 elif kind == ACLS and version > 0:
                     yield from map(_parse_acl_list, elements)
             except (ValueError, IndexError, struct.error) as error:
-                raise CorruptFile(path, offset, f"cannot decode an element: {error}") from error
+                raise CorruptFile(
+                    path, offset, f"cannot decode a snapshot element: {error}"
+                ) from error
 
 
 def has_object_count(first: Path) -> bool:
@@ -89,7 +91,9 @@ def has_object_count(first: Path) -> bool:
             if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):
                 return True
         except (ValueError, struct.error) as error:
-            raise CorruptFile(first, offset, f"cannot decode an element: {error}") from error
+            raise CorruptFile(
+                first, offset, f"cannot decode a snapshot element: {error}"
+            ) from error
     return False
 
 

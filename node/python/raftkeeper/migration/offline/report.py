@@ -28,7 +28,8 @@ TITLES = {
 
 SESSIONS_KEPT = (
     "clients that reconnect within their timeout keep their sessions, unless they have seen a "
-    "later zxid than was converted; the ephemeral znodes of other sessions are then deleted"
+    "zxid later than the last converted one; all other sessions expire, and their ephemeral "
+    "znodes are deleted"
 )
 
 SESSIONS_EXPIRED = (

@@ -156,7 +156,7 @@ class ZookeeperSource:
             return 0
         except ValueError:
             raise CorruptData(
-                f"{self._epoch_file} is corrupt: expected a number. Convert another member"
+                f"{self._epoch_file} is corrupt: expected a number. Convert another member's data instead"
             ) from None
 
     @cached_property

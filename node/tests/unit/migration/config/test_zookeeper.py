@@ -77,7 +77,7 @@ def test_members_are_read_from_dynamic_config_file(server: ServerFiles) -> None:
     assert result["ensemble.members"] == ["1=zoo1:2780", "2=zoo2:2781"]
     assert (result["client.listen"], result["client.port"]) == ("127.0.0.1", 2792)
     assert result["features.reconfig"] is True
-    assert "zoo3:2782 does not vote" in result.comment
+    assert "zoo3:2782 is not a voter" in result.comment
     observer = server.translate("dynamicConfigFile=zoo.cfg.dynamic\n", 3)
     assert (observer["ensemble.join"], observer["peer.address"]) == (True, "zoo3:2782")
 
@@ -287,7 +287,9 @@ znode.container.checkIntervalMs znode.container.maxNeverUsedIntervalMs znode.con
 def test_every_zookeeper_setting_is_translated_or_explained(server: ServerFiles) -> None:
     result = server.translate("".join(f"{name}=\n" for name in NAMES))
     assert UNKNOWN not in result.text
-    assert "newSetting = 1: unknown to ZooKeeper" in server.translate("newSetting=1\n").comment
+    assert (
+        "newSetting = 1: not a ZooKeeper 3.9 setting" in server.translate("newSetting=1\n").comment
+    )
 
 
 def test_invalid_value_is_reported_with_setting_name(

@@ -161,7 +161,11 @@ ENSEMBLE = {"ZOO_SERVERS": OFFICIAL_SERVERS, "RAFTKEEPER_PEER_SECRET": SECRET}
     [
         ("official", {"ZOO_SERVERS": OFFICIAL_SERVERS}, "Set RAFTKEEPER_PEER_SECRET to"),
         ("official", ENSEMBLE | {"RAFTKEEPER_PEER_SECRET": "short"}, "shorter than 32"),
-        ("official", ENSEMBLE | {"ZOO_MY_ID": "4"}, "contains 4; expected one of 1, 2, 3"),
+        (
+            "official",
+            ENSEMBLE | {"ZOO_MY_ID": "4"},
+            "contains 4; expected one of these member IDs: 1, 2, 3",
+        ),
         ("official", ENSEMBLE | {"ZOO_CFG_EXTRA": "server.2=0.0.0.0:1:2"}, "own entry"),
         ("official", {"ZOO_CFG_EXTRA": "dynamicConfigFile=/missing"}, "/missing"),
         ("official", {"ZOO_CFG_EXTRA": "authProvider.1=com.example.Ldap"}, "plug-ins"),

@@ -71,7 +71,7 @@ async def test_recursive_watches_are_considered_unsupported_after_two_connection
     messages: list[str] = []
     plan = Plan(source.server, target.server, cut_over=True)
     assert (await Migration(plan, messages.append).run()).is_done
-    assert any("no recursive watches" in line for line in messages) == warned
+    assert any("does not support recursive watches" in line for line in messages) == warned
 
 
 class RacedClient(EngineClient):

@@ -117,7 +117,7 @@ def test_running_source_is_rejected_except_in_dry_run(
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["data", "convert", "{old}"], "pass the new data directory with --to"),
+        (["data", "convert", "{old}"], "missing --to: pass the new data directory"),
         (["data", "convert", "{old}/none", "--to", "{new}"], "is not a readable directory"),
         (["data", "convert", "{old}/..", "--to", "{new}"], "no supported data found"),
         (["data", "convert", "{old}", "--to", "{used}"], "it contains hard_state"),

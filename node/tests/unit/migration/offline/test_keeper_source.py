@@ -176,7 +176,7 @@ def test_orphan_znode_is_rejected(tmp_path: Path) -> None:
     header = SnapshotHeader(INDEX, TERM, ZXID, 7)
     body = clickhouse_writer.snapshot(6, header, [ACL], [ZNODES[0], ZNODES[2]], SESSIONS)
     (tmp_path / f"snapshot_{INDEX}.bin.zstd").write_bytes(clickhouse_writer.zstd(body))
-    with pytest.raises(ConversionError, match="missing znodes that have children: /queue "):
+    with pytest.raises(ConversionError, match="these parents are missing: /queue "):
         convert(tmp_path)
 
 

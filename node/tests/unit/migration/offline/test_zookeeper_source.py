@@ -307,5 +307,5 @@ def test_missing_acl_error_names_the_znode(tmp_path: Path) -> None:
     server = Server()
     server.create("/dangling", None, ACLS[2])
     (tmp_path / "snapshot.5").write_bytes(snapshot(server.tree.items(), {}, server.acls, known=1))
-    with pytest.raises(ConversionError, match=r"nor the log: /dangling \(1 in total"):
+    with pytest.raises(ConversionError, match=r"snapshot or log: /dangling \(1 in total"):
         load_snapshot(tmp_path)

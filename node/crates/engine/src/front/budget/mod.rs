@@ -33,10 +33,11 @@ use super::limits::{
     STALLED_PERIODS_MIN,
 };
 
-pub const EVICTED: &str = "evicted as the largest consumer: client.memory_bytes_max is exhausted";
+pub const EVICTED: &str =
+    "client.memory_bytes_max was reached, and this connection used the most memory";
 
 pub const EVICTED_FOR_WATCHES: &str =
-    "evicted as the largest consumer of watch memory: raise client.memory_bytes_max";
+    "evicted because this connection's watches used the most memory; raise client.memory_bytes_max";
 
 /// Memory usage in bytes, of one connection or of all connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -247,7 +247,8 @@ impl Connection {
             let mut response = StatusResponse::error(ErrorCode::SYSTEM_ERROR);
             if pending.op == ops::CLOSE_SESSION {
                 // The connection reads no more requests after closeSession, so close it even though the request failed.
-                response.then_close = Some("closeSession failed because writes are rejected");
+                response.then_close =
+                    Some("closeSession failed because this node is rejecting writes");
             }
             pending.kind = PendingKind::StatusResponse(response);
         }
