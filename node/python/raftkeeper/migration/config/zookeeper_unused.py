@@ -109,8 +109,10 @@ UNUSED: UnusedTable = (
     ),
     (
         "quorum.auth.* quorum.cnxn.threads.size",
-        "not supported; to authenticate members, set peer.kerberos_keytab (Kerberos) or "
-        "peer.secret_file (shared secret)",
+        (
+            "not supported; to authenticate members, set peer.kerberos_keytab (Kerberos) or "
+            "peer.secret_file (shared secret)"
+        ),
     ),
     ("audit.impl.class", "the audit log is always written to log.audit_file"),
     # Settings for TLS
