@@ -23,12 +23,14 @@ START_TIMEOUT_S = 60
 
 def image() -> Path:
     """Return the path of the object store's image archive, building it if necessary."""
-    program = binary("rclone")
+    # conda-forge's rclone needs no libraries, but is position-independent and needs the loader.
+    loaders = [*Path("/lib64").glob("ld-linux*"), *Path("/lib").glob("ld-linux*")]
+    files = {"/rclone": binary("rclone"), **{str(path): path.resolve() for path in loaders}}
 
     def write(target: Path) -> None:
-        archive.write(target, IMAGE, {"/rclone": program}, ["/rclone"], user="10001")
+        archive.write(target, IMAGE, files, ["/rclone"], user="10001")
 
-    return built_once("images", "s3.tar", bytes(program), write)
+    return built_once("images", "s3.tar", repr(files).encode(), write)
 
 
 class ObjectStore:
