@@ -114,9 +114,10 @@ class Engine:
         """
 
     def touch(self, conn: int) -> None:
-        """Record session activity because the client has consumed some of its responses.
+        """Record session activity for a client that has read some of its responses.
 
-        This keeps the session alive while reading is paused and its pings wait in the socket.
+        This keeps the session alive while the server has paused reading from the client, whose
+        pings then wait in the socket.
         """
 
     def disconnect(self, conn: int) -> None:
@@ -160,7 +161,7 @@ class Engine:
 
     bootstrapped: Final[bool]
     def take_entry(self, now_ms: int) -> bytes | None:
-        """Return the payload from `next_entry`, for tools and tests that have no followers or log."""
+        """Return the payload of the next log entry (see `next_entry`), for tools and tests that run without Raft."""
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
         """Apply the next committed entry, or part of it.
@@ -208,22 +209,22 @@ class Engine:
         """
 
     def capacities(self) -> list[tuple[int, int, bool]]:
-        """Return the members' memory capacities as last recorded in the log, in the format of `propose_capacities`."""
+        """Return the memory capacities last recorded in the log, as (member ID, maximum state size, under pressure)."""
 
     def state_size(self) -> tuple[int, int]:
         """Return the replicated state size and the bytes that this member has allocated for the tree."""
 
     def compact(self) -> bool:
-        """Compact the store for about a millisecond, if needed. Return whether to call this again soon."""
+        """Compact the znode store for about a millisecond, if needed. Return whether to call this again soon."""
 
     def limit_snapshot_backlog(self, bytes_max: int) -> None:
-        """Bound the copy-on-write records of a snapshot in progress. Unbounded by default."""
+        """Limit the memory that the copy-on-write records of a snapshot in progress may use. Unlimited by default."""
 
     def allow_large_writes(self, bytes_max: int) -> None:
         """Let ClickHouse clients exceed `frame_bytes_max` with writes of up to `bytes_max`. Disabled by default."""
 
     def is_blocked_by_snapshot(self) -> bool:
-        """Return whether `apply` is paused until `snapshot_next` has drained some copy-on-write records."""
+        """Return whether `apply` must wait for `snapshot_next` because the copy-on-write records exceed their limit."""
 
     def collect(self, now_ms: int) -> bool:
         """Propose deleting a limited number of empty containers and expired TTL znodes.
@@ -267,7 +268,7 @@ class Engine:
         """
 
     def discard_batches(self) -> None:
-        """Stop resending the pending batches, and close the connections that wait for a write.
+        """Stop resending the pending batches, and close the connections that are waiting for a write.
 
         The discarded batches may still commit.
         """
@@ -303,7 +304,7 @@ class Engine:
         """
 
     def set_quota_enforcement(self, *, enabled: bool) -> None:
-        """Set whether the entries that this node builds as leader enforce hard quotas on all members."""
+        """Set whether hard quotas are enforced. The leader records this setting in each entry, for all members."""
 
     def require_leases(self, required: bool, now_us: int) -> None:
         """Set whether serving a session requires a lease from the leader (ADR 13).
@@ -321,9 +322,9 @@ class Engine:
     """Whether a session lease is running out, so that the next activity report should be sent immediately."""
 
     def merge_touches(self, touches: bytes, now_us: int) -> bytes:
-        """Extend the sessions in a member's activity report, and return the acknowledgement (the grant).
+        """Extend the sessions in a member's activity report, and return the encoded acknowledgement.
 
-        The grant is valid only if every entry of earlier terms was applied before this call, and a
+        The acknowledgement is valid only if every entry of earlier terms was applied before this call, and a
         quorum confirms the leadership after it.
 
         Raises:
@@ -361,16 +362,16 @@ class Engine:
 
     # Read barriers, which implement sync and linearizable reads
     def take_barrier(self) -> int | None:
-        """Return one token for all requests that asked for a read barrier since the last call (None if none did).
+        """Return one token for all requests that asked for a read barrier since the last call, or None if none did.
 
-        Request a read index for it from the Raft core. If that request is lost, retry with the same
-        token.
+        Pass the token to `RaftCore.read_index`. If that read index request is lost, retry with the
+        same token.
         """
 
     def complete_barrier(self, token: int, index: int) -> None:
         """Set the read index for `token` and all earlier tokens.
 
-        Their requests are served once `index` is applied. Check `pending_work` afterwards.
+        The requests waiting on these tokens are served once `index` is applied. Check `pending_work` afterwards.
         """
 
     def clickhouse_features(self) -> list[tuple[str, bool]]:
@@ -481,10 +482,16 @@ class Engine:
         """Iterate over (session ID, ephemeral paths). A long list spans several consecutive rows."""
 
     def watches(self) -> Iterator[tuple[int, list[str]]]:
-        """Iterate over (session ID, paths with a data watch), for `wchc`. A list may be partial or empty."""
+        """Iterate over (session ID, paths with a data watch), for the `wchc` command.
+
+        A row's list of paths may be partial or empty.
+        """
 
     def watched_paths(self) -> Iterator[tuple[str, list[int]]]:
-        """Iterate over (path, IDs of the watching sessions), for `wchp`. A list may be partial or empty."""
+        """Iterate over (path, IDs of the watching sessions), for the `wchp` command.
+
+        A row's list of sessions may be partial or empty.
+        """
 
     def watch_counts(self) -> tuple[int, int, int]:
         """Return the numbers of watching connections, watched paths and data watches."""
@@ -608,7 +615,7 @@ class StateImport:
         """Return whether the znode exists."""
 
     def require_zxid(self, zxid: int) -> None:
-        """Make `finish` fail unless the state reaches this zxid."""
+        """Make `finish` fail unless the import has applied all transactions up to `zxid`."""
 
     def finish(self) -> None:
         """Verify the imported state and convert it to RaftKeeper's representation.
@@ -729,7 +736,7 @@ class ClientServer:
     connected: Final[int]
     """Number of connected clients."""
     def deliver(self) -> None:
-        """Send the engine's pending output. The I/O threads also do this after each of their engine calls."""
+        """Send the engine's pending output to clients. The I/O threads also do this after each engine call."""
 
     def take_notices(self) -> list[tuple[str, int, str, str]]:
         """Return (kind, command ID, peer, detail) for each event since the last call.
@@ -805,13 +812,16 @@ class LogWriter:
     available_bytes: Final[int]
     """Payload size that is guaranteed to fit in one more record."""
     full: Final[str]
-    """Why writes should be rejected, or empty if the log has space."""
+    """The reason for rejecting writes when the log is out of space, or an empty string if it has space."""
     allocation_error: str
-    """Why the next segment could not be allocated, or empty. Writes continue until the current segment is full."""
+    """The error from allocating the next segment, or an empty string.
+
+    After such an error, writes continue until the current segment is full.
+    """
     needs_segment: Final[bool]
     """True if no empty segment follows the active one."""
     durable_segment: Final[int]
-    """All blocks in segments with a lower sequence number than this are durable."""
+    """The sequence number of the first log segment that may contain blocks that are not durable yet."""
     blocks: Final[int]
     bytes_written: Final[int]
     """Total size of the blocks written since startup."""
@@ -996,10 +1006,10 @@ class MessageCodec:
 
 @disjoint_base
 class MessageStream:
-    """Sends and receives messages over an asyncio transport. The subclass handles exceptional cases."""
+    """Sends and receives messages over an asyncio transport. A subclass handles errors and flow control."""
 
     ended: bool
-    """When true, nothing is sent and no further messages are delivered."""
+    """Whether the stream has ended, after which messages are neither sent nor delivered."""
     credit_bytes: int
     """Flow control credit: bytes of `bulk_types` messages that `send` may still write directly.
 

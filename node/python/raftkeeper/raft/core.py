@@ -78,7 +78,10 @@ class RaftCore(Elections):
 
     @property
     def preferred_leader(self) -> MemberId:
-        """On the leader, a more preferred voter that can take over immediately. Otherwise NO_MEMBER."""
+        """A voter that is preferred over this leader and can take over immediately.
+
+        NO_MEMBER if there is no such voter, or if this member is not the leader.
+        """
         return self.leader.transfer.find_preferred() if self.leader else NO_MEMBER
 
     def find_transferee(self) -> MemberId:
@@ -249,7 +252,7 @@ class RaftCore(Elections):
     def release_notices(self) -> None:
         """Send followers the commit index updates that `propose(in_stream=True)` deferred.
 
-        Call this if no further proposal came.
+        Call this if the expected next proposal did not arrive.
         """
         if self.leader is not None and self.leader.holds_notices:
             self.leader.release_notices()

@@ -15,7 +15,7 @@ from raftkeeper.raft.messages import MemberId, Role
 STAGGER_TICKS = 2
 """The delay between the campaigns of followers that lose their connection to the leader at the same time.
 
-It is long enough for one request and its reply.
+The delay is long enough for one vote request and its reply.
 """
 
 ELECTION_PARTS = 5
@@ -27,7 +27,8 @@ A silent leader is thus replaced within two minimum timeouts.
 PRIORITY_DELAY_PARTS = 4
 """The minimum election timeout divided by this value is the extra wait per leader preference rank.
 
-A member waits for at most two ranks, since a longer wait would cost more than a later transfer.
+The rank is capped at two, because a longer wait would cost more than transferring leadership
+afterwards.
 """
 
 BACKOFF_FREE_TERMS = 2
@@ -93,9 +94,9 @@ class ElectionTimer:
         self.elapsed_ticks = 0
         self.timeout_ticks = timeout_ticks
         self.attempts = 0
-        """Campaigns since the last contact with a leader.
+        """The number of campaigns since the last contact with a leader.
 
-        Only the first is delayed to let preferred members go first.
+        Only the first campaign is delayed in favor of preferred members.
         """
 
     def tick(self, role: Role, membership: Membership, priority_delay_ticks: int = 0) -> bool:

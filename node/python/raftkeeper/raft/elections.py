@@ -29,9 +29,9 @@ loses it:
     member 3            1 … 8           never received 9
 
 If member 2 voted by its remaining log, it could elect member 3, and entry 9 would be lost. If it
-did not vote at all, no leader could be elected while member 1 is down. The same would be true if
-two members each lost a few entries, even though one of them might still have everything that was
-committed.
+did not vote at all, no leader could be elected while member 3 is down, although member 1 has every
+entry. If two members each lost a few entries, no leader could be elected at all, even though the
+third might still have everything that was committed.
 
 So member 2 votes as if it had lost nothing. Storage records where its log used to end
 (`lost_tail`), and the member:
@@ -111,7 +111,7 @@ class Elections(RaftState):
         self.follower = Follower(self)
         self.candidate: Candidate | None = None
         self._election: Candidate | None = None
-        """This member's undecided election in the current term. It stays open during the next pre-vote."""
+        """This member's undecided election in the current term. Late votes still count during the next pre-vote."""
         self._yields = 0
         self._blocks_election = False
         """Whether this member has rejected a pre-candidate that considers it a voter and may need its vote.
@@ -203,7 +203,7 @@ class Elections(RaftState):
         return candidate
 
     def _become_leader(self, election: Candidate) -> None:
-        """Become the leader of the current term. Committing its first entry also commits those of earlier terms."""
+        """Become the leader of the current term, and append the empty entry that will commit those of earlier terms."""
         self.candidate = self._election = None
         self.role = Role.LEADER
         self._set_leader(self.config.member_id)

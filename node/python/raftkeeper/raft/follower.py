@@ -38,9 +38,12 @@ class Follower:
         self.fetch: SnapshotFetch | None = None
         """The snapshot fetch in progress, or None."""
         self.fetch_due = False
-        """Whether the next Ready must include `fetch`."""
+        """Whether the next Ready must tell the caller to start the snapshot fetch in `fetch`."""
         self._acknowledged_commit: Index = 0
-        """The highest commit index received in a heartbeat. Leaders cap it at what this member has acknowledged."""
+        """The highest commit index received in a heartbeat.
+
+        Leaders never send a commit index beyond the last entry that this member has acknowledged.
+        """
 
     def on_append(self, append: Append) -> None:
         """Check that the log matches at `prev_index`, append any entries, and queue the reply."""
@@ -135,7 +138,7 @@ class Follower:
                 state.memberships.append(entry.index, Membership.decode(entry.payload))
 
     def _check_not_acknowledged(self, index: Index) -> None:
-        """Raise AcknowledgedEntryLost if the log conflicts with the leader at an index already acknowledged."""
+        """Raise AcknowledgedEntryLost if `index`, where the log conflicts with the leader's, was already acknowledged."""
         if index <= self._acknowledged_commit:
             raise AcknowledgedEntryLost(
                 f"log entry {index} differs from the committed entry, but this member had "

@@ -62,9 +62,9 @@ class Leader(Replication):
     def tick(self) -> bool:
         """Send heartbeats and periodically check the quorum. Return False if the leader must step down.
 
-        A leader that lost its quorum does not ask another member to campaign, because the message
-        would not arrive. In measurements, TCP stops sending new data 230 ms after the last
-        acknowledgement, before this check can fail.
+        A leader that has lost its quorum does not ask another member to campaign, because the message
+        would not arrive: in measurements, TCP stopped sending new data 230 ms after the last
+        acknowledgement, which is before the quorum check can fail.
         """
         state, config = self._state, self._state.config
         self.transfer.tick()

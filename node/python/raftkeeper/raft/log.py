@@ -156,7 +156,7 @@ class RaftLog:
         self.cached_bytes = 0
 
     def evict(self, applying_index: Index) -> None:
-        """Evict payloads up to `applying_index` until the cache is half full, so that eviction runs rarely."""
+        """Evict payloads up to `applying_index` until the cache is only half full, so that eviction runs rarely."""
         # Clamp at 0, because after a restart the entries being applied are older than the cache.
         evictable = max(applying_index + 1 - self.first_cached, 0)
         count = 0

@@ -139,7 +139,7 @@ class ChangeRejected(Exception):
         super().__init__(reason.value)
         self.reason = reason
         self.member = member
-        """The member that the rejection concerns. For EXISTS, this is the ID that the node already has."""
+        """The ID of the member that the rejection concerns. For EXISTS, this is the ID of the existing member."""
 
 
 def decide_change(current: Membership, change: Change) -> Membership:

@@ -31,7 +31,7 @@ class EntryKind(IntEnum):
 
 
 NOOP, BATCH, CONFIG = EntryKind
-"""Module-level aliases for the hot path. Up to Python 3.11, an enum member lookup costs as much as two calls."""
+"""Module-level aliases for the hot path. Up to Python 3.11, an enum lookup costs as much as two function calls."""
 
 
 class Entry(NamedTuple):
@@ -165,9 +165,9 @@ class Heartbeat(NamedTuple):
 
 
 class HeartbeatReply(NamedTuple):
-    """Confirmation that the sender follows in this term.
+    """A follower's reply to a heartbeat, confirming that it still follows the leader of this term.
 
-    With sequence 0, it only reports the term to a stale leader.
+    A reply with `sequence` 0 only tells a stale leader the current term.
     """
 
     sender: MemberId
@@ -177,10 +177,10 @@ class HeartbeatReply(NamedTuple):
 
 
 class SnapshotOffer(NamedTuple):
-    """An instruction to fetch the sender's newest snapshot, because its log is compacted up to `covers_index`.
+    """An instruction to fetch the leader's newest snapshot, because its log is compacted up to `covers_index`.
 
-    It is repeated until an `AppendReply` acknowledges the snapshot. The data uses a separate
-    connection.
+    The leader repeats the offer until an `AppendReply` acknowledges the snapshot. The snapshot data
+    is sent over a separate connection.
     """
 
     sender: MemberId

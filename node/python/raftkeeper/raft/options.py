@@ -24,9 +24,10 @@ class RaftConfig:
     Older entries are read from disk.
     """
     append_bytes_max: int = 256 * 1024
-    """The payload limit of one message, unless a single entry is larger.
+    """The maximum payload size of one append message, unless a single entry is larger.
 
-    A heartbeat queued behind it waits only 20 ms at 100 Mbit/s.
+    The limit is small enough that a heartbeat queued behind an append waits only 20 ms at 100
+    Mbit/s.
     """
     window_count: int = 64
     """The maximum number of appends in flight to one follower."""
@@ -42,7 +43,9 @@ class RaftConfig:
     level_max: int = BASE_LEVEL
     """The highest feature level that this member supports. A higher one raises MembershipTooNew."""
     nonce: int = field(kw_only=True)
-    """A random number below 2**62, new for each start, so that read replies meant for an earlier process are ignored.
+    """A random number below 2**62 that is new for each process start.
+
+    It lets the core ignore read replies that were meant for an earlier process.
     """
 
 

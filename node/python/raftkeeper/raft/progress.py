@@ -45,7 +45,7 @@ A single short round could be a coincidence.
 CATCH_UP_COMMITS = 3
 """How far a healthy follower may lag, in multiples of the commit latency.
 
-An entry can wait for two earlier fsyncs before its own.
+The value is 3 because an entry can wait for two earlier fsyncs before the fsync that writes it.
 """
 
 
@@ -145,7 +145,7 @@ class Progress:
         self.last_awaited: Index = 0
         """The index of the last entry that the follower's clients are waiting for.
 
-        Relevant only above `sent_commit`.
+        It has no effect once `sent_commit` has reached it.
         """
         self.paused = False
         """Whether sending is paused until a reply arrives or the next heartbeat is due."""
@@ -243,10 +243,10 @@ class Progress:
             self._round_ticks = 0
 
     def is_caught_up(self, catch_up_ticks: int) -> bool:
-        """Return whether the follower has caught up.
+        """Return whether the follower has kept up with the leader for `CAUGHT_UP_ROUNDS` consecutive catch-up rounds.
 
-        The current catch-up round counts if it is complete, and must not have lasted longer than
-        `catch_up_ticks`.
+        The current round counts if it is complete. Neither that round nor the follower's silence
+        may have lasted longer than `catch_up_ticks`.
         """
         rounds = self._rounds + (self.match_index >= self._round_target)
         ticks = max(self._round_ticks, self.ticks_silent)

@@ -48,7 +48,7 @@ class Ready:
     """Messages to send immediately, without waiting for the disk."""
 
     number: int = 0
-    """A counter that increases whenever there is something to persist.
+    """A sequence number that increases with each Ready that has something to persist.
 
     `persisted(number)` covers this Ready and all earlier ones.
     """
@@ -85,7 +85,7 @@ class Ready:
     """
 
     has_rare_parts: bool = False
-    """Whether any of the fields below is set. This is False during steady-state replication."""
+    """Whether any of the rarely used fields, from `reads` onward, is set. False during steady-state replication."""
 
     reads: tuple[ReadGrant, ...] = ()
     """Linearizable reads with a confirmed read index. Each may be served as soon as that index is applied."""

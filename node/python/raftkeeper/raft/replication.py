@@ -73,7 +73,7 @@ class Replication:
         """Start tracking new members, probing from the end of the log.
 
         A member that is being removed keeps receiving entries until its removal commits. Otherwise
-        it would never learn of it and would campaign forever.
+        it would never learn of its removal and would campaign forever.
         """
         config, next_index = self._state.config, self._state.log.last_index + 1
         for member in sorted(self._state.members - self.followers.keys()):
@@ -89,7 +89,7 @@ class Replication:
             state.messages.append(Heartbeat(state.config.member_id, removed, state.term, commit, 0))
 
     def send_appends(self) -> None:
-        """Send each follower the entries that its window allows, and the new commit index if it needs that."""
+        """Send each follower the entries that fit in its flow control window, and the commit index if it is due."""
         self.appends_due = False
         state, last_index = self._state, self._state.log.last_index
         commit_index = state.commit_index

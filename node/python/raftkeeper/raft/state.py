@@ -34,7 +34,7 @@ from raftkeeper.raft.ready import SnapshotMeta
 
 
 class RaftState:
-    """A member's shared state, with these invariants.
+    """The state that all roles of a member share. Its indexes always satisfy:
 
     applied_index <= applying_index <= commit_index <= log.last_index
     applying_index <= persisted_index <= persisting_index <= log.last_index
@@ -157,7 +157,7 @@ class RaftState:
 
     @property
     def election_ticks(self) -> int:
-        """The current minimum election timeout: the configured one times the backoff."""
+        """The current minimum election timeout in ticks: the configured value multiplied by the backoff factor."""
         return self.config.election_ticks * self.backoff.factor
 
     @property
@@ -200,7 +200,7 @@ class RaftState:
         return index
 
     def append_membership(self, membership: Membership) -> Index:
-        """Append a membership entry and return its index. It takes effect before it is committed."""
+        """Append a membership entry and return its index. The membership takes effect before it is committed."""
         index = self.append(CONFIG, membership.encode())
         self.memberships.append(index, membership)
         return index

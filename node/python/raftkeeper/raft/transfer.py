@@ -49,15 +49,15 @@ class Transfer:
     def send_timeout_now(self) -> None:
         """Tell the transferee to campaign, once it has every entry.
 
-        This is repeated on each tick in case it is lost. A transferee that is already campaigning
-        ignores it as stale.
+        The message is repeated on each tick in case it is lost. A transferee that is already
+        campaigning ignores the repeats as stale.
         """
         state, progress = self._state, self._followers.get(self.to)
         if progress is not None and progress.match_index == state.log.last_index:
             state.messages.append(TimeoutNow(state.config.member_id, self.to, state.term))
 
     def tick(self) -> None:
-        """Abort the transfer if the transferee does not catch up in time, because writes are blocked until it ends."""
+        """Resend TimeoutNow, or abort a transfer that has taken too long, because it blocks all writes."""
         if self.to == NO_MEMBER:
             return
         self._ticks += 1

@@ -60,7 +60,7 @@ ReconfigCommand = Callable[[bytes, Callable[[int], None]], None]
 
 
 class HttpSurface(Protocol):
-    """An HTTP server implemented by the admin package: the metrics port or the admin API."""
+    """An HTTP server implemented by the admin package: the HTTP port, the metrics port or the admin API."""
 
     async def start(self, sock: socket.socket) -> None:
         """Start serving on a bound socket."""
@@ -182,7 +182,7 @@ class Node:
             directory.close()
 
     def _bind_surfaces(self) -> list[tuple[HttpSurface, socket.socket]]:
-        """Bind the HTTP and admin ports."""
+        """Bind the enabled HTTP, metrics and admin ports, and return each server with its socket."""
         config, view = self._config, self._view
         bound: list[tuple[HttpSurface, socket.socket]] = []
         if self._surfaces.http is not None and config.http.enabled:

@@ -48,6 +48,9 @@ class _Command:
     cancel: Cancel | None = None
 
 
+#
+
+
 class Clients:
     """The client listeners. Ports are bound on construction and served after `serve`."""
 
@@ -269,13 +272,13 @@ class Clients:
 
 
 def _deliver_nothing() -> None:
-    """Do nothing, because the I/O threads are not running."""
+    """Stand in for `ClientServer.deliver` while the I/O threads are not running."""
 
 
 def chunk_response(pieces: Iterable[str]) -> Iterator[bytes]:
     """Lazily group the pieces of a long response into bounded chunks, so that other work can run between them.
 
-    An empty piece represents work that produced no text, and counts toward the limit.
+    An empty piece represents work that produced no text, and counts toward the limit on pieces per chunk.
     """
     chunk: list[str] = []
     remaining = limits.RESPONSE_CHUNK_BYTES

@@ -1,6 +1,6 @@
 """The znode in which `raftkeeper import` records its progress and its completion.
 
-The record is replicated with the data that it describes, so it cannot be lost or become stale independently of it.
+The record is replicated with the data that it describes, so it always matches that data.
 """
 
 import json
@@ -21,7 +21,7 @@ class ImportRecord:
     """The state of the import into an ensemble."""
 
     importer: str
-    """The only process that may write, as `<host name>/<random ID>`."""
+    """The ID of the only import process that may write, as `<host name>/<random ID>`."""
     path: str
     """Root of the subtree that is imported."""
     phase: Phase = "copying"

@@ -17,16 +17,16 @@ ACCEPT_RETRY_S: Final = 0.25
 """Delay after a failed accept, which usually means that file descriptors are exhausted."""
 
 RESPONSE_CHUNK_PIECES: Final = 200
-"""Pieces (usually lines) of a long admin response generated per loop iteration. At 15 µs each, this takes 3 ms."""
+"""Maximum pieces (usually lines) of a long admin response generated per event loop iteration: about 3 ms of work."""
 
 RESPONSE_CHUNK_BYTES: Final = 64 * 1024
 """Size at which a chunk of a long admin response ends. The next one is generated only after it has been sent."""
 
 STARTUP_CONNECTIONS_MAX: Final = 32
-"""Connection limit of the client port before the node serves. A new connection evicts the oldest."""
+"""Maximum connections on the client port while the node is starting. A new connection evicts the oldest."""
 
 STARTUP_COMMAND_TIMEOUT_S: Final = 5.0
-"""Time for a client to send a four-letter command before the node serves."""
+"""Time allowed for a client to send its four-letter command while the node is starting."""
 
 HTTP_CONNECTIONS_MAX: Final = 32
 """Connection limit for each HTTP listener. Scrapers, probes and the operator need one or two each."""
@@ -47,10 +47,10 @@ The pause lasts several event loop iterations, so that a client write can finish
 """
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
-"""Maximum time that one callback counts toward the scheduler's share for its kind of work.
+"""Maximum run time that the scheduler charges for one callback.
 
-A longer callback means that the process was descheduled, which should not count against that kind
-of work.
+A longer run time means that the process was descheduled, which should not reduce the time share of
+the callback's kind of work.
 """
 
 SPARE_DESCRIPTORS: Final = 256
@@ -75,7 +75,10 @@ This is frequent enough to identify the source of a flood.
 """
 
 LOG_EVENTS_MAX: Final = 1024
-"""Maximum event types with their own log rate limit, several times as many as exist. Any others share one limit."""
+"""Maximum number of event types that get their own log rate limit. Further types share one limit.
+
+This is several times the number of event types that exist.
+"""
 
 LOG_REPORT_INTERVAL_S: Final = 5.0
 """Interval between reports of suppressed log lines, long enough that the reports themselves add little volume."""
@@ -112,16 +115,21 @@ SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
 """Size of one snapshot chunk. The engine serializes about 1 GB/s, so a chunk takes well under a millisecond."""
 
 SNAPSHOT_BACKLOG_WAIT_S: Final = 0.001
-"""Pause in applying entries while a snapshot holds too many copy-on-write records: the time to write one chunk."""
+"""Pause in applying entries while a snapshot holds too many copy-on-write records.
+
+This is about the time needed to write one snapshot chunk.
+"""
 
 SNAPSHOT_RETRY_S: Final = 60.0
 """Delay before retrying a failed snapshot."""
 
 RESTORE_SLICE_US: Final = 5_000
-RESTORE_PAUSE_S: Final = 0.005
-"""Duration of each slice of a snapshot restore, and the pause after it.
+"""Time spent restoring a snapshot before each pause."""
 
-This limits the restore to half a CPU and lets the node respond to votes.
+RESTORE_PAUSE_S: Final = 0.005
+"""Pause between the time slices of a snapshot restore.
+
+This limits the restore to half a CPU and lets the node respond to vote requests.
 """
 
 RESTORE_CHECK_ZNODES: Final = 5_000
@@ -136,7 +144,7 @@ CLOSE_TIMEOUT_S: Final = 2.0
 """Time allowed at shutdown for clients to read their last responses."""
 
 SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
-"""Time allowed for the snapshot.on_exit snapshot. If it is aborted, the next start replays the log."""
+"""Time allowed for the snapshot at shutdown (snapshot.on_exit). If it is aborted, the next start replays the log."""
 
 # Limits on replication and membership
 
@@ -153,7 +161,7 @@ BATCHES_IN_FLIGHT_MAX: Final = 16
 BATCH_LINK_LOSSES_MAX: Final = 3
 """Number of times that the link to the leader may fail before a pending batch is discarded.
 
-A failover causes one failure.
+An ordinary leader failover counts as one link failure.
 """
 
 BATCH_SPACING_US: Final = 3_000
@@ -169,7 +177,10 @@ TIMER_US_MIN: Final = 1_000
 """Shortest usable timer. Event loops have millisecond resolution, so a shorter one would spin."""
 
 STREAM_GAP_US: Final = 2_000
-"""Maximum gap between entries that counts as a steady write stream. One synchronous client writes every 0.5 to 1 ms."""
+"""Maximum gap between log entries that still counts as a steady stream of writes.
+
+A single synchronous client writes every 0.5 to 1 ms.
+"""
 
 COMMIT_NOTICE_WAIT_US: Final = 2_000
 """How long the leader may delay announcing a commit, so that the next append can carry it.
@@ -184,10 +195,10 @@ SLOW_TICK_S: Final = 0.25
 """Interval of the maintenance timer (the slow tick), which handles session expiry and other periodic work."""
 
 RECONFIG_TIMEOUT_S: Final = 3.0
-"""How long a follower waits for the result of a forwarded reconfig.
+"""How long a follower waits for the result of a reconfig request that it forwarded to the leader.
 
-The leader's own timeout is shorter, and a client with the minimum session timeout disconnects at
-about this point.
+The leader's timeout for the change is shorter. A client with the minimum session timeout
+disconnects after about this long.
 """
 
 RECONFIGS_FORWARDED_MAX: Final = 16
@@ -207,11 +218,13 @@ limit allows for several one-second fsyncs; ZooKeeper's usual syncLimit is ten s
 """
 
 DISK_DEAD_STALLS: Final = 4
-"""The liveness check fails once a log write has taken this many times LOG_STALL_S while the other members are healthy.
-"""
+"""Multiple of LOG_STALL_S after which a hung log write fails the liveness check, if the other members are healthy."""
 
 HELD_RESPONSES_MAX: Final = 4096
-"""Maximum groups of Raft replies that wait for an fsync. Beyond it the oldest are dropped, which Raft tolerates."""
+"""Maximum number of Readys whose Raft replies are held until an fsync completes.
+
+Beyond this limit the oldest replies are dropped, which Raft tolerates.
+"""
 
 LEASE_REPORT_EVERY_US: Final = 250_000
 """How often a member reports client activity, unless a lease is running out. Each report costs a heartbeat round."""
@@ -223,11 +236,13 @@ SLOW_DISK_INTERVAL_US: Final = 1_000_000
 """Members average their fsync times over this interval, and exchange the result."""
 
 SLOW_DISK_FACTOR: Final = 4
-SLOW_DISK_MARGIN_US: Final = 20_000
-"""A disk is slow if its fsync time exceeds SLOW_DISK_FACTOR times that of the other voters, plus this margin.
+"""A disk is slow if its fsync time exceeds this multiple of the other voters' time, plus SLOW_DISK_MARGIN_US.
 
-It has recovered at half of that threshold. Healthy local and network volumes differ by less.
+It counts as recovered at half of that threshold.
 """
+
+SLOW_DISK_MARGIN_US: Final = 20_000
+"""Margin added to the threshold for a slow disk. Healthy local and network volumes differ by less than this."""
 
 SLOW_DISK_INTERVALS: Final = 5
 """Number of consecutive slow intervals before a member avoids leadership.
@@ -242,7 +257,7 @@ DEPARTED_LINK_S: Final = 5.0
 """How long the link to a removed member stays open, so that it can learn that its removal is committed."""
 
 DIGEST_EVERY_ENTRIES: Final = 1_000
-"""Members compare digests at multiples of this index, which is every few seconds under load."""
+"""Members compare state digests at log indexes that are multiples of this value: every few seconds under load."""
 
 DIGEST_EVERY_S: Final = 60.0
 """Interval between digest comparisons on an idle ensemble, which would otherwise never detect divergence."""
@@ -254,7 +269,7 @@ TRANSFER_PAUSE_S: Final = 10.0
 """Delay after an election or a transfer before leadership moves to a preferred member."""
 
 LEADER_TRANSFER_TIMEOUT_S: Final = 2.0
-"""Time allowed for a leader to hand over at shutdown. After that, the others hold an election."""
+"""Time allowed for a leadership transfer at shutdown. After that, the other members hold an election."""
 
 SNAPSHOT_FETCH_RETRY_S: Final = 3.0
 """Delay before retrying a failed snapshot fetch. The sender may need time to take a snapshot."""

@@ -92,7 +92,7 @@ async def wait_readable(sock: socket.socket) -> None:
 
 
 def choose_eviction(addresses: Mapping[T, str]) -> T:
-    """Return the first connection of the remote address that has the most connections."""
+    """Choose a connection to evict: the oldest one from the remote address that has the most connections."""
     [(busiest, _)] = Counter(addresses.values()).most_common(1)
     return next(connection for connection, address in addresses.items() if address == busiest)
 

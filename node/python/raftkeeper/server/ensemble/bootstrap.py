@@ -119,7 +119,7 @@ async def resume_bootstrap(
 ) -> Membership | None:
     """Rebuild the initial membership if this node created the ensemble but stopped before the first entry was durable.
 
-    This is safe because such a node contacts other members only after that entry is durable.
+    This is safe because the founder contacts other members only after that entry is durable.
 
     Returns:
         The membership, or None if a listed node has joined another ensemble in the meantime.
@@ -207,7 +207,11 @@ async def _wait_for_members(
     transport: Discovery,
     adopted: "asyncio.Future[Identity]",
 ) -> Membership | None:
-    """Wait for all listed members. Return None if one belongs to an ensemble or this node is adopted."""
+    """Wait until all listed members respond, and return the initial membership.
+
+    Return None instead if one of them already belongs to an ensemble, or if this node is added to
+    one.
+    """
     me = config.listed_member_id
     reporter = _MissingMembersLog()
     while not adopted.done():

@@ -79,8 +79,9 @@ class CatchUpReads:
                 if total >= core.config.append_bytes_max:
                     break
         except (KeyError, StorageFull):
-            # The entries were compacted, or no file descriptor is available. Returning no entries
-            # makes the Raft core send a snapshot instead.
+            # The entries were compacted, or no file descriptor is available. Given no entries, the
+            # Raft core retries after the next heartbeat, and offers a snapshot if they were
+            # compacted.
             entries.clear()
         self._debt_bytes += cost
         core.entries_read(disk_read, tuple(entries))

@@ -38,7 +38,7 @@ class ConsistencyCheck:
         self.mismatches = 0
         """Number of times this member's state diverged from the majority."""
         self.on_mismatch: Callable[[frozenset[MemberId]], None] = lambda _majority: None
-        """Called with the agreeing majority when this member's state differs from it."""
+        """Called with the IDs of a majority of voters that agree on a digest that differs from this member's."""
         self._digests = Digests(core.config.member_id)
         self._engine = engine
         self._core = core

@@ -30,7 +30,7 @@ class DiskLatency:
         self._count = 0
         self._due_us = 0
         self._contrary_intervals = 0
-        """Consecutive intervals whose measurement disagrees with the current value of `is_slow`."""
+        """The number of consecutive measurement intervals whose result contradicts the current value of `is_slow`."""
 
     @property
     def _quorum_us(self) -> int | None:

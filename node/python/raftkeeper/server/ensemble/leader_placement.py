@@ -20,11 +20,11 @@ class LeaderPlacement:
 
     def __init__(self, core: RaftCore, clock: Clock) -> None:
         self.leaving = False
-        """Whether the node is shutting down and should hand over to any voter."""
+        """Whether the node is shutting down and should transfer leadership to any voter."""
         self.drained = False
         """Whether an administrator has drained this member and asked it to give up leadership."""
         self.ineligible = ""
-        """Why this member should not lead, as of the last tick, or '' if it may."""
+        """The reason why this member should not be the leader as of the last tick, or '' if it is eligible."""
         self._core = core
         self._clock = clock
         self._not_before_us = 0
@@ -41,8 +41,8 @@ class LeaderPlacement:
         """Start a leadership transfer if one is due.
 
         Args:
-            ineligible: Why this member must hand over immediately, such as a full disk; '' if it need not.
-            slow_disk: Its disk is much slower than the others'. It still works, so such transfers are rate-limited.
+            ineligible: Why this member must give up leadership immediately, such as a full disk; otherwise ''.
+            slow_disk: Whether its disk is much slower than the other voters'. These transfers are rate-limited.
         """
         stops = "it is shutting down" if self.leaving else ""
         urgent = ineligible or stops or ("it is being drained" if self.drained else "")

@@ -3,9 +3,9 @@
     member ── activity report ──► leader: extends the sessions ── heartbeat round ──► quorum
     member ◄── lease grant ────── leader ◄────────────────────────────────────────────┘
 
-The leader that grants a lease does not expire its session early. Nor does a later leader: the
-heartbeat round proves that it is elected after the report was sent, and a new leader restarts every
-timeout. Renewal must not wait for a disk, or slow disks would disconnect clients.
+The leader that grants a lease does not expire the session before the lease ends. Nor does a later
+leader: the heartbeat round proves that any such leader is elected after the report was sent, and a new
+leader restarts every timeout. Renewal must not wait for a disk, or slow disks would disconnect clients.
 """
 
 from collections import deque
@@ -76,7 +76,10 @@ class Leases:
             self._report(now_us)
 
     def apply_storage_health(self, now_us: int) -> None:
-        """Act on the latest sample of `StorageHealth`. Called four times a second, before sessions are expired."""
+        """Suspend leases or extend sessions if `StorageHealth` reports a problem, and log lease expiry and renewal.
+
+        Called four times a second, before sessions are expired.
+        """
         self._engine.suspend_leases(bool(self._health.behind))
         if self._health.halted:
             # Extend the sessions, because clients cannot reconnect while the log makes no progress.
@@ -90,7 +93,10 @@ class Leases:
         self._lapsed = lapsed
 
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        """On the leader of `term`, extend the reported sessions, and grant leases once a quorum confirms leadership."""
+        """Extend the sessions in an activity report, and renew their leases once a quorum confirms leadership.
+
+        Does nothing unless this member is the leader of `term`.
+        """
         if self._core.leader is None or term != self._core.term:
             return
         try:

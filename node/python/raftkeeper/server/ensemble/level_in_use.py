@@ -24,7 +24,7 @@ class LevelInUse:
         self._followed = 0
 
     def follow(self, membership: Membership) -> None:
-        """Log the level of a new membership if it has changed."""
+        """Log the feature level of a new membership if that level has changed."""
         level = membership.level
         if level == self._followed:
             return

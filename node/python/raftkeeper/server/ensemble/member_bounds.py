@@ -11,7 +11,7 @@ PRIORITY_MAX: Final = 1_000
 """Highest leader priority. Only the relative order of priorities matters."""
 
 ZONE_CHARACTERS_MAX: Final = 255
-"""Maximum length of a zone name. Kubernetes labels are limited to 63 characters."""
+"""Maximum length of a zone name, well above the 63 characters that a Kubernetes label allows."""
 
 HOST_CHARACTERS_MAX: Final = 255
 """Maximum length of a DNS name."""

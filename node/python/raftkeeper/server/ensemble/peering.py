@@ -1,7 +1,7 @@
 """Tracks this member's role and its links to the other members.
 
-From the core's role, leader and term, it selects the batcher, resends pending batches and tells the
-engine whether it leads. It never applies entries, writes to disk or blocks.
+From the core's role, leader and term, it selects the write batcher, resends pending batches and tells
+the engine whether this member is the leader. It never applies entries, writes to disk or blocks.
 """
 
 from collections.abc import Callable

@@ -45,7 +45,7 @@ class ReconfigRequests:
         schedule: Callable[[], None],
     ) -> None:
         self.on_request: Callable[[bytes, Reply], None] | None = None
-        """Executes a request, given its body and a completion callback."""
+        """The handler that executes a reconfig request, given the request body and a completion callback."""
         self.config = b""
         """The data of /zookeeper/config. Empty if any member has no peer address."""
         self._engine = engine
@@ -108,7 +108,7 @@ class ReconfigRequests:
     # Handling reconfig requests forwarded by other members
 
     def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
-        """Execute a forwarded request if this member leads. The sender has already authorized the client."""
+        """Execute a forwarded reconfig request if this member is the leader. The sender has authorized the client."""
 
         def reply(code: int) -> None:
             self._links.send_reconfig_result(sender, number, -code, self._core.config_index)

@@ -29,7 +29,7 @@ class EnsembleSettings:
     """Total rate limit for sending old log entries to lagging members; 0 for no limit."""
 
     compare_every_entries: int = limits.DIGEST_EVERY_ENTRIES
-    """Members compare digests at multiples of this index; 0 disables comparison."""
+    """Members compare state digests at log indexes that are multiples of this value; 0 disables comparison."""
 
     compare_every_s: float = limits.DIGEST_EVERY_S
     """Interval between digest comparisons while the ensemble is idle."""

@@ -50,7 +50,7 @@ class MemberStatus:
     last_contact_ms: int | None
     link_up: bool
     ineligible: str | None
-    """Why the member should not lead, '' if it may, or None if unknown."""
+    """The reason why the member should not be the leader: '' if it is eligible, or None if unknown."""
 
 
 def list_members(

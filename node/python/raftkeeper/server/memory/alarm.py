@@ -58,10 +58,10 @@ class MemoryAlarm:
         self._retry_at_us = 0
 
     def tick(self, *, is_current: bool) -> None:
-        """Report this member's capacity and, on the leader, propose the table if it has changed.
+        """Report this member's capacity and, on the leader, propose all members' capacities if any changed.
 
         Args:
-            is_current: Whether the engine has caught up. During replay its table may be outdated.
+            is_current: Whether the engine has caught up. During replay its capacities may be outdated.
         """
         core = self._core
         if not self.capacity_bytes or core.leader_id == NO_MEMBER:

@@ -15,25 +15,31 @@ if TYPE_CHECKING:
 MIB: Final = 1024 * 1024
 
 RUNTIME_BYTES: Final = 56 * MIB
-"""The interpreter, libraries and buffers of fixed size, such as the list cache and snapshot compression."""
+"""Memory reserved for the interpreter, libraries and fixed-size buffers such as those for snapshot compression."""
 
 CLIENTS_BYTES_MAX: Final = 512 * MIB
 """Largest default for client.memory_bytes_max: enough for a million watches."""
 
 WINDOW_BYTES_MIN: Final = 1 * MIB
+"""Minimum size of the replication window: one full batch."""
 WINDOW_BYTES_MAX: Final = 4 * MIB
-"""Maximum size of the replication window: 10 ms of a 2.5 Gbit/s link. The minimum is one full batch."""
+"""Maximum size of the replication window: about 10 ms of traffic on a 2.5 Gbit/s link."""
 
 UNAPPLIED_WINDOWS: Final = 4
-"""A leader stops proposing when its in-memory log reaches this many replication windows, as happens when its disk lags.
-"""
+"""Size of the in-memory log, in replication windows, at which a leader stops proposing because its disk lags."""
 
 REPLICATION_WINDOWS: Final = 2 * UNAPPLIED_WINDOWS + 4
-"""Memory for replication, in windows: the log in memory, the log writer's copy, peer queues and forwarded batches."""
+"""Memory reserved for replication, as a multiple of the replication window size.
+
+It covers the in-memory log, the log writer's copy of it, peer queues and forwarded batches.
+"""
 
 STATE_PERCENT: Final = 75
-"""Share of the remaining memory for the state. The rest covers fragmentation, sessions, the temporary memory of a
-request, and the kernel's socket buffers and dirty pages."""
+"""Percentage of the memory left after all buffers that the replicated state may use.
+
+The rest covers fragmentation, sessions, the temporary memory of a request, and the kernel's socket
+buffers and dirty pages.
+"""
 
 WARNING_PERCENT: Final = 80
 """Percentage of the state size limit at which members warn."""
@@ -53,17 +59,17 @@ class MemoryBudget:
     clients_bytes: int
     """Memory for the watches, requests and responses of all connections."""
     window_bytes: int
-    """The size limit for each of three buffers.
+    """The size of the replication window.
 
-    They are the Raft log cache, the entries in flight to one follower, and this member's batches in
-    flight.
+    It limits the Raft log cache, the entries in flight to one follower, and this member's batches
+    in flight.
     """
     snapshot_bytes: int
     """Memory for the copy-on-write records of a snapshot in progress."""
 
     @classmethod
     def divide(cls, limit_bytes: int, clients_bytes: int = 0) -> "MemoryBudget":
-        """Divide a limit into shares. A non-zero `clients_bytes` overrides that share."""
+        """Divide a memory limit into shares. A non-zero `clients_bytes` overrides the share for client connections."""
         return cls(
             limit_bytes=limit_bytes,
             clients_bytes=clients_bytes or min(limit_bytes // 8, CLIENTS_BYTES_MAX),

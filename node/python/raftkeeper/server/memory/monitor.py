@@ -25,8 +25,10 @@ COMPACTION_PAUSE_S: Final = 0.002
 """Pause after each millisecond of compaction, so that the client I/O threads can take the engine lock."""
 
 RELEASE_STEP_BYTES: Final = 8 * MIB
-"""Memory is released whenever the tree has shrunk by this much. The allocator is locked meanwhile, for a time that
-grows with the amount."""
+"""Free memory is returned to the operating system whenever the znode tree has shrunk by this much.
+
+Small steps keep the allocator from being locked for long.
+"""
 
 RELEASE_INTERVAL_US: Final = 10_000_000
 """Interval at which free memory is released even if the tree has not shrunk, to cover freed buffers and watches."""
@@ -52,7 +54,7 @@ class MemoryMonitor:
         self._release_at_us = 0
 
     def log_budget(self) -> None:
-        """Log the memory limit and how it is divided, and warn if the shares exceed the limit."""
+        """Log the memory limit and how it is divided, and warn if too little is left for the znode tree."""
         budget = self.budget
         log.info(
             "memory.budget",

@@ -198,9 +198,9 @@ SAME_FILE_HINT = "use the same peer.secret_file on all members"
 KERBEROS_HINT = "set peer.kerberos_keytab on all members or on none"
 
 Sign = Callable[[bytes, bytes], bytes]
-"""Takes the acceptor's proof and the transcript digest, verifies the proof and returns a signature of the digest."""
+"""A function that verifies the acceptor's Kerberos proof and returns a signature of the handshake digest."""
 Verify = Callable[[bytes, bytes], None]
-"""Takes the dialer's signature and the transcript digest, and verifies the signature."""
+"""A function that verifies the dialer's signature of the handshake digest."""
 
 
 class Tickets(Protocol):

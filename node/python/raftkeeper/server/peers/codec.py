@@ -52,7 +52,7 @@ class ReconfigResult(NamedTuple):
 
 
 class Eligibility(NamedTuple):
-    """A member's report to the leader of `term` of why it should not lead, or '' if it may."""
+    """A member's report to the leader of `term`, giving the reason why it should not be the leader ('' if none)."""
 
     term: int
     ineligible: str

@@ -94,7 +94,7 @@ class Hello:
     run: int
     to_member: int
     to_incarnation: bytes
-    """The incarnation that the receiver is expected to have, or empty if unknown."""
+    """The incarnation (data directory ID) that the receiver is expected to have, or empty if unknown."""
     protocol_min: int
     protocol_max: int
     feature_level: int
@@ -273,7 +273,7 @@ def check_acceptor(response: Hello, hello: Hello) -> Rejection | None:
 def check_level(
     other: Hello, member_id: int, feature_level: int, level_in_use: int
 ) -> Rejection | None:
-    """Return a rejection unless both releases are compatible and each supports the other's level in use.
+    """Return a rejection unless both releases are compatible and each supports the other's active feature level.
 
     Both directions are checked, because a newly added node has no membership yet and learns the
     level from its peer.
@@ -361,7 +361,7 @@ def _priority(value: Mapping[object, object]) -> int:
 
 
 def _client_address(value: Mapping[object, object]) -> str:
-    """Return the client address, or '' if it is invalid. It ends up in /zookeeper/config."""
+    """Return the peer's client address, or '' if it is invalid and so must not appear in /zookeeper/config."""
     address: str = _field(value, "client_address", str)
     return address if is_address(address) else ""
 

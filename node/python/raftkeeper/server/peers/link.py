@@ -172,9 +172,9 @@ class Link(MessageStream, asyncio.Protocol):
     # Flow control of bulk data
 
     def _send_queued(self) -> None:
-        """Send as many fragments as the send window allows.
+        """Send as many queued fragments as the send window allows.
 
-        Once the queue is empty, allow small messages to bypass it again.
+        Once the queue is empty, allow small messages to be sent directly again.
         """
         now_us = self._context.now_us()
         spent_bytes = self._granted_bytes - self.credit_bytes

@@ -9,10 +9,13 @@ PROTOCOL_MAX: Final = 1
 # Limits on establishing connections
 
 HELLO_BYTES_MAX: Final = 4096
-"""Maximum size of a handshake frame other than a Kerberos ticket. It bounds what an unauthenticated peer can buffer."""
+"""Maximum size of a handshake frame other than a Kerberos ticket.
+
+It bounds the memory that an unauthenticated peer can make this node use.
+"""
 
 HANDSHAKES_MAX: Final = 64
-"""Maximum number of concurrent handshakes. Beyond it, the oldest one from the busiest address is closed."""
+"""Maximum number of concurrent handshakes. Beyond it, the oldest handshake from the busiest address is closed."""
 
 TICKET_BYTES_MAX: Final = 64 * 1024
 """Maximum size of a Kerberos ticket. Active Directory issues tickets of up to 48,000 bytes."""
@@ -26,14 +29,15 @@ HANDSHAKE_TIMEOUT_S: Final = 3.0
 CONNECT_TIMEOUT_S: Final = 1.0
 """Timeout for a TCP connect.
 
-The kernel would resend a SYN after a second; a new attempt also resolves the name again.
+The kernel would resend the SYN after a second anyway, and a new attempt also resolves the host name
+again.
 """
 
 RESOLVE_TIMEOUT_S: Final = 3.0
 """Timeout for DNS resolution, which could otherwise block an attempt for 30 seconds."""
 
 BACKOFF_FIRST_S: Final = 0.02
-"""Initial reconnect delay, short because a restarted process returns quickly."""
+"""Initial reconnect delay. It is short because a restarted peer is usually listening again quickly."""
 
 BACKOFF_LAST_S: Final = 0.5
 """Maximum reconnect delay, which bounds the time to reconnect after a partition heals."""
@@ -86,7 +90,7 @@ QUEUE_DELAY_US: Final = 50_000
 """The queueing delay that bulk data may cause on a low-latency network: a fifth of the default election timeout."""
 
 WINDOW_BYTES_MIN: Final = 8 * 1024
-"""Initial send window, used while the bandwidth is unknown: 65 ms at 1 Mbit/s."""
+"""Initial send window, used while the bandwidth is unknown. Sending this much takes 65 ms at 1 Mbit/s."""
 
 WINDOW_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum send window, equal to Raft's append window and Linux's default maximum send buffer."""
@@ -101,9 +105,9 @@ WINDOW_MEMORY_US: Final = 1_000_000
 """How long a measured bandwidth is trusted, so that short pauses between writes do not shrink the window."""
 
 ROUND_TRIP_MEMORY_US: Final = 5_000_000
-"""How long a saturated connection relies on its measured round-trip time.
+"""How long a saturated connection keeps its round-trip time measurement before it measures again.
 
-Measuring it again costs a few round trips.
+Each measurement costs a few round trips.
 """
 
 # Limits on snapshot transfers
@@ -121,9 +125,10 @@ SNAPSHOT_RETRY_S: Final = 0.5
 """Delay between connection attempts within a fetch."""
 
 SNAPSHOT_PAUSE_MAX_S: Final = 5.0
-"""Maximum backoff after failed fetches.
+"""Maximum backoff after failed snapshot fetches.
 
-A leader offers its snapshot on every heartbeat, even while it cannot send it.
+Backoff is needed because a leader offers its snapshot on every heartbeat, even while it cannot send
+it.
 """
 
 # Miscellaneous limits

@@ -84,7 +84,7 @@ class LinkTable:
         """The feature level in use. Peers that do not support it are rejected."""
         self._link_closed = asyncio.Event()
         self.links: dict[int, Link] = {}
-        """The established links by member ID, for the hot path."""
+        """The established links by member ID, kept in a separate dict for fast lookups when sending."""
         self._context = LinkContext(
             own_id=local.member_id,
             frame_bytes_max=local.frame_bytes_max,

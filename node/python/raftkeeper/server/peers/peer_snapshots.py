@@ -379,8 +379,7 @@ class SnapshotFetcher:
         finished = False
         try:
             await self._copy(connection, incoming, size)
-            # The transfer is complete, so any later failure means that the snapshot's content is
-            # invalid.
+            # The transfer is complete, so there is no partial file to keep for a later attempt.
             finished = True
             return await self._in_thread(incoming.finish)
         except StorageError:
