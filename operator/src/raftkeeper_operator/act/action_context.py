@@ -34,7 +34,7 @@ class Clients:
 
 @dataclass(frozen=True, slots=True)
 class ActionContext:
-    """The observation that an action is based on, and the API clients needed to execute the action."""
+    """The observed cluster state that an action is based on, and the API clients needed to execute the action."""
 
     observation: Observation
     clients: Clients

@@ -38,7 +38,7 @@ RESULT_FIELDS = {
     "sha256": "sha256",
     "location": "location",
 }
-"""For each backup status field, the corresponding field of the backup Job's result."""
+"""Map from each backup status field to the field of the backup Job's result that supplies its value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +149,7 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
 
 
 async def _create(context: BackupContext, action: CreateBackup) -> None:
-    """Create a scheduled backup. The schedule's status is written separately."""
+    """Create the RaftKeeperBackup that is due for a schedule, and queue an update of the schedule's status."""
     schedule = next(s for s in context.observed.schedules if s.name == action.schedule)
     spec = schedule.spec.model_dump(mode="json", by_alias=True, exclude_none=True)
     body = {
@@ -185,7 +185,7 @@ async def put_status(
     *,
     now_ms: int,
 ) -> None:
-    """Write a status with a single condition, unless it is unchanged."""
+    """Write the status of a backup or schedule, with `verdict` as its condition. Skip the write if nothing changed."""
     before = get_field(body, "status") or {}
     generation = int(get_field(body, "metadata", "generation") or 0)
     status = status | {

@@ -1,4 +1,4 @@
-"""Handlers for actions on the bootstrap ConfigMap. Updates are conditional on the observed version."""
+"""Handlers for actions on the bootstrap ConfigMap. An update fails if the ConfigMap changed after it was read."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""The executor, which runs one action, checks the test failpoints before and after it, and classifies the result.
+"""Runs one action, checks the test failpoints before and after the action, and classifies the result.
 
 An action that is based on stale state is not an error, because the next decision uses a fresh
 observation.
@@ -43,14 +43,14 @@ class Result(Enum):
     STALE = "stale"
     """Not executed, because the state changed after the observation. Reconcile again immediately."""
     REJECTED = "rejected"
-    """Not executed, because it cannot succeed yet. The report's message gives the reason."""
+    """Not executed, because the action cannot succeed yet. `Report.message` gives the reason."""
     FAILED = "failed"
     """The action failed in a way that leaves its outcome unknown until the next observation."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The result of executing an action, with a message that explains why it did not succeed."""
+    """The result of executing an action. If the action did not succeed, `message` explains why."""
 
     result: Result
     message: str = ""

@@ -1,4 +1,7 @@
-"""Handlers for import actions. A stale action is harmless, because the ensemble fences off outdated importers."""
+"""Handlers for actions on the Jobs that import another ensemble's data.
+
+A stale action is harmless, because the ensemble fences off outdated importers.
+"""
 
 from raftkeeper_operator.act.action_context import ActionContext, NameConflict
 from raftkeeper_operator.api import labels
@@ -15,7 +18,7 @@ from raftkeeper_operator.observe.fields import Object, label, name_of
 
 
 async def inspect_source(context: ActionContext, action: InspectSource) -> None:
-    """Create the Job that inspects one source member."""
+    """Create the Job that inspects the volumes of one member of the ensemble being imported."""
     observation = context.observation
     await _create(
         context,
@@ -24,7 +27,7 @@ async def inspect_source(context: ActionContext, action: InspectSource) -> None:
 
 
 async def start_import(context: ActionContext, action: StartImport) -> None:
-    """Create the Job that imports the source's data into the cluster."""
+    """Create the Job that copies the source ensemble's data into this cluster."""
     observation = context.observation
     job = build_copy_job(
         observation.cluster,

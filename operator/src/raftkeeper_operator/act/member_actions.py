@@ -24,7 +24,7 @@ from raftkeeper_operator.observe.fields import get_field, uid_of
 
 
 async def add_learner(context: ActionContext, action: AddLearner) -> None:
-    """Add a node that is waiting to join as a learner, unless its data directory was replaced since the observation."""
+    """Add a waiting node to the ensemble as a learner, unless its data directory was replaced after it was observed."""
     access, leader = _leader(context)
     await context.clients.keeper.add_learner(
         access,
@@ -83,7 +83,7 @@ async def transfer(context: ActionContext, action: TransferLeadership) -> None:
 
 
 async def drain(context: ActionContext, action: DrainMember) -> None:
-    """Drain the clients of the observed pod. A replacement pod with the same name but another UID is not drained."""
+    """Ask a member to give up leadership and move its clients to other members."""
     access, endpoint = _pod(context, action.pod, action.uid)
     await context.clients.keeper.drain(access, endpoint)
 

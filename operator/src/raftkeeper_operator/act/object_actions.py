@@ -58,7 +58,10 @@ async def set_budget(context: ActionContext, action: SetDisruptionBudget) -> Non
 
 
 async def renew_certificate(context: ActionContext, action: RenewCertificate) -> None:
-    """Advance the rotation of the CA or the members' certificate by one step, based on the current Secrets."""
+    """Renew the CA or the members' certificate, using the current contents of their Secrets.
+
+    A CA rotation has several stages, and each call performs at most one.
+    """
     cluster, kube = context.observation.cluster, context.clients.kube
     names, now_ms = cluster.names, context.clients.clock_ms()
     authority_now = await get_owned(context, SECRETS, names.ca_secret)

@@ -117,7 +117,11 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
 
 
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
-    """Fail unless bootstrapping is forbidden, no ensemble exists yet, and the pod's node is waiting to be added."""
+    """Verify that the pod's disk is empty and will stay empty, or raise PreconditionFailed.
+
+    Bootstrapping must be disabled, no ensemble may exist yet, and the pod's node must be waiting to
+    be added.
+    """
     names = context.observation.cluster.names
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)
@@ -155,10 +159,10 @@ async def _membership(context: ActionContext) -> Ensemble:
 
 
 def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
-    """Fail if the member named in the claim's label is still in the membership.
+    """Raise PreconditionFailed if a current member may be using the volume claim.
 
-    If the claim has no member label, fail if its pod belongs to a member, because that member may
-    be starting up on this volume.
+    If the claim's labels do not identify a member of this ensemble, the claim counts as in use
+    whenever its pod belongs to a member, because that member may be starting up on this volume.
     """
     name = claim["metadata"]["name"]
     member = label(claim, labels.MEMBER)

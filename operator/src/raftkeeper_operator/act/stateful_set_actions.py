@@ -143,9 +143,9 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
-    """Record the last healthy and the rolled-back pod template revisions.
+    """Record the last healthy pod template revision and the rolled-back revision in the revisions ConfigMap.
 
-    The stored templates of all other revisions are pruned, except that of the desired revision.
+    Delete all stored templates except those of these two revisions and of the desired revision.
     """
     wanted = context.observation.template
     kept = {action.revision, action.rejected, wanted.revision}
@@ -189,7 +189,7 @@ async def _change(
 
 
 async def _ensure_template_recorded(context: ActionContext, revision: str) -> Object:
-    """Return a revision's pod template. For the desired revision, first store it in the revisions ConfigMap."""
+    """Return a revision's pod template from the revisions ConfigMap, storing the desired revision's if it is missing."""
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]
@@ -215,7 +215,7 @@ async def _revisions(context: ActionContext) -> Object | None:
 async def _record(
     context: ActionContext, change: Callable[[dict[str, str]], None], version: str | None = None
 ) -> None:
-    """Update the revisions ConfigMap. Unless `version` is None, it must match the ConfigMap's resource version."""
+    """Update the revisions ConfigMap. If `version` is given, fail unless it is the current resource version."""
     cluster, kube = context.observation.cluster, context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:

@@ -1,7 +1,7 @@
 """The supervisor, which wires the operator's components together and runs kopf.
 
-It also sends heartbeats to the liveness check and periodically lists all clusters, so that a
-cluster without a task is detected even if a watch has silently stalled.
+The supervisor also sends heartbeats to the liveness check and periodically lists all clusters, so
+that a cluster without a reconcile task is detected even if a watch has silently stalled.
 """
 
 import asyncio

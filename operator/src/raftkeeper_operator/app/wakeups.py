@@ -54,14 +54,17 @@ class Wakeups:
         self._versions.pop(key, None)
 
     def wake(self, key: Key, source: str) -> None:
-        """Trigger a reconcile, unless the cluster has no task."""
+        """Trigger a reconcile of the cluster. Do nothing if the cluster has no reconcile task."""
         event = self._events.get(key)
         if event is not None:
             self._metrics.wakeups.labels(source).inc()
             event.set()
 
     def wake_if_new(self, key: Key, source: str, version: object) -> None:
-        """Trigger a reconcile only if `version` has changed, so that the operator's own status writes are ignored."""
+        """Trigger a reconcile only if `version` differs from the value last passed for this cluster.
+
+        This keeps the operator's own status writes from triggering reconciles.
+        """
         if key in self._events and self._versions.get(key) != version:
             self._versions[key] = version
             self.wake(key, source)
@@ -101,7 +104,7 @@ class Watches:
             thread.start()
 
     def stop(self) -> None:
-        """Signal the threads to stop, without joining them. They hold no resources beyond their connection."""
+        """Signal the watch threads to stop, without waiting for them to exit."""
         self._stop.set()
 
     def _run(self, resource: Resource, namespace: str) -> None:

@@ -1,7 +1,8 @@
 """Client for the members' admin API.
 
-It does not retry; a caller that retries must reuse the operation ID. Pods are addressed by IP, so
-the certificate is verified against the headless Service name and the cluster's CA.
+The client does not retry requests. A caller that retries must reuse the operation ID. Pods are
+addressed by IP, so their certificates are verified against the headless Service name and the
+cluster's CA.
 """
 
 import json
@@ -21,7 +22,7 @@ GRACE_S = 2.0
 RESPONSE_BYTES_MAX = 1024 * 1024
 """Maximum response size. Real responses are a few kilobytes, but the peer may not be a RaftKeeper node."""
 CONNECTIONS_MAX = 64
-"""Connection limit across all clusters. Each reconcile queries at most nine members concurrently."""
+"""Maximum number of simultaneous admin API connections, across all clusters."""
 
 UNREACHABLE = "UNREACHABLE"
 OUTCOME_UNKNOWN = "OUTCOME_UNKNOWN"
@@ -60,8 +61,8 @@ class Change:
 def trust(ca_pem: str) -> ssl.SSLContext:
     """Return a TLS context that trusts the CA certificates in `ca_pem`."""
     context = ssl.create_default_context(cadata=ca_pem)
-    # Python 3.13 enables strict verification by default, which rejects a CA without a key usage
-    # extension.
+    # Disable strict verification, which Python 3.13 enables by default, because it rejects a CA
+    # certificate without a key usage extension.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     return context

@@ -23,7 +23,7 @@ from raftkeeper_operator.clients.resources import PODS, Resource, resource_of
 Object = dict[str, Any]
 
 WORKERS = 8
-"""Maximum number of concurrent requests. More would only be throttled by the API server."""
+"""Maximum number of concurrent requests to the API server."""
 DEADLINE_S = 10.0
 """Timeout for one request."""
 THREAD_GRACE_S = 5.0
@@ -53,7 +53,7 @@ class Kube:
     async def list_objects(
         self, resource: Resource, namespace: str = "", *, labels: str = "", fields: str = ""
     ) -> list[Object]:
-        """List the objects that match a label and a field selector. An empty namespace means all."""
+        """List the objects that match the label and field selectors. An empty `namespace` means all namespaces."""
         found: list[Object] = []
         async for page in self.pages(resource, namespace, labels=labels, fields=fields):
             found += page
@@ -68,7 +68,7 @@ class Kube:
         fields: str = "",
         objects: int = 0,
     ) -> AsyncIterator[list[Object]]:
-        """Yield the matching objects in pages of size `objects`, to bound memory use."""
+        """Yield the matching objects one page at a time, to bound memory use. `objects` is the page size."""
         limit = objects or PAGE_OBJECTS
         query = [("limit", str(limit))]
         query += [("labelSelector", labels)] if labels else []

@@ -19,7 +19,7 @@ FIELD_MANAGER = "raftkeeper-operator"
 CONNECT_TIMEOUT_S = 5.0
 """Timeout for establishing a connection."""
 MESSAGE_CHARACTERS_MAX = 500
-"""Maximum length kept of a non-JSON error body, such as a proxy's error page."""
+"""Maximum number of bytes to keep from a non-JSON error body, such as a proxy's error page."""
 
 JSON = "application/json"
 MERGE_PATCH = "application/merge-patch+json"
@@ -58,7 +58,7 @@ class KubeAccess:
     def from_environment(
         cls, kubeconfig: str = "", *, connections: int = 16, count: Count | None = None
     ) -> "KubeAccess":
-        """Load credentials from `kubeconfig`, or else the service account, or else the default kubeconfig.
+        """Connect using `kubeconfig` if given, otherwise the pod's service account, otherwise the default kubeconfig.
 
         Raises:
             KubeError: No usable configuration was found.
@@ -177,7 +177,8 @@ class KubeAccess:
         except (
             urllib3.exceptions.HTTPError,
             client.ApiException,
-            # The token file is reloaded periodically and may be briefly missing.
+            # The client library periodically reloads the service account token file, which may be
+            # briefly missing.
             config.ConfigException,
             OSError,
         ) as error:

@@ -1,12 +1,12 @@
-"""Rules for volumes whose stored membership lists different addresses than those of the pods now using them.
+"""Rules for volumes whose stored member addresses differ from the addresses of the pods that now use the volumes.
 
 Addresses contain the cluster name, namespace and DNS domain. They become invalid when volumes are
 restored elsewhere, and the members then cannot elect the leader that a membership change needs.
 
 Rewriting the addresses on each disk would be unsafe: the volumes may be copies of an ensemble that
-is still running, and both would share an ID, session IDs and zxids. Instead, the administrator
-requests a forced recovery, which creates a new ensemble from the most recent log. If the volumes of
-a majority are present, that log has every committed write.
+is still running, and the two ensembles would share a cluster ID, session IDs and zxids. Instead,
+the administrator requests a forced recovery, which creates a new ensemble from the most recent log.
+If the volumes of a majority are present, that log has every committed write.
 """
 
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
@@ -17,9 +17,10 @@ REASON = "AddressChanged"
 
 
 def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
-    """Return the node statuses by pod name, most recent log first, if every member's address has changed.
+    """Return the nodes whose stored member addresses are all outdated, keyed by pod name, most recent log first.
 
-    The result is empty if the ensemble has a leader, or if some address is unchanged.
+    The result is empty if the ensemble has a leader, or if any stored address belongs to a pod of
+    this cluster.
     """
     epoch = facts.order.epoch if facts.order else 0
     nodes = {
@@ -39,7 +40,7 @@ def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
 
 
 def explain_moved_volumes(facts: Facts) -> Plan | None:
-    """Report the old and new addresses of a leaderless ensemble, and the administrator's options."""
+    """Report that outdated member addresses prevent a leader election, and tell the administrator how to recover."""
     nodes = moved_nodes(facts)
     if not nodes:
         return None
@@ -108,7 +109,7 @@ def update_sole_address(facts: Facts) -> Plan | None:
 def protect_running_members(facts: Facts) -> Plan | None:
     """Block all changes if the members are still serving at addresses that differ from the desired ones.
 
-    Newly issued certificates would not cover the old addresses.
+    Otherwise the operator would issue new certificates that do not cover the addresses in use.
     """
     ensemble = facts.state.ensemble
     if ensemble is None or len(ensemble.members) == 1:

@@ -89,8 +89,8 @@ def _renewals(facts: Facts) -> Iterator[Plan]:
 def wanted_budget(facts: Facts) -> int | None:
     """Return minAvailable for the PodDisruptionBudget, or None if the number of voters is unknown.
 
-    A drain may evict at most one voter, even if quorum would allow more, to leave a margin for
-    failures.
+    The budget lets a Kubernetes node drain evict at most one voter, even if quorum would allow
+    more, to leave a margin for failures.
     """
     ensemble = facts.state.ensemble
     return _min_available(facts, len(ensemble.voters)) if ensemble is not None else None

@@ -1,7 +1,7 @@
 """Backoff for actions that have failed repeatedly.
 
-A backoff is keyed by the action without its preconditions, so it survives changes to the observed
-state.
+The backoff key of an action excludes preconditions such as the resource version, so the backoff
+continues when those values change.
 """
 
 from collections.abc import Iterable
@@ -36,7 +36,7 @@ def backoff_of(plan: Plan, backoffs: Iterable[Backoff]) -> Backoff | None:
 
 
 def wait_for_backoff(plan: Plan, backoff: Backoff) -> Plan:
-    """Convert a plan into a blocked plan that reports the intended action and its last error."""
+    """Convert a plan whose action is in backoff into a waiting plan that reports the action and its last error."""
     return replace(
         plan,
         action=None,

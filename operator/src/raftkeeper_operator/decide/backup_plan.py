@@ -46,7 +46,7 @@ class FinishBackup:
 
 @dataclass(frozen=True, slots=True)
 class CreateBackup:
-    """Create a RaftKeeperBackup for a schedule. The name includes the due time, which prevents duplicates."""
+    """Create a RaftKeeperBackup for a schedule. The backup's name includes its due time, which prevents duplicates."""
 
     schedule: str
     uid: str
@@ -155,8 +155,8 @@ def _create_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterat
         return
     since_ms = max(schedule.last_scheduled_ms, schedule.created_ms)
     try:
-        # If several runs were missed, for example while the operator was down, create only the
-        # latest backup.
+        # If several scheduled times were missed, for example while the operator was down, create a
+        # backup only for the latest one.
         due_ms = parse_schedule(schedule.spec.schedule).latest(since_ms, observed.now_ms)
     except InvalidSchedule:
         return

@@ -43,7 +43,7 @@ from raftkeeper_operator.observe.observed_state import RecoveryOrder
 MONITORING: Final = frozenset({"ServiceMonitor", "PrometheusRule"})
 """Kinds that are used only for monitoring and are not needed by pods."""
 PLACEHOLDER_ADDRESS: Final = "nobody:1"
-"""A peer address that matches no pod, used as the survivor of a recovery that no member should run."""
+"""A peer address that matches no pod. Recorded as a forced recovery's survivor so that no member runs the recovery."""
 
 
 def bootstrap_ensemble(facts: Facts) -> Plan | None:
@@ -70,8 +70,8 @@ def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
     """Return the ensemble's last forced recovery as `<epoch>@<survivor address>`, for the bootstrap ConfigMap.
 
     If a previous cluster of this name was deleted, the survivor's address is lost, but the members
-    still know the recovery epoch. A placeholder address is used in that case, so that no member
-    runs a recovery, but nodes still set aside data from earlier epochs.
+    still know the recovery epoch. A placeholder address is used in that case: no member runs the
+    recovery again, but nodes still archive any data from earlier epochs.
     """
     if facts.order is not None:
         return facts.order.text
@@ -105,8 +105,8 @@ def _create_bootstrap_config(facts: Facts) -> Plan:
 def create_stateful_sets(facts: Facts) -> Plan | None:
     """Create missing StatefulSets.
 
-    This happens at bootstrap, for a new zone, during volume expansion, and after a user
-    orphan-deletes one.
+    A StatefulSet is missing at bootstrap, after a zone is added, during volume expansion, and after
+    a user deletes it with `--cascade=orphan`.
     """
     if plan := facts.first_possible(_missing_stateful_sets(facts)):
         return plan
@@ -168,8 +168,8 @@ def _prerequisites_pending(facts: Facts) -> bool:
 def _first_revision(facts: Facts) -> str:
     """Return the pod template revision for a new StatefulSet.
 
-    It is the revision of the existing StatefulSets, so that new pods do not bypass a rolling
-    update.
+    If all existing StatefulSets have the same revision, use that revision, so that new pods do not
+    bypass a rolling update. Otherwise use the desired revision.
     """
     revisions = {stateful_set.revision for stateful_set in facts.state.stateful_sets}
     return revisions.pop() if len(revisions) == 1 else facts.desired.revision
@@ -234,7 +234,7 @@ def _restart_outdated_pods(facts: Facts, opened_ms: int) -> Plan | None:
     restarted too.
     """
     if not all(stateful_set.current for stateful_set in facts.state.stateful_sets):
-        return None  # the template may still lack the container that restores a backup
+        return None  # an outdated pod template may lack the container that restores a backup
     for pod in facts.state.pods:
         if pod.created_ms <= opened_ms and not pod.terminating:
             return act(

@@ -30,7 +30,8 @@ def _updates(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
             current = member.client_address
             is_pod_name = current.rpartition(":")[0] == member.address.rpartition(":")[0]
             # While the new address is pending, keep advertising the previous one, which probably
-            # still works. The exception is a pod's DNS name, which external clients cannot resolve.
+            # still works. But stop advertising a pod's DNS name, because external clients cannot
+            # resolve it.
             if current == wanted.address or (wanted.pending and not is_pod_name):
                 continue
             yield act(

@@ -45,7 +45,10 @@ class Slot:
 
     @classmethod
     def of(cls, pod: str) -> "Slot":
-        """Parse a pod name into its StatefulSet and ordinal. An unrecognized name yields a nonexistent StatefulSet."""
+        """Parse a pod name into its StatefulSet name and ordinal.
+
+        A name without an ordinal suffix is treated as a StatefulSet name with ordinal 0.
+        """
         stateful_set, _, ordinal = pod.rpartition("-")
         return cls(stateful_set, int(ordinal)) if ordinal.isdecimal() else cls(pod, 0)
 
@@ -56,7 +59,7 @@ def quorum(voters: int) -> int:
 
 
 def stateful_set_sizes(name: str, desired: DesiredState) -> dict[str, int]:
-    """Return the desired size of each StatefulSet, including the observers' if there are any."""
+    """Return the desired replica count of each StatefulSet by name, including the observer StatefulSet if needed."""
     sizes = members_per_zone(desired.replicas, desired.zones)
     if desired.observers:
         sizes[OBSERVERS] = desired.observers
@@ -103,7 +106,7 @@ class Facts:
 
     @cached_property
     def voter_pods(self) -> tuple[Pod, ...]:
-        """The pods that are outside the observers' StatefulSet, whether or not they vote yet."""
+        """All pods outside the observers' StatefulSet, including those whose nodes are not voters yet."""
         return tuple(pod for pod in self.state.pods if pod.stateful_set != self.observer_set)
 
     def address(self, slot: Slot) -> str:
@@ -132,7 +135,7 @@ class Facts:
         return name.removeprefix(self.state.name).removeprefix("-")
 
     def zone_of(self, pod: Pod) -> str:
-        """Return the zone to record in the membership: the StatefulSet's, or else the Kubernetes node's."""
+        """Return the pod's zone: the zone its StatefulSet is pinned to, or else the zone of its Kubernetes node."""
         if pod.stateful_set == self.observer_set:
             return pod.zone
         return self.zone_of_stateful_set(pod.stateful_set) or pod.zone
@@ -175,9 +178,9 @@ class Facts:
     def occupied_slots(self) -> tuple[Slot, ...]:
         """The pod ordinals that need a pod because they hold a member or take part in the bootstrap.
 
-        With a leader, these come from the membership. Without one they come from the status, and
-        from the volumes of StatefulSets scaled to zero, because the status may be lost and stopped
-        members cannot be queried.
+        If there is a leader, the ordinals come from the membership. Otherwise they come from the
+        cluster's status and from the volumes of StatefulSets that are scaled to zero. The volumes
+        are considered because the status may have been lost and stopped members cannot be queried.
         """
         state = self.state
         if state.ensemble is not None:
@@ -203,8 +206,8 @@ class Facts:
     def cluster_id(self) -> str:
         """The ensemble's ID, or '' before bootstrap.
 
-        It changes only in a forced recovery, when the bootstrap ConfigMap has the new ID before the
-        status does.
+        The ID changes only in a forced recovery. The bootstrap ConfigMap then takes precedence,
+        because it receives the new ID before the cluster's status does.
         """
         bootstrap = self.state.bootstrap
         if bootstrap is not None and bootstrap.order is not None and bootstrap.cluster_id:
@@ -224,8 +227,8 @@ class Facts:
     def recovered_epoch(self) -> int:
         """The epoch of the last forced recovery that the current ensemble has completed.
 
-        An epoch set while there is a leader counts as completed and never takes effect, so that
-        data loss cannot be acknowledged in advance.
+        A recovery that is requested while the ensemble has a leader counts as completed and never
+        runs. This prevents users from acknowledging data loss in advance.
         """
         ensemble, done = self.state.ensemble, self.state.previous.recovery_epoch
         order, force = self.order, self.desired.force_quorum
@@ -269,7 +272,7 @@ class Facts:
         return tuple(m for m in ensemble.members if not m.votes and not self.is_observer(m))
 
     def members_by_slot(self, ensemble: Ensemble) -> dict[Slot, tuple[Member, ...]]:
-        """Group members by pod ordinal. Members added from outside this cluster have none and are omitted."""
+        """Group members by pod ordinal, omitting members whose addresses do not belong to this cluster's pods."""
         found: dict[Slot, tuple[Member, ...]] = {}
         for member in ensemble.members:
             if self.is_ours(member):
@@ -285,9 +288,9 @@ class Facts:
         return pod
 
     def has_other_disk(self, member: Member) -> bool:
-        """Return whether the member's pod now has a different data directory.
+        """Return whether the member's pod now has a different data directory than the one the member joined with.
 
-        False if either incarnation is unknown.
+        Return False if the incarnation (unique ID) of either data directory is unknown.
         """
         pod = self.state.pod(member.pod)
         node = pod.node if pod is not None else None
@@ -315,7 +318,7 @@ class Facts:
         return sum(self.healthy(member) for member in members)
 
     def can_lose(self, ensemble: Ensemble, zone: str) -> bool:
-        """Return whether the ensemble can lose this zone, that is, whether the other healthy voters form a majority."""
+        """Return whether the healthy voters outside `zone` form a majority, so that the zone can safely fail."""
         others = (voter for voter in ensemble.voters if voter.zone != zone)
         return self.count_healthy(others) >= quorum(len(ensemble.voters))
 
@@ -351,7 +354,7 @@ class Facts:
 
     @cached_property
     def members_unreachable(self) -> str:
-        """A message if the members are serving but the operator cannot reach any, otherwise ''.
+        """An error message if pods are ready but the operator cannot reach any of them, otherwise ''.
 
         A pod is ready only while it knows a leader, so ready pods that do not respond indicate a
         connectivity problem and not an outage.
@@ -378,13 +381,14 @@ class Facts:
 
     @cached_property
     def terminating(self) -> Pod | None:
-        """A terminating pod, if there is one. Observers are ignored, so that a stuck observer pod blocks nothing."""
+        """A terminating voter pod, or None. Observer pods are ignored, so that a stuck observer blocks nothing."""
         return next((pod for pod in self.voter_pods if pod.terminating), None)
 
     def obstacle(self, pod: Pod) -> str:
         """Explain why Kubernetes is not running the pod's containers, with a suggested fix.
 
-        Return '' if the containers are running or are failing on their own.
+        Return '' if Kubernetes is not the obstacle, that is, if the containers are running or crash
+        after starting.
         """
         if pod.ready:
             return ""

@@ -94,8 +94,8 @@ def _immutable_difference(facts: Facts) -> str:
     """Describe a difference from the spec that cannot be updated in place, or return '' if there is none."""
     desired = facts.desired
     claims = (desired.storage_bytes, desired.log_bytes, desired.data_class, desired.log_class)
-    # A bound volume may hold data, so keep its pod running. Only the pod can report what the volume
-    # contains.
+    # Keep StatefulSets that have bound volumes, even if the spec no longer requires them. A bound
+    # volume may hold data, and only its pod can report whether it does.
     needed = {*facts.sizes, *(v.stateful_set for v in facts.state.volumes if not v.unbound)}
     for stateful_set in facts.state.stateful_sets:
         if (
@@ -116,7 +116,10 @@ def _immutable_difference(facts: Facts) -> str:
 
 
 def differs_from_spec(facts: Facts, volume: Volume) -> bool:
-    """Return whether a volume's class or size differs from the spec. An unset class matches any existing one."""
+    """Return whether a volume's storage class or size differs from the spec.
+
+    If the spec names no storage class, any class that exists is accepted.
+    """
     wanted = facts.desired.log_class if volume.is_log else facts.desired.data_class
     other_class = volume.storage_class != wanted if wanted else bool(volume.class_error)
     other_class = other_class and bool(volume.storage_class)
@@ -149,7 +152,7 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
 
 
 def _drop_stateful_sets(facts: Facts, why: str) -> Plan | None:
-    """Delete all StatefulSets. Another rule recreates those that the spec requires."""
+    """Delete the StatefulSets, one per reconcile. `create_stateful_sets` recreates those that the spec requires."""
     for stateful_set in facts.state.stateful_sets:
         if stateful_set.deleting:
             return wait("RestartingBootstrap", f"StatefulSet {stateful_set.name} is being deleted")

@@ -45,12 +45,12 @@ RETRY_MS: Final = 30_000
 AWAITING_RECHECK_MS: Final = 10_000
 """Reconcile interval while waiting for the user to request the cut-over, which may take days."""
 GATES: Final = frozenset({"Service", "NetworkPolicy"})
-"""Kinds of objects that block client access until the import is complete."""
+"""Kinds of Kubernetes objects that are configured to block client access until the import is complete."""
 HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutOver to true"
 
 
 def import_data(facts: Facts) -> Plan | None:
-    """Run the import's Jobs, and delete them once it is complete."""
+    """Run the Jobs that import another ensemble's data, and delete the Jobs once the import is complete."""
     state, request = facts.state, facts.desired.import_request
     if request is None or not state.importing:
         return _delete(facts, state.imports.jobs, COMPLETED, "the import is complete")
@@ -168,6 +168,6 @@ def _inspect_volumes(facts: Facts, ensemble: Ensemble, request: ImportRequest) -
 
 
 def _targets(facts: Facts, ensemble: Ensemble) -> tuple[str, ...]:
-    """Return the pods to write to, healthy ones first. The importer tries them in order."""
+    """Return the voter pods that the importer may write to, healthy ones first. The importer tries them in order."""
     voters = sorted(ensemble.voters, key=lambda voter: not facts.healthy(voter))
     return tuple(voter.pod for voter in voters if facts.is_ours(voter))

@@ -107,9 +107,10 @@ def stays(facts: Facts, member: Member) -> bool:
 
 
 def update_member_zones(facts: Facts) -> Plan | None:
-    """Update a member's zone in the membership, which takes precedence over the node's configuration.
+    """Update a member's zone in the membership if it differs from the zone of the member's pod.
 
-    A node knows its own zone only if its StatefulSet is pinned to one.
+    A node knows its zone only if its StatefulSet is pinned to one, so the zone in the membership
+    takes precedence over the node's configuration.
     """
     ensemble = facts.state.ensemble
     if ensemble is None or change_blockers(ensemble):

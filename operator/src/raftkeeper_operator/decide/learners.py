@@ -1,6 +1,7 @@
 """Rules for the learner lifecycle: add, wait for catch-up, then promote or remove.
 
-There is at most one learner at a time. Observers are not learners in this sense (see `observers.py`).
+The operator adds one learner at a time. Observers, which are never promoted, are handled in
+`observers.py`.
 """
 
 from raftkeeper_operator.decide.apply_objects import raise_budget
@@ -22,7 +23,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str) -> Plan | None:
-    """Add a node that is waiting to join as a learner. Return None if the node is already a member."""
+    """Add a waiting node to the ensemble as a learner. Return None if the node is already a member."""
     node = pod.node
     if node is None or ensemble.of_incarnation(node.incarnation) is not None:
         return None

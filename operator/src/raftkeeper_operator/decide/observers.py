@@ -26,7 +26,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def remove_observers(facts: Facts) -> Plan | None:
-    """Remove an observer whose data is permanently unusable, or else the last observer if there are too many."""
+    """Remove an observer whose data is permanently unusable, or the highest-numbered one if there are too many."""
     ensemble = facts.settled
     if ensemble is None:
         return None

@@ -1,7 +1,7 @@
 """Plans and actions: the output of the rules, executed by the `act` package.
 
-Each action carries a precondition (a config index, UID or resource version), so an action based on
-stale state fails harmlessly. All actions are idempotent.
+Most actions carry a precondition (a config index, UID or resource version), so that they fail
+harmlessly if they are based on stale state. All actions are idempotent.
 """
 
 import hashlib
@@ -16,7 +16,7 @@ OPERATION_DIGEST_LENGTH = 24
 
 @dataclass(frozen=True, slots=True)
 class ApplyObject:
-    """Apply a supporting object with server-side apply, or delete it if it is unwanted."""
+    """Apply a supporting object with server-side apply, or delete it if the spec no longer requires it."""
 
     kind: str
     name: str
@@ -59,7 +59,7 @@ class OpenBootstrap:
 
 @dataclass(frozen=True, slots=True)
 class CloseBootstrap:
-    """Forbid bootstrapping. With a cluster ID this is permanent, and the ID is also written to the status."""
+    """Update the bootstrap ConfigMap to forbid bootstrapping. The ban is permanent if `cluster_id` is set."""
 
     cluster_id: str
     """The ensemble's ID, or '' to forbid bootstrapping only until all disks have been inspected."""
@@ -73,8 +73,8 @@ class StartRecovery:
     """Start a forced recovery by writing its epoch and survivor to the bootstrap ConfigMap.
 
     Containers read the ConfigMap at startup. The executor rechecks that there is no leader and that
-    the majority is still lost. It aborts if it finds a pod or volume that was not observed when the
-    action was planned, because that might restore the majority.
+    the majority is still lost. It aborts if a pod or volume has appeared since the action was
+    planned, because the new pod or volume might restore the majority.
     """
 
     epoch: int
@@ -154,7 +154,7 @@ class DeleteStatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class RecordGoodRevision:
-    """Record the revision on which all pods are healthy, and prune obsolete revisions."""
+    """Record the pod template revision on which all voters are healthy, and prune obsolete revisions."""
 
     revision: str
     rejected: str
@@ -167,7 +167,7 @@ class RecordGoodRevision:
 
 @dataclass(frozen=True, slots=True)
 class RejectRevision:
-    """Record that a revision failed and must be rolled back."""
+    """Record that the rollout of a pod template revision failed and must be rolled back."""
 
     revision: str
     why: str = field(default="", compare=False)
@@ -197,7 +197,7 @@ class DeletePod:
 
 @dataclass(frozen=True, slots=True)
 class RetireVolume:
-    """Label a volume as retired and record the time, without deleting it."""
+    """Label a volume claim as retired (no longer used by a member) and record the time, without deleting the claim."""
 
     volume: str
     uid: str
@@ -250,14 +250,14 @@ class ExpandVolume:
 
 @dataclass(frozen=True, slots=True)
 class InspectSource:
-    """Create the Job that inspects a source member's volumes and reports how recent their data is."""
+    """Create the Job that reports how recent the data is on the volumes of one member of the import source."""
 
     member: int
 
 
 @dataclass(frozen=True, slots=True)
 class StartImport:
-    """Create the Job that copies the source into the cluster. Never overwrites an existing one."""
+    """Create the Job that copies the source ensemble's data into the cluster. Never overwrites an existing Job."""
 
     pods: tuple[str, ...] = field(compare=False)
     """Names of the pods that the importer writes to."""
@@ -288,7 +288,7 @@ class DeleteImportJob:
 
 @dataclass(frozen=True, slots=True)
 class AddLearner:
-    """Add a node that is waiting to join the ensemble as a learner."""
+    """Add a waiting node to the ensemble as a learner."""
 
     pod: str
     address: str
@@ -378,9 +378,9 @@ class ShedClients:
     uid: str
     count: int
     round: int
-    """Number of the node's next rebalancing round. The node ignores other numbers, so a retry has no effect."""
+    """Sequence number of this rebalancing round. The node runs each round only once, so a retry has no effect."""
     imbalance: int = field(default=0, compare=False)
-    """Connections above the mean, summed over all members. The node stores this value in its history of rounds."""
+    """Total number of client connections in excess of the per-member mean. The node records it with the round."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -451,7 +451,7 @@ class Plan:
 
     @property
     def idle(self) -> bool:
-        """Whether the cluster already matches its spec."""
+        """Whether the plan has no action and is not blocked."""
         return self.action is None and not self.blocked_by
 
 
@@ -470,8 +470,8 @@ def wait(
 def operation_id(uid: str, generation: int, action: Action) -> str:
     """Return an idempotency key that is stable across retries of the same action.
 
-    The key covers all of the action's fields. Otherwise a transfer back to an earlier leader would
-    be mistaken for a retry and get the cached response.
+    The key covers all of the action's fields, including the term. Otherwise a later leadership
+    transfer between the same two members would be mistaken for a retry and get the cached response.
     """
     values = "\0".join(f"{item.name}={getattr(action, item.name)}" for item in fields(action))
     digest = hashlib.sha256(values.encode()).hexdigest()[:OPERATION_DIGEST_LENGTH]

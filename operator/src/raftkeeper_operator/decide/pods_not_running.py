@@ -1,8 +1,8 @@
 """Rules for pods that Kubernetes is not running: report the cause, and recreate some unscheduled pods.
 
-The scheduler retries an unscheduled pod after most changes, but not when a member whose
-anti-affinity blocked a node is replaced by one without that rule. In that case it retries only
-after five minutes. An unscheduled pod has never run, so deleting it is safe.
+The scheduler retries an unscheduled pod after most changes. But if a Kubernetes node was blocked by
+another member's anti-affinity rule, and that member's pod is replaced by one without the rule, the
+scheduler retries only after five minutes. An unscheduled pod has never run, so deleting it is safe.
 """
 
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -57,7 +57,11 @@ def _explain_missing_pod(facts: Facts) -> Plan | None:
 
 
 def retry_unscheduled(facts: Facts) -> Plan | None:
-    """Recreate an unscheduled pod, to trigger a scheduling retry, if another pod was scheduled after its creation."""
+    """Recreate an unscheduled pod, so that the scheduler tries again immediately.
+
+    This applies if another pod was scheduled after this pod was created, or if this pod has no
+    volume claims.
+    """
     latest_ms = max((pod.scheduled_ms for pod in facts.state.pods), default=0)
     return facts.first_possible(
         act(

@@ -100,7 +100,7 @@ def majority_is_lost(facts: Facts) -> bool:
     """
     nodes = _logs(facts)
     # Fall back to the voters recorded in the nodes' logs, because a recreated RaftKeeperCluster has
-    # no status to take them from.
+    # no status that lists them.
     previous = previous_voters(facts) or logged_voters(facts)
     reporting = {node.member_id for node in nodes}
     any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)
@@ -117,7 +117,7 @@ def majority_is_lost(facts: Facts) -> bool:
 
 
 def _logs(facts: Facts) -> list[NodeStatus]:
-    """Return the nodes that report a log belonging to this ensemble."""
+    """Return the statuses of the nodes whose logs belong to this ensemble and contain a membership."""
     nodes = [pod.node for pod in facts.state.pods if pod.node is not None]
     return [node for node in nodes if node.cluster_id == facts.cluster_id and node.config]
 

@@ -28,9 +28,9 @@ from raftkeeper_operator.observe.ensemble import ShedRound
 from raftkeeper_operator.observe.observed_state import Pod
 
 SETTLE_MS = 15_000
-"""Time for which all members must be ready, so that Services route to them and clients have reconnected."""
+"""How long all members must be ready before rebalancing starts, so that clients have had time to reconnect."""
 WINDOW_MS = 30 * 60_000
-"""Time after the last member became ready at which client rebalancing stops."""
+"""Duration of the period in which clients may be rebalanced, measured from when the last member became ready."""
 INTERVAL_MS = 10_000
 """Minimum time between rebalancing rounds, which lets the disconnected clients reconnect."""
 
@@ -45,7 +45,7 @@ STOP_SPREAD, STOP_SPREAD_MIN = 0.2, 4
 ROUND_FRACTION, ROUND_CLIENTS_MIN, ROUND_CLIENTS_MAX = 0.1, 5, 500
 """Limit on the clients disconnected per round: a fraction of the member's connections, within these bounds."""
 ROUNDS_WITHOUT_PROGRESS_MAX = 4
-"""Number of rebalancing rounds over which progress is measured.
+"""Number of a member's most recent rebalancing rounds that are examined to decide whether its clients can be moved.
 
 With fewer rounds, clients that reconnect to the same member by chance would look like clients that
 cannot be moved.
@@ -108,10 +108,11 @@ def rebalance_clients(facts: Facts) -> Plan | None:
 
 
 def _serving_pods(facts: Facts) -> list[Pod]:
-    """Return the pods of the healthy members, or an empty list if a pending change will move the clients again.
+    """Return the pods of the healthy members, or an empty list if it is too early to rebalance clients.
 
-    All voters must be healthy. Unhealthy observers are omitted, because they may be down for a long
-    time.
+    It is too early while a voter is unhealthy, or while scaling or a rollout is in progress,
+    because the clients will move again. Unhealthy observers are merely omitted, because they may be
+    down for a long time.
     """
     ensemble = facts.settled
     if ensemble is None or len(ensemble.voters) != facts.desired.replicas:

@@ -53,7 +53,10 @@ RECHECK_MS = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """The log position of a voter, if it is reachable."""
+    """A voter's last log term and index, used to choose the survivor of a forced recovery.
+
+    Both are 0 if unreachable.
+    """
 
     pod: str
     member_id: int
@@ -63,7 +66,7 @@ class Evidence:
 
 
 def gather_evidence(facts: Facts) -> tuple[Evidence, ...]:
-    """Return all known voters, most up-to-date log first.
+    """Return the log position of each known voter, most up-to-date log first.
 
     Logs are compared as in a Raft election: by last term, then by length. Ties go to voters that
     are in the newest membership.
@@ -118,7 +121,7 @@ def accept_recovered(facts: Facts) -> Plan | None:
 
 
 def force_recovery(facts: Facts) -> Plan | None:
-    """Start a requested recovery, or continue one that is in progress."""
+    """Start a requested forced recovery, or continue one that is in progress."""
     force, order = facts.desired.force_quorum, facts.order
     moved = [node.recovery_epoch for node in moved_nodes(facts).values()]
     last = max(facts.recovered_epoch, order.epoch if order else 0, *moved)
@@ -217,11 +220,12 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
 
 
 def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
-    """Return whether the pod is running without having applied the forced recovery.
+    """Return whether the pod must be restarted to apply the forced recovery.
 
-    Use the recovery epoch that the node reports or, if it does not respond, whether the pod was
-    created before the recovery started. The survivor reports the old epoch while it loads its data,
-    and indefinitely if the data is corrupt.
+    If the pod's node responds, the decision is based on the recovery epoch that the node reports.
+    Otherwise the pod is restarted if it was created before the recovery started. An already
+    restarted survivor is not restarted again while it loads its data or if its data is corrupt,
+    even though it still reports the old epoch.
     """
     bootstrap, node = facts.state.bootstrap, pod.node
     predates_order = bootstrap is not None and pod.uid in bootstrap.outdated_pods
@@ -268,7 +272,7 @@ def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
 
 
 def _fence_stale_members(facts: Facts) -> Plan | None:
-    """Restart a pod that reappears as a member of the old ensemble, so that it sets aside its old data."""
+    """Restart a pod that reappears as a member of the pre-recovery ensemble, so that it archives its old data."""
     ensemble, order = facts.state.ensemble, facts.order
     if ensemble is None or order is None or ensemble.recovery_epoch < order.epoch:
         return None

@@ -37,7 +37,7 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
 LEADERLESS_TIMEOUT_MS = 60_000
-"""Time without a leader or a ready pod after which pods may be restarted. Far longer than an election or a startup."""
+"""How long the ensemble must be leaderless before a rollout may restart running pods, provided that none is ready."""
 
 
 def roll_out(facts: Facts) -> Plan | None:
@@ -82,10 +82,10 @@ def roll_out(facts: Facts) -> Plan | None:
 
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
-    """Update pods while there is no leader.
+    """Advance a rollout while the ensemble has no leader.
 
-    Pods that are not running are replaced one at a time. Running pods are replaced only if none is
-    serving.
+    Pods that are not running are replaced one at a time. Running pods are replaced only if no pod
+    is ready and there has been no leader for `LEADERLESS_TIMEOUT_MS`.
     """
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
@@ -156,10 +156,11 @@ def _is_broken(ensemble: Ensemble, pod: Pod) -> bool:
 
 
 def _unsettled(facts: Facts, ensemble: Ensemble, target: str) -> Pod | None:
-    """Return a restarted member pod that has not yet been healthy for `minHealthySeconds`.
+    """Return a restarted member pod that has not yet been healthy for `minHealthySeconds`, or None.
 
-    An outdated pod that has just become ready also counts, since the spec may have changed after
-    its restart. A draining pod does not, because it is unready on purpose.
+    An outdated pod that has just become ready is also returned, since the spec may have changed
+    after its restart. A draining pod is exempt from the waiting period, because it is unready on
+    purpose.
     """
     for pod in facts.voter_pods:
         drained = pod.node is not None and pod.node.draining and not pod.ready
@@ -182,7 +183,7 @@ def _member_of(ensemble: Ensemble, pod: Pod) -> Member | None:
 
 
 def _restart_unhealthy(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) -> Plan:
-    """Restart a running but unhealthy pod. It may still vote, so the other voters must form a majority without it."""
+    """Restart a running but unhealthy pod, provided that the other healthy voters form a majority without it."""
     blockers = list(change_blockers(ensemble))
     others = [voter for voter in ensemble.voters if voter != member]
     if member.votes and facts.count_healthy(others) < quorum(len(ensemble.voters)):
@@ -224,9 +225,10 @@ def _restart_follower(
 def _restart_leader(
     facts: Facts, ensemble: Ensemble, pod: Pod, leader: Member, target: str
 ) -> Plan:
-    """Transfer leadership away from the last outdated pod, or restart it directly if it is the only voter.
+    """Transfer leadership away from the last outdated pod, or restart the pod directly if it is the only voter.
 
-    Voters that are due for removal are not candidates, because they would have to transfer again.
+    Voters that are due for removal are not chosen as the new leader, because that would require a
+    second transfer.
     """
     if blockers := disruption_blockers(facts, ensemble, leader):
         return _blocked(pod, blockers)

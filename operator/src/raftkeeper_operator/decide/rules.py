@@ -158,7 +158,7 @@ RULES: tuple[Rule, ...] = (
     # hide the other rules' blocked plans from the status.
     import_data,
 )
-"""The non-exclusive rules, in priority order. The first action is chosen, or else the first blocked plan."""
+"""The non-exclusive rules, in priority order. `decide` picks the first plan whose action is not in backoff."""
 
 
 def decide(state: ObservedState) -> Plan:

@@ -104,8 +104,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         # does not watch Events.
         return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
     if not stateful_set.current and not stateful_set.deleting:
-        # Update the template first, so that new pods do not mount volumes that only the first pod
-        # needed for bootstrap.
+        # Update the pod template before scaling up, so that new pods do not mount the volumes that
+        # only the first pod needed for bootstrap.
         return act(
             UpdateStatefulSet(stateful_set.name, stateful_set.resource_version),
             "ApplyingResources",
@@ -124,9 +124,9 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 target=slot.pod,
             )
         if facts.desired.when_scaled is WhenScaled.RETAIN:
-            # Adopt this volume, which belongs to no member because ordinals with a member were
-            # filtered out above. If the volume holds another ensemble's data, the pod will report
-            # the mismatch.
+            # Reuse this retained volume. It holds no member's data, because `grow` skips pod
+            # ordinals that are blocked by such a volume. If the volume holds another ensemble's
+            # data, the pod will report the mismatch.
             if volume.retired_ms:
                 why = f"adopting retained volume {volume.name} for {slot.pod}; it belongs to no member"
                 return act(
@@ -177,7 +177,7 @@ def _shrink(
     occupied: dict[Slot, tuple[Member, ...]],
     extra: set[Slot],
 ) -> Plan:
-    """Remove an extra member, preferring unhealthy members, then the largest StatefulSet, then followers."""
+    """Remove a surplus voter. Prefer an unhealthy voter, then one in the largest StatefulSet, then a follower."""
     member_counts = Counter(slot.stateful_set for slot in occupied)
     highest = {slot.stateful_set: slot for slot in sorted(extra, key=lambda slot: slot.ordinal)}
     candidates = []
@@ -225,7 +225,7 @@ def remove_voter(
 
 
 def drain_and_remove(facts: Facts, ensemble: Ensemble, slot: Slot, member: Member) -> Plan:
-    """Return the next step in removing a member that is not the leader."""
+    """Return the next step in removing a member other than the leader: drain its clients, then remove it."""
     pod = facts.pod_of(member)
     serves = pod is not None and (pod.ready or facts.healthy(member))
     if pod is not None and pod.node is not None and serves and not pod.node.draining:
@@ -311,7 +311,7 @@ def _superfluous(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
 
 
 def delete_empty_stateful_sets(facts: Facts) -> Plan | None:
-    """Delete an empty StatefulSet whose zone, or whose observers, were removed from the spec."""
+    """Delete an empty StatefulSet that is no longer needed because the spec dropped its zone or all observers."""
     ensemble = facts.settled
     return (
         facts.first_possible(_empty_stateful_sets(facts, ensemble))

@@ -89,12 +89,15 @@ def stalled_pod(facts: Facts) -> Pod | None:
 
 
 def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
-    """Return whether the pod is unready for a reason unrelated to its template.
+    """Return whether the pod is unready for a reason unrelated to its pod template.
 
-    That is the case for a node waiting to be added, a learner, a draining pod, a removed member, a
-    corrupt disk of a removed member, and a running pod without a leader (unless it is the only
-    voter). It also holds for a pod that Kubernetes cannot run, unless the new template changed the
-    scheduling requirements.
+    These reasons are:
+
+    -   Its node is waiting to be added, is a learner, is draining, or has been removed.
+    -   Its disk is corrupt and it has no member.
+    -   It is running, but the ensemble has no leader. This does not apply to the only voter.
+    -   Kubernetes cannot run it, although the new template did not change the scheduling
+      requirements.
     """
     state, ensemble, node = facts.state, facts.state.ensemble, pod.node
     if node is not None and (node.state == "waiting" or node.draining):

@@ -41,7 +41,7 @@ def wait_in_upgrade_queue(facts: Facts, target: str) -> Plan | None:
 
 
 def is_rolled_out(facts: Facts, target: str) -> bool:
-    """Return whether all voters have been healthy on revision `target`, so that the next cluster may upgrade."""
+    """Return whether the voters have finished rolling out revision `target`, so that the next cluster may upgrade."""
     revisions = {pod.revision for pod in facts.voter_pods}
     revisions |= {stateful_set.revision for stateful_set in facts.state.stateful_sets}
     return revisions <= {target} and facts.state.revisions.good == target

@@ -21,8 +21,9 @@ VERSION: Final = re.compile(r"^v?(\d+)\.(\d+)\.\d+")
 def level_in_use(facts: Facts, excluding: str = "") -> int:
     """Return the highest feature level that may have been written to disk, or 0 if it is unknown.
 
-    This considers the level that each node reports for its log, ignoring the pod `excluding`. It
-    also considers the level in the cluster's status, which is available even when no node responds.
+    The result is the maximum of the levels that the nodes report for their logs, ignoring the pod
+    `excluding`, and the level in the cluster's status, which is available even when no node
+    responds.
     """
     state = facts.state
     nodes = {pod.name: pod.node for pod in state.pods if pod.node is not None}
@@ -51,7 +52,7 @@ def why_incompatible(facts: Facts, pod: Pod) -> str:
 
 
 def incompatible_pod(facts: Facts, target: str) -> tuple[Pod, str] | None:
-    """Return an incompatible pod on this revision, and the reason."""
+    """Return a pod on revision `target` whose release is incompatible with the ensemble, and the reason."""
     for pod in facts.state.pods:
         if pod.revision == target and not pod.terminating and (why := why_incompatible(facts, pod)):
             return pod, why
@@ -93,10 +94,10 @@ def _major_minor(version: str) -> tuple[int, int] | None:
 
 
 def _are_adjacent(one: tuple[int, int], other: tuple[int, int]) -> bool:
-    """Return whether two (major, minor) versions are at most one release apart, as the CRD requires.
+    """Return whether two (major, minor) versions are at most one minor release apart.
 
     Consecutive major versions always count as adjacent, because the last minor version of the older
-    one is unknown.
+    major version is unknown.
     """
     if one[0] != other[0]:
         return abs(one[0] - other[0]) <= 1

@@ -1,8 +1,8 @@
 """Rules that expand volumes and update the StatefulSets' claim templates to match.
 
 The claims are expanded first, while the pods keep running. Claim templates are immutable, so each
-StatefulSet is then orphan-deleted and recreated, for the benefit of members added later. An unbound
-claim cannot be expanded; it is deleted and recreated by the new StatefulSet.
+StatefulSet is then deleted without its pods and recreated, so that members added later get the new
+size. An unbound claim cannot be expanded; it is deleted, and the new StatefulSet recreates it.
 """
 
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -58,11 +58,10 @@ def _grow(volume: Volume, size: int) -> Plan:
 
 
 def _recreate_stateful_sets(facts: Facts) -> Plan | None:
-    """Orphan-delete a StatefulSet whose claim templates are outdated, so that it is recreated.
+    """Delete a StatefulSet whose claim templates are outdated, keeping its pods, so that it is recreated.
 
-    A lost pod is not replaced while the StatefulSet is absent, so all its pods must be ready first.
-    The exception is a pod that cannot run because its claim is lost, or is unbound and from the old
-    template.
+    Nothing replaces a deleted pod while the StatefulSet is absent, so all its pods must be ready
+    first. Pods whose claims are lost or unbound are exempt, because they cannot become ready.
     """
     blocked = None
     for stateful_set in facts.state.stateful_sets:

@@ -162,11 +162,12 @@ def explain_retained(slot: Slot, volume: Volume) -> Plan:
 def _belongs_to_removed_member(
     facts: Facts, ensemble: Ensemble, volumes: tuple[Volume, ...], pod: Pod
 ) -> bool:
-    """Return whether the disk of this pod ordinal belongs to a removed member.
+    """Return whether the pod's volumes belong to a removed member, and so must be replaced.
 
-    The node's own report takes precedence. Until the node responds, the volumes' labels and ordinal
-    are used instead. The result is also True for a volume that was lost or misplaced before any
-    member used it, and for a corrupt disk without an identity whose ordinal has no member.
+    The member ID that the node reports takes precedence. Until the node responds, the volumes'
+    labels and ordinal are used instead. The result is also True in two cases where the pod has no
+    member: a volume is lost or is in a disallowed zone, or the disk is too corrupt for the node to
+    read its member ID.
     """
     node = pod.node
     if node is not None and node.state == "starting" and node.corruption:

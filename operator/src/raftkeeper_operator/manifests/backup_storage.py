@@ -16,7 +16,7 @@ from raftkeeper_operator.manifests.cluster_context import Object
 MOUNT: Final = "/backups"
 VOLUME: Final = "backups"
 AZURE_WORKLOAD_IDENTITY: Final = {"azure.workload.identity/use": "true"}
-"""Pod label without which Azure's webhook does not inject a token."""
+"""Pod label that tells the Azure Workload Identity webhook to inject a token."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ def _url(bucket: str, prefix: str) -> str:
 
 
 def _from_secret(secret: str | None, *names: str, optional: bool = False) -> list[Object]:
-    """Return environment variables that read the Secret keys of the same names. The list is empty without a Secret."""
+    """Return environment variables that read the identically named keys of `secret`, or [] if `secret` is None."""
     more = {"optional": True} if optional else {}
     return [
         {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": name, **more}}}

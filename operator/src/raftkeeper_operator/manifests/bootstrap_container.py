@@ -1,11 +1,12 @@
 """Init containers that fill the first member's empty disk, for example from a backup.
 
-They are present only before bootstrap and are not part of the revision. Their command must do
-nothing if the disk has data or the pod is not allowed to bootstrap.
+These containers are present only before bootstrap and do not affect the pod template revision.
+Their command must do nothing if the disk has data or the pod is not allowed to bootstrap.
 
-Their volumes may be attachable to only one node. A StatefulSet is therefore not scaled up until the
-container has been removed from its template (`decide/scale.py`), and a first pod that mounted a
-claim is restarted once to release it (`observe/workloads.py`).
+The volumes that they mount may be attachable to only one Kubernetes node. A StatefulSet is
+therefore not scaled up until the init container has been removed from its template
+(`decide/scale.py`). If the first pod mounted such a claim, the pod is restarted once to release it
+(`observe/workloads.py`).
 """
 
 from collections.abc import Sequence
@@ -21,15 +22,16 @@ from raftkeeper_operator.manifests.tool_container import build_tool_container
 
 RESTORE_CONTAINER: Final = "restore"
 NO_PEER_PORT: Final = {"name": "RAFTKEEPER__PEER__LISTEN", "value": "127.0.0.1"}
-"""Override of the image's default, which is invalid without the peer credentials that a restore lacks."""
+"""Makes the restore container's peer address loopback, because the image's default requires peer credentials."""
 
 
 def add_bootstrap_container(
     template: Object, cluster: ClusterContext, container: Object, volumes: Sequence[Object]
 ) -> None:
-    """Add an init container with the member's data volumes to a StatefulSet's pod template.
+    """Add an init container that mounts the member's data volumes to a StatefulSet's pod template.
 
-    `container` has the name, args, env and volumeMounts, and `volumes` are the volumes it mounts.
+    `container` supplies the name, args, env and volumeMounts. `volumes` are the additional volumes
+    that it mounts.
     """
     spec = template["spec"]
     mounts = [*data_mounts(cluster), *container.get("volumeMounts", ())]

@@ -70,11 +70,11 @@ class ClusterContext:
     importing: bool = False
     """Whether an import is incomplete, so that client access must be blocked."""
     served: frozenset[int] = frozenset()
-    """Client ports of the existing pods and the target template. If empty, the spec is used."""
+    """The client ports used by the existing pods or the target pod template. If empty, the spec's ports are used."""
     existing_pods: frozenset[str] = frozenset()
     """Names of the member pods that exist, including those that are due for removal."""
     superuser_fingerprint: str = ""
-    """A value that changes whenever the superuser digest in the referenced Secret does."""
+    """A fingerprint of the superuser digest in the Secret named by spec.auth.superDigest, used to detect changes."""
 
     @cached_property
     def names(self) -> Names:
@@ -116,7 +116,11 @@ class ClusterContext:
 
     @property
     def client_ports(self) -> tuple[int, ...]:
-        """The client ports for the Service and NetworkPolicy. They follow the pods, which may lag behind the spec."""
+        """The client ports to expose in the Service and NetworkPolicy.
+
+        These are the ports that the pods actually serve, which may lag behind the spec during a
+        rollout.
+        """
         own = {CLIENT_PORT: self.serves_plain, CLIENT_TLS_PORT: self.serves_tls}
         return tuple(sorted(self.served or {port for port, serves in own.items() if serves}))
 

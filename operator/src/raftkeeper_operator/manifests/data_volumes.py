@@ -15,7 +15,7 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 DATA_MOUNT: Final = "/var/lib/raftkeeper"
 DATA_DIR_NAME: Final = "data"
 DATA_DIR: Final = f"{DATA_MOUNT}/{DATA_DIR_NAME}"
-"""The data directory. Not the volume root, which may contain lost+found."""
+"""The data directory. It is a subdirectory of the volume, because the volume's root may contain lost+found."""
 LOG_DIR: Final = f"{DATA_DIR}/log"
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from raftkeeper_operator.observe.fields import get_field
 
 MESSAGE_LENGTH_MAX = 500
-"""Maximum length kept of a message, which may include a full command line."""
+"""Length to which container error messages are truncated, because they may include a full command line."""
 OOM_KILLED = "OOMKilled"
 ERROR_PREFIX = "raftkeeper: "
 """Prefix of the errors that the `raftkeeper` command prints."""

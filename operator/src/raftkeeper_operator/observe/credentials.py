@@ -29,7 +29,7 @@ class Credentials:
     """The state of the Secrets in spec.auth."""
 
     problems: tuple[str, ...] = ()
-    """A message for each unusable Secret. Messages never quote its contents."""
+    """An error message for each unusable Secret. The messages never include the Secret's contents."""
     superuser_fingerprint: str = ""
 
 

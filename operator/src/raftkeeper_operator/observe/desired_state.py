@@ -1,4 +1,4 @@
-"""The spec, normalized for the rules. Durations are in milliseconds and sizes in bytes."""
+"""The cluster's spec, normalized for the reconciliation rules. Durations are in milliseconds and sizes in bytes."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -21,7 +21,7 @@ class Strategy(StrEnum):
 
     AUTO = "Auto"
     ON_DELETE = "OnDelete"
-    """Update a pod only when it is deleted externally."""
+    """Update a pod only when something other than the operator deletes it."""
     PAUSED = "Paused"
 
 

@@ -45,7 +45,7 @@ from raftkeeper_operator.observe.stored_state import config_maps_in, templates_o
 from raftkeeper_operator.tls.rotation import CERTIFICATE, trusted
 
 APPLIED_MAX = 4096
-"""Maximum number of cached resource versions. A full cache is cleared, which only causes redundant applies."""
+"""Maximum number of resource versions in the `Applied` cache. Clearing a full cache only causes redundant applies."""
 
 APPLIED = f"{labels.GROUP}/applied"
 """Annotation that holds the digest of the last applied object."""
@@ -55,9 +55,9 @@ DIGEST_CHARACTERS = 16
 class Applied:
     """In-memory cache of each object's resource version after the operator's last apply.
 
-    The API server may normalize values, so an applied object can differ from the desired one. If it
-    still has the cached resource version, it has not drifted. After an operator restart, such
-    objects are applied once more.
+    The API server may normalize values, so an applied object can differ from the desired one. An
+    object that still has the cached resource version has not drifted, despite any such difference.
+    After an operator restart the cache is empty, so normalized objects are applied once more.
     """
 
     def __init__(self) -> None:
@@ -170,7 +170,7 @@ def with_digest(desired: Object) -> Object:
 
 
 def was_applied(desired: Object, actual: Mapping[str, Any]) -> bool:
-    """Return whether `desired` is the object that was last applied."""
+    """Return whether the digest annotation on `actual` shows that `desired` is what the operator last applied."""
     wanted = with_digest(desired)["metadata"]["annotations"][APPLIED]
     return annotation(actual, APPLIED) == str(wanted)
 

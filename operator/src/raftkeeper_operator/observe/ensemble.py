@@ -46,7 +46,7 @@ class Ensemble:
 
     cluster_id: str
     config_index: int
-    """Log index of this membership, used as the precondition for changes."""
+    """Log index of this membership. A membership change is rejected unless it names the current index."""
     term: int
     commit_index: int
     leader_id: int
@@ -77,7 +77,10 @@ class Ensemble:
         return next((member for member in self.members if member.id == member_id), None)
 
     def at(self, pod: str) -> tuple[Member, ...]:
-        """Return the members at a pod's address. There are two while a lost disk is being replaced."""
+        """Return the members at a pod's address.
+
+        While a lost disk is being replaced, the pod has an old and a new member.
+        """
         return tuple(member for member in self.members if member.pod == pod)
 
     def of_incarnation(self, incarnation: str) -> Member | None:
@@ -124,7 +127,7 @@ class NodeStatus:
     """Why the node is rejecting writes, such as a full disk. Empty if it accepts writes."""
     diverged: str = ""
     memory_level: str = ""
-    """The ensemble's memory usage level in this member's replicated state: ok, warning or alarm."""
+    """The ensemble's memory usage level (ok, warning or alarm), as recorded in this member's replicated state."""
     memory_reason: str = ""
     free_bytes: int = -1
     """Free space in the data directory, or -1 if unknown."""

@@ -37,7 +37,7 @@ log = structlog.get_logger(__name__)
 CACHE_TTL_S = 15.0
 """Time after which nodes and storage classes are listed again."""
 RETRY_S = 2.0
-"""How long a failed listing is cached, so that waiting clusters do not each repeat the request."""
+"""How long a failure to list nodes or storage classes is cached, so that each cluster does not repeat the request."""
 NODES_PAGE = 100
 """Page size for listing nodes. A Node object is about 13 KB, most of which is discarded."""
 TOPOLOGIES_MAX = 10_000
@@ -52,7 +52,7 @@ class KubernetesNode:
 
     name: str
     labels: Mapping[str, str]
-    """All labels, because each cluster can choose its own topology key."""
+    """All of the node's labels. None can be dropped, because each cluster can choose any label as its topology key."""
     host: NodeReadiness
     schedulable: bool
 
@@ -172,7 +172,10 @@ class Infrastructure:
             return None
 
     async def _topology(self, volume: str, claim_uid: str) -> VolumeTopology:
-        """Return a volume's topology, which is immutable. The claim UID distinguishes reused volume names."""
+        """Return a PersistentVolume's topology, which is immutable and therefore cached.
+
+        The cache key includes the claim's UID, because volume names can be reused.
+        """
         key = (volume, claim_uid)
         if key not in self._topologies:
             try:

@@ -20,7 +20,7 @@ SETUP_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 
 
 async def read_job(kube: Kube, job: Object, container: str) -> ObservedJob:
-    """Observe a Job whose result is reported by the container of this name."""
+    """Return the state of a Job. `container` names the container that reports the Job's result."""
     namespace = str(get_field(job, "metadata", "namespace"))
     selector = f"batch.kubernetes.io/controller-uid={uid_of(job)}"
     pods = await kube.list_objects(PODS, namespace, labels=selector)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 COPY: Final = -1
-"""The value of `member` that identifies the copy Job. For an inspection Job, `member` is a source member's index."""
+"""The `ImportJob.member` value that identifies the copy Job. Inspection Jobs use a source member's index instead."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class ImportRecord:
 
 @dataclass(frozen=True, slots=True)
 class ImportJob:
-    """A Job of the import. It runs a single pod and does not retry."""
+    """A Kubernetes Job that inspects or copies the data of an import source. It runs one pod and does not retry."""
 
     name: str
     uid: str
@@ -64,7 +64,7 @@ class ObservedImport:
 
     jobs: tuple[ImportJob, ...] = ()
     volume_users: tuple[str, ...] = ()
-    """Other pods that use a source volume. Observed only after the cut-over was requested."""
+    """Names of unrelated pods that mount a source volume. Populated only after the cut-over has been requested."""
 
     def job(self, member: int) -> ImportJob | None:
         return next((job for job in self.jobs if job.member == member), None)

@@ -23,7 +23,7 @@ class StatefulSet:
 
     name: str
     zone: str
-    """The StatefulSet's zone, or '' for the observers and in a cluster without zones."""
+    """The zone that the StatefulSet is pinned to, or '' if it runs observers or the cluster has no zones."""
     uid: str
     resource_version: str
     """The observed resource version, used as the precondition for updates."""
@@ -55,7 +55,7 @@ class StatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """A failed run of a member's main container."""
+    """An abnormal exit of a member's main container."""
 
     at_ms: int
     cause: str
@@ -117,7 +117,7 @@ class Volume:
     ordinal: int
     uid: str
     member_id: int
-    """Member ID from the claim's label, or 0 until the member has responded."""
+    """Member ID from the claim's label, or 0 if the operator has not labeled the claim yet."""
     cluster_id: str
     """Ensemble ID from the claim's label, or '' if unknown."""
     requested_bytes: int
@@ -131,7 +131,7 @@ class Volume:
     lost: bool = False
     """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
-    """Time at which the operator first saw the loss. An operator restart resets it, which only delays replacement."""
+    """Time at which the operator first saw that the volume was lost. Reset when the operator restarts."""
     expandable: bool = False
     """Whether the storage class allows expansion."""
     resize_error: str = ""
@@ -145,7 +145,7 @@ class Volume:
     owned: bool = True
     """Whether the claim has this cluster's UID label. False if it was left by a previous cluster."""
     owner_uids: frozenset[str] = frozenset()
-    """UIDs of the owners with which the claim would be garbage-collected."""
+    """UIDs of the claim's owners, whose deletion would cause Kubernetes to garbage-collect the claim."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +181,7 @@ class BootstrapConfig:
     members: str = ""
     """The initial members as `1=<address>,2=<address>,…`, set while bootstrapping is allowed."""
     opened_ms: int = 0
-    """Time at which the ConfigMap began to allow bootstrapping. Containers started earlier saw it as forbidden."""
+    """Time at which the ConfigMap began to allow bootstrapping. Pods created earlier must restart to see the change."""
     cluster_id: str = ""
     """The ensemble's ID, written once the ensemble has elected a leader."""
     order: RecoveryOrder | None = None
@@ -195,16 +195,16 @@ class Revisions:
     """The ConfigMap that records pod templates, so that a rollback survives operator restarts."""
 
     good: str = ""
-    """The last revision on which all pods were healthy."""
+    """The last pod template revision on which all voters were healthy."""
     rejected: str = ""
     """A revision that was rolled back. It is not retried until the spec changes."""
     known: tuple[str, ...] = ()
     """The revisions whose pod template and node configuration are recorded."""
     other_requirements: frozenset[str] = frozenset()
-    """Revisions whose scheduling requirements (resources, affinity, volumes) differ from the last healthy revision's.
+    """Revisions that differ from the last healthy revision in resources, affinity or volumes, which affect scheduling.
     """
     good_level: int = 0
-    """Feature level of the last revision on which all pods were healthy, or 0 if unknown."""
+    """Feature level of the last revision on which all voters were healthy, or 0 if unknown."""
     why_rejected: str = ""
     """Human-readable reason for the rollback."""
     resource_version: str = ""
@@ -263,7 +263,7 @@ class ClientAddress:
 
 @dataclass(frozen=True, slots=True)
 class TransferRequest:
-    """A pending leadership transfer, requested through the annotation."""
+    """A pending leadership transfer, requested through the cluster's transfer-leader annotation."""
 
     token: str
     pod: str
@@ -272,7 +272,7 @@ class TransferRequest:
 
 @dataclass(frozen=True, slots=True)
 class PreviousStatus:
-    """Fields from the previously written status. Decisions never rely on them alone."""
+    """Fields read back from the RaftKeeperCluster status that the previous reconcile wrote."""
 
     cluster_id: str = ""
     """The ensemble's ID. Once set, it prevents a second bootstrap."""
@@ -289,7 +289,7 @@ class PreviousStatus:
     feature_level: int = 0
     """The highest feature level that has been active."""
     completed_import: ImportRecord | None = None
-    """The record of a completed import, kept so that clients stay admitted while no leader can confirm completion."""
+    """The record of a completed import, kept in the status so that clients are not blocked while there is no leader."""
 
 
 def is_import_complete(ensemble: Ensemble | None, previous: PreviousStatus) -> bool:
@@ -322,7 +322,7 @@ class PendingUpgrade:
 
 @dataclass(frozen=True, slots=True)
 class UpgradeQueue:
-    """The clusters that an operator upgrade affects, according to their statuses."""
+    """The clusters that have yet to roll out the changes of an operator upgrade, according to their statuses."""
 
     concurrency: int
     """Number of clusters that may roll out at the same time."""
@@ -362,7 +362,7 @@ class ObservedState:
     """Actions in backoff, which are skipped so that they do not block other work."""
     client_addresses: tuple[ClientAddress, ...] = ()
     unusable_credentials: tuple[str, ...] = ()
-    """Problems with the Secrets in spec.auth. A pod that is restarted now would fail to start."""
+    """Problems with the Secrets in spec.auth that would prevent a restarted pod from starting."""
 
     @property
     def importing(self) -> bool:
