@@ -8,12 +8,16 @@ import signal
 import sys
 
 SERVES = "--handed-over"
-"""Internal first argument that starts the serving process with a validated configuration (see `handover`)."""
+"""Internal first argument that makes this process run a node with an already validated configuration.
+
+The `handover` module passes it when it re-executes the interpreter.
+"""
 
 DEV = "--dev"
 """The flag that starts a disposable development node.
 
-The serving process only recognizes it as the first of the original arguments.
+The serving process recognizes the flag only if it is the first of the original command-line
+arguments.
 """
 
 EXIT_INTERRUPTED = 130

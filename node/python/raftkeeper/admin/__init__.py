@@ -1,4 +1,4 @@
 """Monitoring endpoints (four-letter commands, metrics, health checks) and the admin API.
 
-Nothing in this package runs on the path of a client request.
+Apart from `reconfig`, no ZooKeeper client request is handled in this package.
 """

@@ -23,7 +23,7 @@ TIMEOUT_MS_MAX = 600_000
 """Maximum timeout. It exceeds any reasonable leadership transfer or snapshot."""
 
 _INTEGER = re.compile(r"[0-9]{1,19}")
-"""Matches up to 19 digits, the length of a 63-bit integer, so longer input is never converted."""
+"""Matches a decimal integer of at most 19 digits, which is enough for any non-negative 64-bit signed value."""
 
 OPTIONAL = object()
 """Default value that marks a field as optional. An absent field is omitted from the result."""
@@ -53,7 +53,12 @@ async def read_body(request: web.Request, fields: Fields) -> dict[str, Any]:
 
 
 def check_fields(given: Mapping[str, Any], fields: Fields) -> dict[str, Any]:
-    """Return the fields with defaults applied. Raise AdminApiError for unknown or mistyped ones."""
+    """Validate the `given` request fields and fill in defaults.
+
+    Raises:
+        AdminApiError: A field is unknown, missing or of the wrong type, or `timeout_ms` is out of
+            range.
+    """
     unknown = sorted(set(given) - set(fields))
     if unknown:
         raise bad_request(
@@ -131,7 +136,7 @@ def error_response(error: AdminApiError) -> web.Response:
 
 @web.middleware
 async def errors_as_json(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Convert rejections and routing errors to the API's JSON error format."""
+    """Convert AdminApiError and routing errors to responses in the API's JSON error format."""
     try:
         return await handler(request)
     except AdminApiError as error:

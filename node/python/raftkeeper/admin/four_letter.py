@@ -37,7 +37,7 @@ NO_RECOVERY = (
 )
 
 API_VERSION = 2
-"""The version that the engine reports to old ClickHouse clients in /keeper/api_version."""
+"""The ClickHouse Keeper API version that `apiv` reports. The engine serves the same value in /keeper/api_version."""
 
 EVENTS = {
     "KeeperPacketsReceived": ("packets_received", "Client requests received."),
@@ -47,7 +47,9 @@ EVENTS = {
 """Supported ClickHouse Keeper profile events, each with its `mntr` metric and description."""
 
 COMMAND_CONNECTIONS = 1
-"""Added to connection counts, because ZooKeeper counts the command's own connection and the engine does not.
+"""The number added to the reported connection count for the connection that sent the command.
+
+ZooKeeper counts that connection, but the engine does not.
 """
 
 Report = Callable[[NodeView, NodeParts], str | Iterator[str]]
@@ -170,7 +172,7 @@ def _command_connection(peer: str) -> str:
 
 
 def _client(row: dict[str, object]) -> str:
-    """Return the common prefix of `cons` and `stat` lines. `[1]` is Java's OP_READ interest set."""
+    """Return the start of a connection's line in `cons` and `stat`. The `[1]` mimics Java NIO's OP_READ flag."""
     return f" /{row['peer']}[1](queued={row['queued']},recved={row['received']}"
 
 
@@ -277,7 +279,7 @@ def _csnp(_view: NodeView, parts: NodeParts) -> str:
 
 
 def _rqld(_view: NodeView, parts: NodeParts) -> str:
-    """Request leadership. This fails on a learner and when no leader is known."""
+    """Request leadership for this member. This fails on a learner, on a lagging voter and when no leader is known."""
     requested = _request_leadership(parts)
     return f"{'Sent' if requested else 'Failed to send'} leadership request to leader.\n"
 
@@ -314,10 +316,11 @@ def _pfev(view: NodeView, parts: NodeParts) -> str:
 
 
 def _request_leadership(parts: NodeParts) -> bool:
-    """Campaign as if the leader had transferred leadership. Return False if not eligible.
+    """Start an election as if the leader had transferred leadership here. Return False if this member is ineligible.
 
-    Only a caught-up voter campaigns: a candidate with an older log would disrupt the leader and
-    lose. Followers forward uncommitted writes again to the new leader.
+    Only a caught-up voter campaigns, because a candidate with an older log would disrupt the leader
+    and then lose.
+    Followers forward their uncommitted writes again to the new leader.
     """
     core = parts.core
     me = core.config.member_id
@@ -333,7 +336,7 @@ def _request_leadership(parts: NodeParts) -> bool:
 
 
 def _yield_leadership(parts: NodeParts) -> bool:
-    """Start a leadership transfer to the best candidate. Return False if there is none."""
+    """Start a leadership transfer. Return False if this member is not the leader or no member can take over."""
     try:
         parts.core.transfer()
     except (NotLeader, TransferRejected) as error:

@@ -1,7 +1,7 @@
 """The HTTP port: metrics, health checks and ZooKeeper's read-only AdminServer commands.
 
     /metrics                 Prometheus text format
-    /health/live             200, or 503 if this member's disk hangs while the others work
+    /health/live             200, or 503 if this member's disk hangs while the other members work
     /health/ready            200 if new sessions are accepted, otherwise 503 with the reason
     /commands, /commands/…   JSON in the format of ZooKeeper 3.9
 

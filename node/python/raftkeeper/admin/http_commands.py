@@ -3,7 +3,7 @@
 Only read-only commands are implemented, because the port is unauthenticated. The four-letter
 commands `crst`, `srst` and `csnp` reset counters and take snapshots.
 
-A list can have a million rows. Such fields are iterators over JSON fragments, so the complete
+A list can have a million rows. List fields are iterators over JSON fragments, so the whole
 response is never held in memory.
 """
 
@@ -35,7 +35,7 @@ class HttpCommand(NamedTuple):
 
 
 def find_command(name: str) -> tuple[str, HttpCommand] | None:
-    """Look up a command by name or alias. Returns its full name and its definition."""
+    """Return the full name and definition of the command with this name or alias, or None if there is none."""
     for full_name, command in COMMANDS.items():
         if name == full_name or name in command.aliases:
             return full_name, command
@@ -43,7 +43,7 @@ def find_command(name: str) -> tuple[str, HttpCommand] | None:
 
 
 def encode_pieces(body: Mapping[str, object]) -> Iterator[str]:
-    """Yield a JSON object in fragments. Iterator values must yield their own JSON fragments."""
+    """Yield a JSON object in fragments. A value that is an iterator must yield already encoded JSON."""
     separator = "{\n"
     for name, value in body.items():
         yield f"{separator}  {json.dumps(name)}: "

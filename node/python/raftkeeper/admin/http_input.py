@@ -1,7 +1,8 @@
 """Passes a socket's input to the HTTP parser in small pieces, so that parsing does not block the event loop.
 
-The loop delivers up to 256 KiB per read. As pipelined requests or one-byte chunks, that takes tens
-of milliseconds to parse, before any handler or middleware runs.
+The event loop delivers up to 256 KiB per read. If that input consists of pipelined requests or
+one-byte HTTP chunks,
+parsing it takes tens of milliseconds, before any handler or middleware runs.
 """
 
 import asyncio
@@ -31,7 +32,7 @@ class ScheduledTransport:
         self._cancel: Cancel | None = None
 
     def __getattr__(self, name: str) -> object:
-        """Delegate everything except read flow control."""
+        """Delegate everything except read flow control to the wrapped transport."""
         return getattr(self._transport, name)
 
     def receive(self, data: bytes) -> None:

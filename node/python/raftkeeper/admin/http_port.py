@@ -1,8 +1,12 @@
 """An HTTP listener with a connection limit. All parsing and all handlers run through the node's scheduler.
 
-Every connection takes a file descriptor that the log may need. When HTTP_CONNECTIONS_MAX are open, a new connection
-evicts the least recently used one of the address that has the most, so a health probe is always accepted.
-Authenticated requests in progress are never evicted; if there is no other candidate, the new connection is closed.
+Connections are limited because each uses a file descriptor that the Raft log may need. When
+HTTP_CONNECTIONS_MAX are
+open, a new connection evicts the least recently used connection of the client address that has the
+most connections,
+so that health probes can still connect. A connection with an authenticated request in progress is
+never evicted. If
+no connection can be evicted, the new one is closed.
 """
 
 import asyncio
@@ -27,12 +31,12 @@ log = get_logger(__name__)
 
 
 class HttpPort:
-    """Serves an application on one socket."""
+    """Serves an aiohttp application on one listening socket."""
 
     def __init__(
         self, view: NodeView, application: web.Application, name: str, *, requires_auth: bool
     ) -> None:
-        """Create the listener. `name` is the port's section in the configuration."""
+        """Create the listener. `name` is the configuration section of the port: `http` or `admin`."""
 
         @web.middleware
         async def track(request: web.Request, handler: Handler) -> web.StreamResponse:
@@ -51,7 +55,8 @@ class HttpPort:
 
     async def start(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> None:
         """Start serving on a bound socket."""
-        # With TLS, the browser's certificate check already defeats DNS rebinding.
+        # The Host header is not checked with TLS, because the browser's certificate check already
+        # defeats DNS rebinding.
         self._checks_host = tls is None and is_loopback(sock.getsockname()[0])
         await self._runner.setup()
         sock.listen(limits.ACCEPT_BACKLOG)
@@ -118,9 +123,9 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # Protect the connection from eviction while an authenticated request is running. An
-            # unauthenticated request cannot abuse this protection, because the handler rejects such
-            # a request before its first await.
+            # Protect the connection from eviction while an authenticated request is running.
+            # Unauthenticated requests cannot abuse this, because the handler rejects them before
+            # its first await.
             connection.is_protected = self._requires_auth
             return await handler(request)
 
@@ -152,7 +157,7 @@ class HttpPort:
 
 
 class _Connection(web.RequestHandler):
-    """aiohttp's protocol for one socket, with input parsed in small pieces. Closing it cancels its queued work."""
+    """An HTTP connection whose input is parsed in small pieces. Closing it cancels its work queued in the scheduler."""
 
     def __init__(
         self, port: HttpPort, server: web.Server, scheduler: Scheduler, address: str

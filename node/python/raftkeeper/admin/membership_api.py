@@ -43,7 +43,7 @@ READ_TIMEOUT_S = 5.0
 Result = dict[str, Any]
 
 CACHED_RESULTS_MAX = 1_000
-"""Number of completed operations kept for deduplication. Retries arrive within minutes."""
+"""Number of completed operations kept for deduplication. Only recent ones matter, as retries arrive within minutes."""
 
 RUNNING_MAX = 32
 """Maximum number of operations in progress. Changes are serialized, so a few are enough."""
@@ -189,7 +189,10 @@ class MembershipApi:
     async def _run(
         self, request: web.Request, body: Result, work: Callable[[], Awaitable[Result]]
     ) -> web.Response:
-        """Run `work` at most once per Op-Id header. A retry with a different timeout counts as the same request."""
+        """Run `work` once per Op-Id header and return its result as JSON.
+
+        A retry that differs only in `timeout_ms` counts as the same request.
+        """
         arguments = {name: value for name, value in body.items() if name != "timeout_ms"}
         fingerprint = f"{request.method} {request.path} {sorted(arguments.items())}"
         operation_id = request.headers.get("Op-Id", "")
@@ -199,7 +202,7 @@ class MembershipApi:
 
 
 def build_members(node: NodeAccess) -> dict[str, Any]:
-    """Return the body of GET /v1/members. Only the leader knows the members' progress."""
+    """Return the body of GET /v1/members. The replication progress fields are filled in only on the leader."""
     status = node.status()
     rows = [
         {

@@ -1,7 +1,8 @@
 """Validates and executes membership changes, independently of HTTP.
 
-Changes are idempotent. Each names the config index that it is based on (compare-and-swap), and any
-leader reports success for a change that the replicated membership already reflects.
+Changes are idempotent. Each change carries the config index that it is based on (compare-and-swap),
+and any leader
+reports success for a change that the replicated membership already reflects.
 """
 
 from collections.abc import Callable, Sequence
@@ -50,10 +51,11 @@ Result = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class NewMember:
-    """A member to add.
+    """The description of a node to add as a learner.
 
-    If `incarnation` is not given, the node at `address` is queried for its incarnation and for any
-    zone or priority that is None. If it is given, the defaults are no zone and priority 1.
+    If `incarnation` is empty, the node at `address` is queried for its incarnation, and for its
+    zone and priority unless
+    they are given. If `incarnation` is set, the zone defaults to '' and the priority to 1.
     """
 
     address: str
@@ -65,9 +67,11 @@ class NewMember:
 class MembershipChanges:
     """Executes membership changes on the leader.
 
-    Every method raises AdminApiError if this member is not the leader, `config_index` is stale, the
-    change is invalid or would endanger the quorum, or it is not committed within `timeout_s`.
-    `force` skips the quorum check. Results are the JSON bodies of the admin API.
+    A change raises AdminApiError if this member is not the leader, `config_index` is stale, the
+    change is invalid or
+    would endanger the quorum, or it is not committed within `timeout_s`. `force` skips the quorum
+    check. Results are the
+    JSON response bodies of the admin API.
     """
 
     def __init__(self, views: Views, operations: Operations, discovery: Discovery | None) -> None:
@@ -262,10 +266,11 @@ class MembershipChanges:
         )
 
     def _check_level(self, node: DiscoveredNode | None, address: str) -> None:
-        """Raise if the node does not support the ensemble's feature level.
+        """Raise AdminApiError if the node does not support the ensemble's feature level.
 
-        An unreachable node is checked later, in the handshake. Raising the level concurrently
-        changes the config index, which fails the compare-and-swap.
+        An unreachable node is checked later, in the peer handshake. A concurrent increase of the
+        feature level cannot bypass
+        this check, because it changes the config index and so fails the compare-and-swap.
         """
         if node is None:
             return
@@ -285,7 +290,12 @@ class MembershipChanges:
         return await self._discovery.discover(address, DISCOVERY_TIMEOUT_S)
 
     async def identify_node(self, address: str, cluster_id: bytes) -> DiscoveredNode:
-        """Return the node at `address`. Raise unless it is a member or is waiting to be added."""
+        """Return the identity of the node at `address`.
+
+        Raises:
+            AdminApiError: The node is unreachable, belongs to another ensemble or was removed from
+                this ensemble.
+        """
         node = await self._discover(address)
         if node is None:
             raise AdminApiError(
@@ -332,7 +342,7 @@ class MembershipChanges:
             ) from error
 
     def _check_committed(self, *, committed: bool) -> None:
-        """Raise if the change was lost, which happens when a new leader overwrites its entry."""
+        """Raise AdminApiError if the membership change was lost because a new leader overwrote its log entry."""
         if not committed:
             raise not_leader(self._views.status().leader_id)
 

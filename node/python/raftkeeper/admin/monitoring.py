@@ -29,7 +29,7 @@ Value = int | float | str
 
 
 def describe_mode(view: NodeView) -> str:
-    """Return the node's role in ZooKeeper's terms. A sole voter is `standalone`."""
+    """Return the node's role in ZooKeeper's terms. The only member of an ensemble is `standalone`."""
     parts = view.parts
     if parts is None:
         return "starting"
@@ -78,12 +78,12 @@ def describe_version(view: NodeView) -> str:
 
 
 def is_read_only(parts: NodeParts) -> bool:
-    """Return whether writes are rejected because the disk is full or there is no leader."""
+    """Return whether writes are rejected because the disk is full or this member has lost contact with the leader."""
     return bool(parts.writer.full) or parts.engine.read_only
 
 
 def read_metrics(parts: NodeParts) -> dict[str, Any]:
-    """Return the engine's metrics. `connection_rejected` includes connections over a limit."""
+    """Return the engine's metrics, with connections rejected by a connection limit added to `connection_rejected`."""
     metrics = parts.engine.metrics()
     rejected = int(metrics.get("connection_rejected", 0))
     return {**metrics, "connection_rejected": rejected + parts.clients.metrics()["rejected"]}

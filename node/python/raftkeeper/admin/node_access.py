@@ -15,7 +15,7 @@ from raftkeeper.server.view import NodeParts, NodeView
 
 
 class Status(Protocol):
-    """A member's local view of itself and the ensemble. It is available without a quorum."""
+    """A member's local view of itself and the ensemble, available even without a quorum."""
 
     @property
     def member_id(self) -> MemberId: ...
@@ -132,10 +132,10 @@ class Operations(Protocol):
         """Accept clients again."""
 
     def shed(self, count: int, imbalance: int) -> int:
-        """Disconnect up to `count` clients without rejecting new ones, and return how many."""
+        """Disconnect up to `count` clients while still accepting new ones. Return the number disconnected."""
 
     def shed_rounds(self) -> Sequence[ShedRound]:
-        """Return the recent requests to disconnect clients for load balancing, oldest first."""
+        """Return the recent calls to `shed`, which disconnects clients for load balancing, oldest first."""
 
 
 class Discovery(Protocol):

@@ -95,7 +95,7 @@ class NodeApi:
         return json_response(result)
 
     async def _transfer_leadership(self, timeout_s: float) -> str:
-        """Transfer leadership away. Return '' on success, or the reason that it was retained."""
+        """Transfer leadership away if this member is the leader. Return why the transfer failed, or '' otherwise."""
         status = self._node.status()
         if status.leader_id != status.member_id:
             return ""
@@ -114,7 +114,8 @@ class NodeApi:
     async def _shed(self, request: web.Request) -> web.Response:
         """Disconnect some clients so that they move to other members.
 
-        If the request has a `round` number, do nothing unless it is the next one in sequence.
+        If the request has a `round` number, do nothing unless it is the next in sequence, so that a
+        retry has no effect.
         """
         fields = {"count": (int, None), "round": (int, OPTIONAL), "imbalance": (int, 0)}
         body = await read_body(request, {**fields, **TIMEOUT_FIELD})

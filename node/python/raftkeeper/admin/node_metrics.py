@@ -46,9 +46,11 @@ ALWAYS_ZERO = (
     "skip_learner_request_to_next_processor_count snapshot_rate_limited_count stale_replies stale_requests "
     "stale_requests_dropped unrecoverable_error_count"
 ).split()
-"""Counters and gauges that are always 0, because this node has no prep processor, request throttler, response cache,
+"""ZooKeeper counters and gauges that are always 0.
 
-delayed watcher cleanup or local sessions, and exits after an unrecoverable error.
+RaftKeeper has no prep processor, request throttler, response cache, delayed watcher cleanup or
+local sessions, and
+it exits after an unrecoverable error.
 """
 
 ALWAYS_EMPTY = (
@@ -58,7 +60,7 @@ ALWAYS_EMPTY = (
     "prep_processor_queue_time_ms read_commit_proc_req_queued request_throttle_queue_time_ms restore_time "
     "time_waiting_empty_pool_in_commit_processor_read_ms"
 ).split()
-"""Summaries of ZooKeeper processing stages that do not exist here. They never have samples."""
+"""ZooKeeper summary metrics for processing stages that RaftKeeper does not have. They never have samples."""
 
 WATCH_EVENTS = ("created", "deleted", "changed", "children")
 
@@ -224,7 +226,7 @@ def ensemble_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | str]:
 
 
 def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
-    """Return (member ID, match index, lag in entries) for each other member. Leader only."""
+    """Return (member ID, match index, lag in entries) for each other member. The list is empty except on the leader."""
     commit = parts.core.commit_index
     return [
         (member.id, member.match_index, max(0, commit - member.match_index))
@@ -356,12 +358,11 @@ def read_zookeeper_summaries(
 
 
 def _single_sample(value: int) -> Histogram:
-    """Return a histogram with one sample."""
     return _histogram(1, value, value, value)
 
 
 def _ones(count: int) -> Histogram:
-    """Return a histogram of `count` samples with the value 1, for batch sizes where this node does no batching."""
+    """Return a histogram of `count` samples with the value 1, to report batch sizes of work that is not batched."""
     return _histogram(count, count, min(count, 1), min(count, 1))
 
 

@@ -110,7 +110,7 @@ def _scalar(name: str, value: float, **labels: str) -> Metric:
 
 
 def _replication_progress(parts: NodeParts) -> list[Metric]:
-    """Return each member's match index and lag. Only the leader has them."""
+    """Return gauges of each member's match index and lag, or an empty list if this member is not the leader."""
     match, lag = (
         GaugeMetricFamily(name, _help(name), labels=["member"])
         for name in ("raft_member_match_index", "raft_member_lag_entries")
@@ -122,7 +122,7 @@ def _replication_progress(parts: NodeParts) -> list[Metric]:
 
 
 def _summary(name: str, values: Histogram, divisor: int) -> Metric:
-    """Return a summary of all values since startup. As in ZooKeeper, an empty one has no quantiles."""
+    """Return a summary metric of all samples since startup. As in ZooKeeper, an empty summary has no quantiles."""
     family = SummaryMetricFamily(name, _help(name), values.count, values.total / divisor)
     for rank in QUANTILES if values.count else ():
         family.add_sample(name, {"quantile": str(rank)}, values.quantile(rank) / divisor)

@@ -141,8 +141,9 @@ def _member_id(text: str) -> int:
 TIMEOUT_S = 2.5
 """The time limit for a reconfig request.
 
-It is below two thirds of the minimum session timeout, after which a client that gets no response
-disconnects.
+A client that gets no response disconnects after two thirds of its session timeout. This limit is
+shorter than that
+even for the default minimum session timeout.
 """
 
 CATCH_UP_POLL_S = 0.05
@@ -233,7 +234,8 @@ class ReconfigCommand:
         for server in request.joining:
             index = await self._add_or_update(server, known.get(server.id), index)
         await self._wait_for_catch_up(voters)
-        # Passing `index` fails the request if another change was committed concurrently.
+        # With `index` as the expected config index, the request fails if another membership change
+        # was committed concurrently.
         await self._changes.set_members(
             voters, is_learner.keys() - voters, index, timeout_s=TIMEOUT_S
         )
@@ -278,7 +280,10 @@ class ReconfigCommand:
         return int(result["config_index"])
 
     async def _wait_for_catch_up(self, voters: set[int]) -> None:
-        """Wait for the future voters to catch up. On timeout they remain learners for a retry."""
+        """Wait until the learners among `voters` have caught up.
+
+        On timeout they stay learners, so a retry can resume.
+        """
         deadline_s = TIMEOUT_S - 0.5
         waited_s = 0.0
         while True:

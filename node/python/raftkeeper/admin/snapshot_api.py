@@ -4,7 +4,7 @@
     GET    /v1/snapshot         list the snapshots on disk
     GET    /v1/snapshot/{id}    download one; supports `Range: bytes=N-` and the ID `newest`
 
-A snapshot is opened before the response starts, so retention can delete it during a download.
+A snapshot is opened before the response starts, so a download survives its deletion by retention.
 Snapshot files are renamed into place only when complete. Disk reads run in a worker thread.
 """
 

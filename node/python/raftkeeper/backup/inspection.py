@@ -73,9 +73,9 @@ class Inspection:
     repairs: list[str] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     diverged: str = ""
-    """Why the state has diverged from the ensemble's, or '' if it has not."""
+    """The reason that this member's state has diverged from the other members' state, or '' if it has not."""
     recovered: Recovered | None = None
-    """The result of recovery, or None if the directory has no data or is corrupt."""
+    """The result of running startup recovery, or None if the directory has no data or recovery failed."""
 
     @property
     def newest(self) -> SnapshotFile | None:
@@ -357,7 +357,7 @@ class ReadOnlyFiles(RealFiles):
         return fd
 
     def make_directory(self, path: Path) -> None:
-        """Do nothing."""
+        """Do nothing, because the data directory must not be modified."""
 
     def names(self, directory: Path) -> list[str]:
         """List a directory, treating a missing one as empty."""
@@ -376,13 +376,13 @@ class ReadOnlyFiles(RealFiles):
         self.repairs.append(f"{path.name}: {len(data)} bytes at offset {offset} will be rewritten")
 
     def preallocate(self, fd: int, length: int) -> None:
-        """Do nothing."""
+        """Do nothing, because the data directory must not be modified."""
 
     def sync(self, fd: int) -> None:
-        """Do nothing."""
+        """Do nothing, because no data was written."""
 
     def sync_directory(self, directory: Path) -> None:
-        """Do nothing."""
+        """Do nothing, because no directory entry was changed."""
 
     def rename(self, old: Path, new: Path) -> None:
         self.repairs.append(f"{old.name} will be renamed to {new.name}")

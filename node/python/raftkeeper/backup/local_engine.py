@@ -98,7 +98,7 @@ class EngineClient:
 
 
 class SnapshotTree:
-    """A restored snapshot."""
+    """The znode tree of a snapshot, loaded into an in-process engine for reading."""
 
     def __init__(self, pieces: Iterable[bytes]) -> None:
         self._engine = empty_engine()

@@ -29,7 +29,7 @@ PARTS_MAX = 10_000
 """S3's limit on the number of parts in one upload. Larger files use larger parts."""
 
 UPLOAD_CONCURRENCY = 2
-"""Number of parts in flight. Each one is held in memory."""
+"""Number of parts uploaded concurrently. Each of them is held in memory."""
 
 CONNECT_TIMEOUT = timedelta(seconds=10)
 REQUEST_TIMEOUT = timedelta(seconds=120)
@@ -56,7 +56,7 @@ _ENDPOINT_VARIABLES = {
 _NETWORK_CAUSE = re.compile(
     r'Connection re\w+|TimedOut|failed to lookup address[^"]*|UnknownIssuer|NotValidForName|Expired'
 )
-"""Common root causes of network errors, which obstore's summary line omits."""
+"""Matches common root causes of network errors in obstore's debug output. Its summary line omits them."""
 
 _MISSING_BUCKET_CODES = ("NoSuchBucket", "ContainerNotFound")
 
@@ -161,7 +161,7 @@ def _open_store(
             raise ObjectStoreError(
                 f"cannot read AWS_CA_BUNDLE {ca_file!r}: {error.strerror}"
             ) from error
-    # Some S3-compatible servers do not implement bulk deletion.
+    # Disable bulk deletion, because some S3-compatible servers do not implement it.
     return S3Store(name, disable_bulk_delete=True, client_options=options, retry_config=RETRY)
 
 

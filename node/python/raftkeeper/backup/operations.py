@@ -225,7 +225,7 @@ def _build_record(
 
 @dataclass(frozen=True, slots=True)
 class RestoreTarget:
-    """The data directory and membership details of the member that a restore creates."""
+    """The data directory and member settings of the first member, which a restore creates."""
 
     data_dir: Path
     address: str
@@ -290,7 +290,8 @@ def restore_member(
 def find_backup(source: str, *, strict: bool = False) -> tuple[Repository, str]:
     """Resolve a URL to the backup that it names, or to the repository's newest full backup.
 
-    `strict` is passed to `read_records`.
+    With `strict`, a corrupt metadata record in the repository raises CorruptRecord instead of being
+    skipped.
     """
     repository, name = open_repository(source)
     if name:
@@ -353,7 +354,7 @@ def _check_empty(data_dir: Path) -> None:
 
 
 def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
-    """Create a temporary directory on the data volume, which is known to be large enough.
+    """Create a temporary directory on the data volume, which must have room for the snapshot in any case.
 
     Leftovers of interrupted restores are removed first, so that a crash-looping init container
     cannot fill the volume.
@@ -389,7 +390,7 @@ def _fetch(repository: Repository, name: str, file: Path, progress: Progress) ->
 
 
 def _membership(snapshot: LoadedSnapshot, identity: Identity, target: RestoreTarget) -> Membership:
-    """Build a single-member membership that does not reuse the old ensemble's member IDs."""
+    """Build the restored member's single-voter membership, keeping the backup's next member ID and feature level."""
     before = Membership.decode(snapshot.meta.membership)
     me = Member(
         identity.member_id, identity.incarnation, target.address, target.zone, target.priority

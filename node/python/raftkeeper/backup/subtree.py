@@ -96,8 +96,8 @@ def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> 
     try:
         return asyncio.run(copy())
     except ConnectionLost as error:
-        # Do not suggest --replace here. The flag is needed only if this attempt wrote some znodes,
-        # and in that case the next attempt suggests the flag itself.
+        # Do not suggest --replace here. It is needed only if this attempt wrote some znodes, and
+        # then the next attempt's error suggests it.
         raise BackupError(
             "the connection to the ensemble was lost; run the same command again"
         ) from error

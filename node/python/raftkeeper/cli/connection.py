@@ -1,7 +1,8 @@
-"""Connection options for the client port and the admin port.
+"""Command-line options for connecting to the client port and the admin port.
 
-Their environment variables have a single underscore after RAFTKEEPER. The server reads only
-`RAFTKEEPER__*`, so both kinds can be set in the same environment.
+The environment variables for these options start with `RAFTKEEPER_` and a single underscore. Server
+settings use
+`RAFTKEEPER__*`, so both kinds of variable can be set in the same environment.
 """
 
 from pathlib import Path

@@ -49,7 +49,8 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
 def reserve_port() -> int:
     """Return a free port that the kernel will not assign to another process for about a minute.
 
-    The port is left in the TIME_WAIT state, in which only an explicit bind with SO_REUSEADDR gets it.
+    The port is left in the TIME_WAIT state, so it can be obtained only by binding to it explicitly
+    with SO_REUSEADDR.
     """
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address = listener.getsockname()

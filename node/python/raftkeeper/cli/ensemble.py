@@ -35,7 +35,7 @@ from raftkeeper.server.node_error import EXIT_FAILED
 
 
 def admin_options(default_timeout_s: float) -> OptionGroup:
-    """Return the options that build an AdminClient."""
+    """Return the group of command-line options from which an AdminClient is built."""
 
     def build_client(
         *,

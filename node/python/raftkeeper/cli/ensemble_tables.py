@@ -1,4 +1,4 @@
-"""The tables of `member list` and `member status`."""
+"""Formats the output tables of `member list` and `member status`."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -74,7 +74,7 @@ def _replication_state(member: dict[str, Any]) -> str:
 
 
 def _feature_level(status: dict[str, Any]) -> str:
-    """Format the ensemble's feature level, and the member's maximum if that differs."""
+    """Format the ensemble's feature level, followed by the highest level that the member supports if the two differ."""
     active, supported = status.get("ensemble_feature_level"), status["feature_level"]
     return format_value(active) if active in (None, supported) else f"{active} of {supported}"
 

@@ -5,7 +5,11 @@ import sys
 from collections.abc import Sequence
 
 GC_ALLOCATIONS = 50_000
-"""Allocations between garbage collections. The default of 700 slows startup and takes 25% of `migrate`'s CPU."""
+"""Number of allocations between garbage collections.
+
+With Python's default threshold, collections slow down startup and use 25% of the CPU time of
+`migrate`.
+"""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -147,7 +147,8 @@ async def _run(plan: Plan) -> Outcome:
 def _read_key(migration: Migration) -> None:
     """Start the cutover when the user presses Enter.
 
-    Input before the prompt is ignored, because an accidental early cutover would lose later writes.
+    Input is ignored until the initial copy is complete, because an accidental early cutover would
+    lose later writes.
     """
     if os.read(0, 1024):
         if migration.is_following:

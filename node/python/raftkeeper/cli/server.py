@@ -1,6 +1,6 @@
-"""The `server` command: validates the configuration, then replaces itself with the process in `serve`.
+"""The `server` command: validates the configuration, then replaces this process with one that runs `cli.serve`.
 
-Its flags come from the settings schema and are parsed without Typer, so that a node starts faster.
+The flags come from the settings schema and are parsed without Typer, so that a node starts faster.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""The image variants' replacement for zkCli.sh: znode commands with the syntax and output of ZooKeeper's shell."""
+"""The zkCli.sh replacement in the drop-in images: znode commands with the syntax and output of ZooKeeper's shell."""
 
 import argparse
 import os
@@ -58,7 +58,7 @@ class _Parser(argparse.ArgumentParser):
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run the command in the arguments, or else those on standard input. Return the last one's exit code."""
+    """Run the command in `arguments`, or else the commands on standard input. Return the last command's exit code."""
     parser = argparse.ArgumentParser(prog="zkCli.sh", epilog=f"commands: {', '.join(COMMANDS)}")
     parser.add_argument("-server", default="localhost:2181", metavar="HOST:PORT")
     parser.add_argument("-timeout", default=30_000, type=int, metavar="MILLISECONDS")

@@ -84,7 +84,7 @@ def build_connector(
     key: KeyOption = None,
     timeout_s: TimeoutOption = 10.0,
 ) -> Connector:
-    """Create a client from the connection options."""
+    """Create an unconnected kazoo client from the command-line connection options."""
     try:
         client = KazooClient(
             servers,

@@ -1,1 +1,1 @@
-"""An asyncio ZooKeeper client: the wire codec and a pipelined session."""
+"""Clients for the ZooKeeper protocol (wire codec and pipelined session), the admin API and health checks."""

@@ -65,7 +65,7 @@ def _client_context(ca: Path | None) -> ssl.SSLContext:
 
 
 def read_token(file: Path | None, environment: str) -> str:
-    """Return the first token in `file`. If no file is given, return `environment`, the token from the environment."""
+    """Return the first token in `file`, or `environment` (the token environment variable's value) if `file` is None."""
     if file is None:
         return environment
     try:
@@ -192,10 +192,11 @@ class AdminClient:
 
         Retries are safe because the request carries a config index and a unique operation ID.
 
-        If `config_index` is None, the change applies to the latest membership. That can change
-        automatically, for example when the feature level is raised, in which case the request is
-        retried with the new index. The index is not refreshed once an earlier attempt may have been
-        applied.
+        If `config_index` is None, the change applies to the latest membership. The config index can
+        advance without any
+        administrator action, for example when the feature level is raised. The request is then
+        retried with the new index,
+        unless an earlier attempt may already have been applied.
         """
         use_latest = config_index is None
         operation_id = str(uuid.uuid4())
@@ -265,7 +266,8 @@ class AdminClient:
 
 def _read_body(response: http.client.HTTPResponse) -> bytes:
     data = response.read(RESPONSE_BYTES_MAX)
-    # read() with a size limit does not raise an exception if the body is truncated.
+    # Check for a truncated body here, because read() with a size limit does not raise an exception
+    # for one.
     if response.length:
         raise http.client.IncompleteRead(data, response.length)
     return data

@@ -1,8 +1,10 @@
 """A pipelined ZooKeeper session for bulk reads and writes.
 
 kazoo needs an object, a lock and a thread switch for each request, which makes it ten times slower
-for millions of requests. A lost session is never resumed. Callers open a new one and compare the
-source and target trees again, so that they miss no change.
+for millions of
+requests. A lost session is never resumed. Instead, a migration opens a new session and compares the
+source and target
+trees again, so that it misses no change.
 """
 
 import asyncio
@@ -33,7 +35,7 @@ ZooKeeper has a high latency per request on one connection: under write load, 9,
 on one connection and 1 s on sixteen.
 """
 SHARE_MIN: Final = 8
-"""The minimum number of requests for which using an additional session is worthwhile."""
+"""The minimum number of requests per session when a batch of reads is split across a `ReaderPool`."""
 REPLY_BYTES_MAX: Final = 1 << 30
 """The largest accepted frame. A larger length indicates that the server speaks another protocol."""
 
@@ -42,7 +44,7 @@ _REPLY_HEADER = struct.Struct(">iqi")
 
 
 class MigrationError(Exception):
-    """A fatal error, with a message for the user."""
+    """A fatal error during a migration or a subtree restore, with a message for the user."""
 
 
 class CannotReach(MigrationError):
@@ -50,7 +52,7 @@ class CannotReach(MigrationError):
 
 
 class CannotWrite(MigrationError):
-    """The target is currently rejecting all writes."""
+    """The target ensemble of a migration is currently rejecting all writes."""
 
 
 class UnusableServer(MigrationError):
@@ -127,7 +129,7 @@ class Session(asyncio.Protocol):
         self.is_local = False
         """Whether the server is on this host."""
         self.zxid = 0
-        """The zxid of the latest completed batch."""
+        """The zxid in the last response of the most recently completed batch."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -297,7 +299,7 @@ async def _join(batches: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]
 
 @asynccontextmanager
 async def reader_pool(first: Session, server: Server) -> AsyncIterator[ReaderPool]:
-    """Yield a pool that consists of the session `first` and as many more as the server's connection limit allows."""
+    """Yield a pool of up to `READERS` sessions: `first`, and as many new ones as the server accepts."""
     others = [_open(server, 0, lambda *_: None) for _ in range(READERS - 1)]
     opened = await asyncio.gather(*others, return_exceptions=True)
     sessions = [session for session in opened if isinstance(session, Session)]

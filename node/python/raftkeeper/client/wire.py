@@ -68,7 +68,7 @@ class Stat(NamedTuple):
     cversion: int
     aversion: int
     owner: int
-    """The session ID of an ephemeral znode. Some servers also use this field to mark containers and TTL znodes."""
+    """The ID of the session that owns an ephemeral znode. Some servers also mark container and TTL znodes here."""
     data_length: int
     children: int
     pzxid: int
@@ -81,10 +81,11 @@ class Stat(NamedTuple):
 
     @property
     def may_have_lost_children(self) -> bool:
-        """Whether a child may ever have been deleted.
+        """Whether a child of this znode may ever have been deleted.
 
-        Every supported server counts child creations in the cversion, so it equals the number of
-        children only if none was deleted.
+        Every supported server counts child creations in the cversion. If the cversion equals the
+        number of children, no
+        child was deleted.
         """
         return self.cversion != self.children
 
@@ -128,8 +129,10 @@ class ConnectResponse(NamedTuple):
 def count_creations(cversion: int, children: int) -> int:
     """Return the sequence counter of a znode: how many children were ever created.
 
-    The cversion counts creations and deletions, and wraps at 32 bits. ClickHouse Keeper also counts other changes.
-    Rounding up keeps its cversion from decreasing.
+    The cversion counts child creations and deletions, and wraps at 32 bits. ClickHouse Keeper also
+    counts other changes
+    in it, so the result is rounded up to keep the cversion from decreasing when such a znode is
+    migrated.
     """
     return ((cversion + children + 1) & 0xFFFFFFFF) >> 1
 
@@ -216,14 +219,14 @@ def watch_request(path: str) -> bytes:
 
 
 def multi_data_request(paths: Sequence[str]) -> bytes:
-    """Return a multiRead with a getData for each path."""
+    """Encode a multiRead request that contains a getData for each path."""
     header, pack = MULTI_HEADER.pack(GET_DATA, False, -1), _LENGTH.pack
     parts = [b"%b%b%b\0" % (header, pack(len(name)), name) for name in map(str.encode, paths)]
     return request(MULTI_READ, b"".join(parts) + MULTI_END)
 
 
 def auth_request(scheme: str, credential: bytes) -> bytes:
-    """Return a request that adds an identity to the connection."""
+    """Encode an auth request, which adds an identity to the connection."""
     return request(AUTH, _LENGTH.pack(0) + buffer(scheme.encode()) + buffer(credential))
 
 

@@ -28,7 +28,7 @@ SECURITY_NAME = re.compile(
     r"superdigest|four_letter_word_\w+|openSSL|verificationMode|caConfig|client_password\w*"
     r"|(\w+_)?(secure|acl)(_\w+)?"
 )
-"""Elements that must not fall back to a default. If their value cannot be read or translated, that is an error."""
+"""Matches the tags of security settings. Failing to read or translate one is an error, so no default is assumed."""
 INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
 

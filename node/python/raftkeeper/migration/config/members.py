@@ -37,10 +37,11 @@ def put_members(
     *,
     authenticates: bool = False,
 ) -> None:
-    """Write [ensemble] and [peer], unless the server was standalone.
+    """Write the [ensemble] and [peer] sections, unless the source server was standalone.
 
-    `authenticates` means that the old members authenticated each other. The new ones then do so
-    too, even on loopback.
+    `authenticates` means that the source members authenticated each other. In that case a peer
+    secret is configured even
+    if all members are on loopback.
     """
     if len(members) < 2:
         return

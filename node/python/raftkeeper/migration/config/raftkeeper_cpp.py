@@ -1,7 +1,8 @@
 """Translate the config.xml of RaftKeeper 2.x (C++).
 
-Its defaults are written explicitly where ours are stricter: session timeouts, the listen address
-and four-letter commands.
+The 2.x defaults are written explicitly where this server's defaults are stricter: session timeouts,
+the listen
+address and four-letter commands.
 """
 
 from pathlib import Path, PurePosixPath

@@ -43,15 +43,16 @@ AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
 """The audit log's path, in the log directory of examples/raftkeeper.service."""
 
 WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp wchs".split()
-"""The four-letter commands that both servers have.
+"""The four-letter commands that both ZooKeeper and RaftKeeper support.
 
-ZooKeeper's `*` expands to this list, so that it does not enable RaftKeeper's commands that move
-leadership.
+A `*` in ZooKeeper's whitelist is translated to this list, so that it does not enable RaftKeeper's
+commands that
+transfer leadership.
 """
 
 
 def translate_zookeeper(file: Path, text: str) -> Translation:
-    """Translate the text of a zoo.cfg, together with the Java properties that are set next to it."""
+    """Translate the text of a zoo.cfg, together with the Java properties that the scripts in its directory set."""
     translation = Translation(f"{file}, a ZooKeeper configuration")
     properties = read_java_properties(file, translation)
     settings = select_effective_settings(file, text, properties, translation)

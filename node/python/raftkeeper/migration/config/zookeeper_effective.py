@@ -1,8 +1,10 @@
 """Determine which settings a ZooKeeper server actually used, and with which values.
 
 ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property
-`zookeeper.KEY`. It silently ignores a setting in the wrong place, and each boolean has its own
-spelling.
+`zookeeper.KEY`. It
+silently ignores a setting given in the wrong place (zoo.cfg or a Java property), and its boolean
+settings differ in
+which values they accept as true.
 """
 
 import re
@@ -40,7 +42,7 @@ BOOLEANS = {
         "admin.forceHttps admin.needClientAuth ssl.*crl ssl.*ocsp ssl.*ostnameVerification"
     ): "(?i)true",
 }
-"""The values that ZooKeeper reads as true, by setting name pattern. It reads every other value as false."""
+"""A regular expression for the values that ZooKeeper reads as true, by setting name pattern. The rest are false."""
 
 INTEGERS = (
     "jute.maxbuffer maxCnxns globalOutstandingLimit snapCount snapSizeLimitInKb admin.serverPort "

@@ -15,9 +15,9 @@ _UNKNOWN = "\0"
 """A placeholder for text that cannot be determined without running the script."""
 
 VALUE_CHARACTERS_MAX = 1 << 20
-"""The length above which a variable's value is treated as unknown.
+"""The length above which a shell variable's value is treated as unknown.
 
-A limit is needed because each line of a script can double the length.
+A limit is needed because each line of a script can double the length of a value, as in `A=$A$A`.
 """
 
 _DOUBLE_QUOTED = r'"(?:\\.|\$\([^)]*\)|[^"\\])*+"'
@@ -41,11 +41,11 @@ class Environment:
 
     variables: dict[str, str]
     mentioned: set[str] = field(default_factory=set)
-    """Properties that appear outside comments, whether or not they reach the server."""
+    """Java properties that appear in the scripts outside comments, whether or not they reach the server."""
     unread: list[str] = field(default_factory=list)
-    """Files that the scripts include."""
+    """Files that the scripts include with `source` or `.`, which are not evaluated."""
     _conditional: set[tuple[str, str]] = field(default_factory=set)
-    """(variable, property) pairs that depend on a condition or on the caller's environment."""
+    """(variable, property) pairs for JVM flags that depend on a shell condition or on the inherited environment."""
 
     def read(self, script: str) -> None:
         """Apply the assignments of a script."""

@@ -68,7 +68,8 @@ def read_sasl_users(reader: SettingReader) -> dict[str, str]:
 
 
 def _jaas_path(reader: SettingReader) -> str:
-    # The JVM also accepts `==path` and a file URL.
+    # Strip a leading `=` or `file:`, because the JVM also accepts `==path` and a file URL for this
+    # property.
     return re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
 
 

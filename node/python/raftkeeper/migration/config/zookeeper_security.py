@@ -1,6 +1,7 @@
-"""Rejects the security settings of a ZooKeeper that were in effect and have no equivalent here.
+"""Rejects ZooKeeper security settings that were in effect and have no RaftKeeper equivalent.
 
-Dropping one would admit clients that ZooKeeper rejected, or lock out clients that it admitted.
+Silently dropping such a setting would admit clients that ZooKeeper rejected, or lock out clients
+that it admitted.
 """
 
 from raftkeeper.migration.config.translation import SettingReader, Translation
@@ -34,7 +35,7 @@ def reject_if_set(translation: Translation, reader: SettingReader, reasons: dict
 
 
 def check_tls(translation: Translation, reader: SettingReader, prefix: str) -> None:
-    """Check the settings of an enabled TLS port. `prefix` is `ssl` or `ssl.quorum`."""
+    """Reject the untranslatable security settings of an enabled TLS port. `prefix` is `ssl` or `ssl.quorum`."""
     reasons = {
         f"{prefix}.crl": NO_REVOCATION,
         f"{prefix}.ocsp": NO_REVOCATION,

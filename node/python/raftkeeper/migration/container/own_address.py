@@ -1,7 +1,8 @@
-"""Finds the name under which the other members reach a member that lists itself as 0.0.0.0.
+"""Finds the host name by which the other members reach a member whose zoo.cfg lists it as 0.0.0.0.
 
-That name is only in the other members' lists. It must not be Docker's default host name, the container ID, because the
-membership outlives the container.
+That name appears only in the other members' configuration files. Docker's default host name, the
+container ID, cannot
+be used instead, because the membership outlives the container.
 """
 
 import re
@@ -16,10 +17,13 @@ _CONTAINER_ID = re.compile("[0-9a-f]{12}")
 
 
 def find_own_host(own: Member, others: Sequence[Member]) -> str:
-    """Return the name that follows the pattern of the others and resolves to this host, or else the host name.
+    """Return a host name for `own` that is numbered like the other members' names and resolves to this host.
+
+    If there is no such name, return this host's fully qualified name.
 
     Raises:
-        ConfigError: There is no such name, and the host name is a container ID.
+        ConfigError: The fully qualified name is needed, but it is a container ID or a loopback
+            name.
     """
     if matching := next(filter(_is_this_host, _candidates(own, others)), None):
         return matching
@@ -34,7 +38,10 @@ def find_own_host(own: Member, others: Sequence[Member]) -> str:
 
 
 def _candidates(own: Member, others: Sequence[Member]) -> Iterator[str]:
-    """Yield the other members' names with one number shifted: `zk-0.zk` for member 1 if member 3 is `zk-2.zk`."""
+    """Yield possible host names for `own`, derived by adjusting a number in another member's name.
+
+    For example, if member 3 is `zk-2.zk`, member 1 may be `zk-0.zk`.
+    """
     for other in others:
         for digits in re.finditer(r"\d+", other.host):
             number = int(digits[0]) + own.number - other.number

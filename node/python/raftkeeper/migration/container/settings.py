@@ -1,4 +1,4 @@
-"""Translates a container's zoo.cfg, and performs the steps that `config translate` leaves to a person."""
+"""Translates a container's zoo.cfg, and automates the manual steps that `config translate` only lists."""
 
 import re
 from dataclasses import dataclass
@@ -27,7 +27,10 @@ _PERFORMED_TASKS = re.compile(
     r"create |add mntr |add the user super |four_letter\.whitelist |dataLogDir |install the node "
     r"|make \S+ an absolute path|member \d+ had the wildcard"
 )
-"""The translator's manual steps that this module performs or that do not apply. All others are printed."""
+"""Matches the manual steps of a translation that this module automates or that do not apply in a container.
+
+All other steps are printed as warnings.
+"""
 
 _STORES = {"keyStore": "tls_certificate", "trustStore": "tls_ca"}
 
@@ -55,7 +58,7 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
         OSError: A file is unreadable.
     """
     variables, translation = variant.variables, Translation(str(file))
-    # zkServer.sh has already run java.env, so every value is known.
+    # zkServer.sh has already sourced java.env, so the environment contains the final JVM flags.
     found = Environment(dict(variables)).properties()
     properties = {name: value or "" for name, value in found.items()}
     text = file.read_text(encoding="utf-8", errors="replace")

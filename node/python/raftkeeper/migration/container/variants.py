@@ -1,4 +1,4 @@
-"""Writes the files that the original images generate from their environment variables."""
+"""Writes the files that the official and Bitnami ZooKeeper images generate from their environment variables."""
 
 import os
 import re
@@ -72,7 +72,7 @@ class StartOptions:
 
     log_level: str = "info"
     root_users: tuple[str, ...] = ()
-    """SASL users that get exclusive access to the root of a new tree."""
+    """SASL users that get exclusive access to the root znode when a new ensemble is created."""
     quorum_password: str = ""
 
 
@@ -217,8 +217,9 @@ def _read_file_variables(environment: Variables) -> dict[str, str]:
     values = {}
     for name, path in environment.items():
         plain = name.removesuffix("_FILE")
-        # A name that ends in _FILE usually means "read the value from this file". For these
-        # variables, the suffix is part of the real name and the path itself is the value.
+        # A variable name that ends in _FILE usually means "read the value from this file". The
+        # variables matched here are exceptions: the suffix is part of their name, and their value
+        # is used as it is.
         is_path = plain.endswith(("STORE", "ZOO_CONF", "ZOO_LOG")) or plain.startswith("ZOO_CFG_")
         if plain != name and path and plain.startswith(("ZOO_", "JVMFLAGS")) and not is_path:
             try:

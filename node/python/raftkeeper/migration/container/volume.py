@@ -1,9 +1,13 @@
 """Prepares a volume that may hold ZooKeeper's data. The node uses a subdirectory, and `version-2` is never modified.
 
-A single node converts the data on its first start. Members of an ensemble refuse, because their copies differ, until
-the user names the most recent one in RAFTKEEPER_CONVERT_FROM. Then the others check that their own data is not newer,
-and wait. The named member converts only after all other voters have proved that they are waiting, which means that no
-ZooKeeper accepts writes and that no other member converts.
+A standalone node converts the data on its first start. The members of an ensemble have different
+copies of the data,
+so they refuse to start until the user names the most recent copy in RAFTKEEPER_CONVERT_FROM. The
+other members then
+check that their data is not newer, and wait. The named member converts its data only after all
+other voters have
+proved that they are waiting, which means that no ZooKeeper server accepts writes and no other
+member converts.
 """
 
 import asyncio
@@ -73,7 +77,7 @@ _POSITION = re.compile(r"(\d+):(\d+):0x([0-9a-f]+)")
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """The directories of one node."""
+    """A node's configuration and the directories in which ZooKeeper kept its data."""
 
     config: Config
     data_dir: Path
@@ -131,7 +135,7 @@ class Volume:
         return bool(listed) and self.config.listed_member_id == min(listed)
 
     def _find_source(self) -> ZookeeperSource | None:
-        """Return ZooKeeper's data, or None if there is none or ZooKeeper never executed a transaction."""
+        """Return ZooKeeper's data files, or None if there are none or ZooKeeper never executed a transaction."""
         # ZooKeeper creates version-2 in both its data and log directories at startup, so a missing
         # version-2 means that a volume is not mounted.
         logs = (self.log_dir or self.data_dir) / VERSION_DIRECTORY
@@ -238,7 +242,7 @@ class Volume:
             notify(f"converted ZooKeeper's data to {self._target}\n{report}")
 
     def _found(self, state: StateImport, record: bytes, notify: Notify) -> bool:
-        """Store the initial state of a new ensemble, and return True. Return False if the ensemble exists."""
+        """Store `state` as the initial state of a new ensemble. Return False if the other members already form one."""
         member_id = self.config.listed_member_id or FIRST_MEMBER_ID
         identity = Identity(os.urandom(16), member_id, os.urandom(16))
         membership = asyncio.run(self._wait_for_members(identity))
@@ -282,8 +286,8 @@ class Volume:
 def _encode_record(source: ZookeeperSource, loaded: Loaded) -> bytes:
     """Encode the position of ZooKeeper's data, so that later changes to that data can be detected.
 
-    Snapshots up to the last zxid are allowed, because ZooKeeper takes one at startup without
-    changing any data.
+    A later snapshot of the same last zxid does not count as a change, because ZooKeeper takes one
+    at every startup.
     """
     zxid = max(loaded.state.zxid, source.newest_snapshot_zxid)
     return json.dumps({"log": source.describe_log_end(), "snapshot_zxid": zxid}).encode()

@@ -86,7 +86,7 @@ class CutoverResult:
     amended: int = 0
     """Number of znodes that the final source scan found changed, and that were then copied."""
     late: PathReport = field(default_factory=PathReport)
-    """Znodes with late changes that need manual review, each with a reason."""
+    """Znodes whose changes during or after the cutover need manual review, each with a reason."""
     gone: int = 0
     """Number of copied znodes that no longer existed in the source at the final scan."""
     is_confirmed: bool = False

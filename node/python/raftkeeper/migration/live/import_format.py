@@ -11,10 +11,11 @@ DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER = 1, 2, 4, 8, 16
 UNCHANGED, CREATED, UPDATED, DELETED = range(4)
 
 STAMP_SHIFT: Final = 32
-"""Bit position of the version checksum (the stamp) in a znode's digest.
+"""Bit position of the stamp in a znode's 64-bit digest.
 
-A digest is the stamp, which identifies one version of a znode, followed by a checksum of all its
-fields.
+The upper half of a digest is the stamp, a checksum that identifies one version of the znode. The
+lower half is a
+checksum of all its fields.
 """
 
 _LENGTH = struct.Struct(">i")
@@ -25,11 +26,11 @@ _RESULT = struct.Struct(">iBIQ")
 
 
 class Record(NamedTuple):
-    """A znode to write or delete."""
+    """An import record: a znode to write to or delete from the migration target."""
 
     path: str
     body: bytes
-    """The encoded record without its options."""
+    """The encoded record, without the flags and stamp that `encode_options` produces."""
     digest: int
     """The digest that the target must report; 0 for a deletion."""
     zxid: int
@@ -37,7 +38,10 @@ class Record(NamedTuple):
 
 
 Result = tuple[int, int, int, int]
-"""The target's error code, kind of change, number of children and digest. A plain tuple, for speed."""
+"""The target's result for one import record: error code, kind of change, number of children and digest.
+
+It is a plain tuple for speed.
+"""
 
 
 def encode_znode(path: str, head: ZnodeMetadata, content: bytes) -> Record:
