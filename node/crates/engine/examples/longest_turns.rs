@@ -1,7 +1,7 @@
-//! Measures the longest single engine calls, during which a node can do nothing else.
+//! Measures the longest single calls into the engine. A node can do nothing else during such a call.
 //!
-//! Run with `cargo run --release --example longest_turns`. Each output line is a request that a single client can send.
-//! Times are CPU time, so other load on the machine does not affect them.
+//! Run with `cargo run --release --example longest_turns`. Each output line reports on one expensive request that a
+//! single client can send. Times are CPU time, so other load on the machine does not affect them.
 
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{Config, DigestAlgorithm, Front};
@@ -9,10 +9,10 @@ use raftkeeper_engine::jute::Writer;
 use raftkeeper_engine::ops;
 
 const EPHEMERALS: usize = 400_000;
-/// The number of checks that fit in a 1 MB request.
+/// The number of check operations that fit in a 1 MB multi request.
 const CHECKS: usize = 40_000;
 const ACL_ENTRIES: usize = 900;
-/// The number of creates that fit in a 1 MB request.
+/// The number of create operations that fit in a 1 MB multi request.
 const CREATES: usize = 14_000;
 
 fn main() {
@@ -22,7 +22,7 @@ fn main() {
     measure_many_ephemerals(&mut node);
 }
 
-/// Measures a multi of checks by a client with 60 identities, on a znode whose ACL has 900 entries.
+/// Measures a multi of check operations on a znode whose ACL has 900 entries, sent by a client with 60 identities.
 fn measure_large_check_multi(node: &mut Node) {
     let conn = node.client();
     for number in 0..60 {
@@ -61,7 +61,7 @@ fn measure_large_check_multi(node: &mut Node) {
     );
 }
 
-/// Measures two multis of creates: one that succeeds and one whose last operation fails.
+/// Measures two multi requests that create many znodes: one that succeeds and one whose last operation fails.
 fn measure_large_create_multi(node: &mut Node) {
     let conn = node.client();
     for (parent, last, end) in [("", "", "succeeds"), ("/c", "/not/there", "is rolled back")] {

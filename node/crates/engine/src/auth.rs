@@ -1,4 +1,4 @@
-//! Client identities, which are logged with each request for ACL checks.
+//! Client identities. They are stored with each request in the log, so that every member can check ACLs.
 
 /// One authenticated identity, such as `digest` / `user:hash` or `ip` / `127.0.0.1`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -8,10 +8,11 @@ pub struct AuthId {
 }
 
 impl AuthId {
-    /// Returns a marker identity that is added to every request received by a member with SASL enabled.
+    /// Returns a placeholder identity that is added to every request received by a member with SASL enabled.
     ///
-    /// It matches no client, but makes `sasl` entries valid in ACLs, as on a ZooKeeper with that provider. Carrying it
-    /// in the log entry keeps the result deterministic when members are configured differently.
+    /// The placeholder represents no user, but makes `sasl` entries valid in ACLs, as in a ZooKeeper with SASL
+    /// configured. Storing it in the log entry keeps ACL validation deterministic when members are configured
+    /// differently.
     pub fn sasl_marker() -> Self {
         Self { scheme: "sasl".into(), id: "".into() }
     }

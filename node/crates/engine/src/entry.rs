@@ -16,9 +16,9 @@
 use crate::auth::AuthId;
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
-/// The format byte of an entry with none of the `Rules` enabled. Each enabled rule adds one bit to this value.
+/// The format byte of an entry with none of the `Rules` enabled. The flag of each enabled rule is added to this value.
 pub const FORMAT: u8 = 2;
-/// The highest supported format.
+/// The highest entry format byte that this version supports.
 pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
 const ENFORCES_QUOTAS: u8 = 1;
 /// Maximum capacity that a `BatchBuilder` keeps between batches. Ordinary batches fit, and the buffer of an unusually
@@ -92,13 +92,14 @@ pub struct BatchId {
 }
 
 impl BatchId {
-    /// Returns the ID for the leader's own requests, such as session expirations. Such batches are never resent.
+    /// Returns the batch ID for requests that the leader generates, such as session expirations. These batches are
+    /// never resent.
     pub const fn of_leader(origin: u64) -> Self {
         Self { member: 0, run: 0, origin, sequence: 0 }
     }
 }
 
-/// The requests of one node within an entry.
+/// The requests that one member contributed to a log entry.
 #[derive(Clone, Debug)]
 pub struct Batch<'a> {
     pub id: BatchId,

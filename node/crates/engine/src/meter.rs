@@ -1,6 +1,6 @@
-//! Counts work in steps of about ten nanoseconds.
+//! Counts the engine's work in units (steps) of about 10 ns.
 //!
-//! The store and the ACL table charge their meters on every access, so operations are metered automatically. The count
+//! The store and the ACL table count their work on every access, so operations need not count it themselves. The count
 //! depends on memory layout and caches. It determines when the engine yields, but never the result of a request.
 
 use core::cell::Cell;

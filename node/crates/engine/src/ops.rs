@@ -38,11 +38,12 @@ pub const CHECK_STAT: i32 = 504;
 pub const TRY_REMOVE: i32 = 505;
 pub const LIST_WITH_STATS_AND_DATA: i32 = 506;
 pub const LIST_RECURSIVE: i32 = 507;
-/// Writes znodes with their metadata; for superusers only. Body: see `machine/import.rs`. This and the next two
-/// operations are RaftKeeper's own.
+/// Writes znodes with their metadata; for superusers only. See `machine/import.rs` for the body. This operation and the
+/// next two are RaftKeeper extensions.
 pub const IMPORT: i32 = 7000;
-/// Reports whether the client can import. No body. Response: is superuser bool, all members support `IMPORT` bool,
-/// maximum request size i32, path of the superuser token file str.
+/// Reports whether the client can import. The request has no body. The response holds whether the client is a superuser
+/// (bool), whether all members support `IMPORT` (bool), the maximum request size (i32), and the path of the superuser
+/// token file (str).
 pub const IMPORT_STATUS: i32 = 7001;
 /// Like `GET_ACL`, but the owner in the Stat also identifies containers and TTL znodes.
 pub const GET_ACL_AND_TYPE: i32 = 7002;

@@ -1,4 +1,5 @@
-//! Finds the largest consumer of a resource: the largest connection of the address with the highest total.
+//! Finds the largest consumer of a resource: the client address with the highest total usage, and then the connection
+//! from that address with the highest usage.
 //!
 //! Addresses are compared first, so a client gains nothing by spreading its load over many connections.
 
@@ -52,18 +53,18 @@ impl<A: Ord + Copy> Ranking<A> {
         self.hosts.get(&address).map_or(0, |host| host.total)
     }
 
-    /// Returns the address with the highest usage, and that usage.
+    /// Returns the address with the highest total usage, and its total.
     pub fn largest_address(&self) -> Option<(A, usize)> {
         self.by_total.last().map(|&(total, address)| (address, total))
     }
 
-    /// Returns the connection with the highest usage from an address, and that usage.
+    /// Returns the ID and usage of the connection with the highest usage among those from `address`.
     pub fn largest_of(&self, address: A) -> Option<(u64, usize)> {
         let &(amount, Reverse(conn)) = self.hosts.get(&address)?.members.last()?;
         Some((conn, amount))
     }
 
-    /// Returns the connection with the highest usage from the address with the highest total usage.
+    /// Returns the connection with the highest usage among those of the address with the highest total usage.
     pub fn largest(&self) -> Option<u64> {
         Some(self.largest_of(self.largest_address()?.0)?.0)
     }

@@ -69,7 +69,7 @@ impl<'a> Reader<'a> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    /// Reads a buffer, or `None` for null.
+    /// Reads a length-prefixed buffer. Returns `None` for a null buffer.
     pub fn buf(&mut self) -> Result<Option<&'a [u8]>, Malformed> {
         let length = self.i32()?;
         if length == -1 {
@@ -91,8 +91,8 @@ impl<'a> Reader<'a> {
         core::str::from_utf8(bytes).map_err(|_| Malformed)
     }
 
-    /// Reads a vector's item count, or `None` for null. A count above the number of remaining bytes is malformed, so
-    /// callers can safely allocate for it.
+    /// Reads a vector's item count. Returns `None` for a null vector. A count above the number of remaining bytes is
+    /// rejected as malformed, so callers can safely allocate that many items.
     pub fn vec_len(&mut self) -> Result<Option<usize>, Malformed> {
         let count = self.i32()?;
         if count == -1 {

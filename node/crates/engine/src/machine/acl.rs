@@ -31,11 +31,11 @@ const OPEN_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone"
 /// The ACL of /zookeeper/config: read-only for `world:anyone`.
 pub const READ_ONLY_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x06anyone";
 
-/// Maximum number of distinct ACLs. IDs stay below it, so a higher ID in a snapshot indicates corruption.
+/// Maximum number of distinct ACLs. ACL IDs stay below this value, so a higher ID in a snapshot indicates corruption.
 const LISTS_MAX: usize = 1 << 24;
 /// Memory overhead per ACL: the `Arc` counters and the entries in `ids` and `lists`, including unused B-tree capacity.
 const LIST_OVERHEAD_BYTES: usize = 16 + 36 + 84;
-/// ACLs longer than this get an index. Shorter ones are just as fast to scan.
+/// ACLs longer than this get an index for permission checks. For shorter ACLs, a linear scan is just as fast.
 const INDEXED_BYTES_MIN: usize = 256;
 /// The cost of removing an ACL from the table, counted toward the work limit of an engine call.
 const SWEEP_STEPS: usize = 50;
@@ -70,7 +70,7 @@ pub struct AclTable {
     ids: BTreeMap<Arc<[u8]>, u32>,
     /// The ranges of unused IDs between those in `lists`. No range is empty.
     free: Vec<Range<u32>>,
-    /// ACLs whose use count reached zero. `sweep` checks them again.
+    /// ACLs whose use count reached zero. `sweep` removes those that are still unused.
     unused: Vec<u32>,
     /// Memory used by all ACLs and their indexes.
     lists_bytes: usize,
@@ -122,7 +122,7 @@ impl AclTable {
         self.lists.get(&id).map_or(OPEN_BYTES, |list| &list.encoded)
     }
 
-    /// Returns the ACL's hash, which is part of the tree digest.
+    /// Returns the hash of an ACL, which contributes to the tree digest.
     pub fn digest(&self, id: u32) -> u64 {
         self.lists.get(&id).map_or(0, |list| list.digest)
     }
@@ -150,7 +150,7 @@ impl AclTable {
     /// Returns the ID of an encoded ACL, adding it if necessary. An ACL that stays unused is removed by the next
     /// `sweep`.
     ///
-    /// The limit applies to the number of ACLs, which is equal on all members, rather than to their IDs.
+    /// Fails if the table is full. The limit is on the number of ACLs, because their IDs differ between members.
     pub fn intern(&mut self, encoded: &[u8]) -> Result<u32, ErrorCode> {
         if let Some(&id) = self.ids.get(encoded) {
             return Ok(id);
@@ -240,7 +240,8 @@ impl AclTable {
         while self.sweep_one(None) {}
     }
 
-    /// Removes one unused ACL. Returns false if there was none.
+    /// Processes one ACL that was marked as unused, and removes it if it is still unused. Returns false if none was
+    /// marked.
     pub fn sweep_one(&mut self, newest_pin: Option<Version>) -> bool {
         let Some(id) = self.unused.pop() else { return false };
         self.meter.charge(SWEEP_STEPS);
@@ -284,7 +285,7 @@ impl AclTable {
         self.granted_at(None, id, auth)
     }
 
-    /// Like `granted`, for the ACL that had this ID at an older version of the store.
+    /// Like `granted`, but uses the ACL that had this ID at the given version of the store.
     pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
         if id == OPEN || auth.iter().any(|identity| &*identity.scheme == "super") {
             return ALL;

@@ -10,7 +10,7 @@ use super::acl_list::{Entries, is_world};
 use super::digest;
 use super::ip::{self, Address};
 
-/// An entry's scheme and id.
+/// The scheme and ID of an ACL entry.
 type Key<'a> = (&'a [u8], &'a [u8]);
 
 /// The permissions that an ACL grants to one IP network.
@@ -26,10 +26,10 @@ struct Network {
 pub struct AclIndex {
     /// Permissions granted to `world:anyone`.
     world: i32,
-    /// Entries that match exactly, as (hash of scheme and ID, offset in the ACL). Sorted by hash, then by scheme and
-    /// ID, so that most comparisons do not decode the entry.
+    /// The ACL entries that are matched by equality, as (hash of scheme and ID, offset in the ACL). Sorted by hash,
+    /// then by scheme and ID, so that most comparisons do not decode the entry.
     named: Box<[(u32, u32)]>,
-    /// Sorted by size and prefix, without duplicates.
+    /// The `ip` entries, sorted by address length, prefix length and prefix, without duplicates.
     networks: Box<[Network]>,
     /// The number of distinct (address length, prefix length) pairs in `networks`.
     sizes: usize,
@@ -79,7 +79,7 @@ impl AclIndex {
         size_of::<Self>() + size_of_val(&*self.named) + size_of_val(&*self.networks)
     }
 
-    /// Returns the number of lookups needed per IP address.
+    /// Returns the number of distinct network sizes in the ACL. Checking an IP address takes one lookup per size.
     pub const fn sizes(&self) -> usize {
         self.sizes
     }
@@ -119,7 +119,7 @@ impl Network {
     }
 }
 
-/// Hashes a key. Collisions are resolved by comparing the keys.
+/// Hashes the scheme and ID of an ACL entry. Lookups resolve collisions by comparing the scheme and ID.
 fn hash_of((scheme, id): Key<'_>) -> u32 {
     digest::of_words(&[digest::of_bytes(scheme), digest::of_bytes(id)]) as u32
 }

@@ -11,7 +11,7 @@ use super::ip;
 /// An encoded ACL from a request, not yet validated.
 #[derive(Clone, Copy, Debug)]
 pub struct RawAcl<'a> {
-    /// `None` if the vector is null or empty.
+    /// The ACL in wire format, or `None` if it is null or has no entries.
     pub(super) encoded: Option<&'a [u8]>,
 }
 
@@ -62,7 +62,7 @@ pub fn is_world(entry: &Entry<'_>) -> bool {
     entry.scheme == "world" && entry.id == "anyone"
 }
 
-/// Returns whether the entry applies to this identity.
+/// Returns whether an ACL entry applies to a client identity.
 pub fn matches(identity: &AuthId, entry: &Entry<'_>) -> bool {
     if *identity.scheme != *entry.scheme {
         return false;
@@ -74,7 +74,8 @@ pub fn matches(identity: &AuthId, entry: &Entry<'_>) -> bool {
     }
 }
 
-/// Returns whether an identity is backed by a credential. `auth` entries expand to these identities.
+/// Returns whether an identity is backed by a credential. An ACL entry with the `auth` scheme expands to these
+/// identities.
 fn is_authenticated(identity: &AuthId) -> bool {
     match &*identity.scheme {
         "ip" | "world" | "super" => false,
@@ -93,7 +94,7 @@ fn is_valid(entry: &Entry<'_>, auth: &[AuthId]) -> bool {
     }
 }
 
-/// Checks for the form `user:hash`, ignoring trailing colons.
+/// Returns whether a digest ID has the form `user:hash`, ignoring trailing colons.
 fn is_digest(id: &str) -> bool {
     id.trim_end_matches(':').split(':').count() == 2
 }

@@ -66,7 +66,7 @@ impl AppliedBatches {
         self.last_applied.get(&member).copied().unwrap_or_default()
     }
 
-    /// Decides whether to apply a batch, and records it if so.
+    /// Decides whether to apply a batch. If so, records it as the member's last applied batch.
     pub fn admit(&mut self, id: BatchId) -> Verdict {
         if id.sequence == 0 {
             return Verdict::Apply;
@@ -88,7 +88,7 @@ impl AppliedBatches {
         Verdict::Apply
     }
 
-    /// Computes the digest of the table, which has only one row per member.
+    /// Computes the digest of the applied batch table from scratch, which is cheap with only one row per member.
     pub fn digest(&self) -> u64 {
         self.last_applied.iter().fold(MIX, |digest, (member, progress)| {
             let words =

@@ -13,7 +13,7 @@ use crate::store::{Meta, NodeId};
 use super::tree::Tree;
 use super::{Machine, digest, quota};
 
-/// Size of a znode excluding its name and data: slot, index bucket, metadata and padding.
+/// Estimated memory of a znode, excluding its name and data: its table slot, hash bucket, metadata and padding.
 const ZNODE_BYTES: u64 = 80;
 /// Additional size of an ephemeral, container or TTL znode, for its entry in the index of such znodes.
 const LISTED_BYTES: u64 = 16;
@@ -21,14 +21,15 @@ const LISTED_BYTES: u64 = 16;
 /// default maximum size, unless its ACLs expand. Without this margin, writes would fail just below the limit without
 /// raising the alarm.
 const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
-/// The state size limit divided by this value is the session limit. A session actually uses about a tenth as
-/// much. Sessions are limited separately from znodes, so that a client can connect to a full ensemble and delete data.
+/// The state size limit is divided by this value to get the maximum number of sessions. A session actually uses about a
+/// tenth as many bytes. Sessions are limited separately from znodes, so that a client can still connect to a full
+/// ensemble and delete data.
 const LIMIT_BYTES_PER_SESSION: u64 = 2048;
-/// The number of sessions that is allowed however small the state size limit is. It exceeds the default
+/// The lower bound of the session limit, however small the state size limit is. It exceeds the default
 /// `client.connections_max`.
 pub(super) const SESSIONS_MIN: u64 = 20_000;
-/// The error for a write rejected for lack of memory, the same as for a full disk. QUOTAEXCEEDED is not used because
-/// ClickHouse and Java clients before 3.7 do not know it.
+/// The error for a write that is rejected for lack of memory. A full disk causes the same error. QUOTAEXCEEDED is not
+/// used because ClickHouse and Java clients before 3.7 do not recognize it.
 const REJECTED: ErrorCode = ErrorCode::SYSTEM_ERROR;
 
 /// The maximum state size that one member has memory for.
@@ -110,7 +111,7 @@ impl Machine {
         };
     }
 
-    /// Returns how many sessions the ensemble may have.
+    /// Returns the maximum number of sessions that the ensemble allows.
     pub fn sessions_max(&self) -> u64 {
         (self.state_limit_bytes().unwrap_or(u64::MAX) / LIMIT_BYTES_PER_SESSION).max(SESSIONS_MIN)
     }
@@ -131,7 +132,7 @@ impl Tree {
             + self.quotas.state_bytes
     }
 
-    /// Fails if the current request may not add this znode.
+    /// Fails if adding this znode would exceed the state size that the current request may reach.
     pub(super) fn admit_znode(
         &mut self,
         path: &str,
@@ -145,7 +146,7 @@ impl Tree {
         self.admit(ZNODE_BYTES + content + listed + quota + self.acls.bytes_if_uses(meta.acl, 0))
     }
 
-    /// Fails if the current request may not replace the data, type and ACL of a znode.
+    /// Fails if replacing a znode's data, type and ACL would exceed the state size that the current request may reach.
     pub(super) fn admit_replacement(
         &mut self,
         id: NodeId,
@@ -164,7 +165,7 @@ impl Tree {
         self.admit(added)
     }
 
-    /// Fails if the current request may not grow the state by `bytes`.
+    /// Fails if adding `bytes` would exceed the state size that the current request may reach.
     pub(super) fn admit(&mut self, bytes: u64) -> Result<(), ErrorCode> {
         // An unreferenced ACL is freed only when the request ends, so count such ACLs toward the state size.
         let after = || self.state_bytes() + self.acls.released_bytes + bytes;

@@ -10,7 +10,8 @@ use super::set::Check;
 use super::stat;
 use super::tree::Tree;
 
-/// Succeeds if the znode does not exist, or if its version differs from the given one.
+/// A check that succeeds if the znode does not exist, or if its version differs from the given one. With version −1,
+/// the znode must not exist.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckNotExists<'a> {
     path: &'a str,
@@ -35,7 +36,7 @@ impl<'a> CheckNotExists<'a> {
     }
 }
 
-/// A check that compares the whole `Stat`, except for the fields that are −1.
+/// A check that compares a znode's `Stat` with an expected one. Expected fields that are −1 are ignored.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckStat<'a> {
     check: Check<'a>,

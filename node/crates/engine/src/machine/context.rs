@@ -13,8 +13,8 @@ pub struct Context<'a> {
     pub zxid: i64,
     /// Timestamp of the log entry.
     pub time_ms: i64,
-    /// The session ID, or the error to return if the session may not write. Each operation checks this at the same
-    /// point as ZooKeeper does.
+    /// The session ID, or the error to return if the session has expired or moved. Each operation returns this error at
+    /// the same point in its validation as ZooKeeper does.
     pub session: Result<i64, ErrorCode>,
     pub auth: &'a [AuthId],
     /// Whether writes that exceed a hard quota are rejected.
@@ -37,7 +37,8 @@ impl Context<'_> {
     }
 }
 
-/// Checks the version and returns the next one, which wraps as in ZooKeeper. An `expected` of −1 matches any version.
+/// Checks a znode's version against `expected` and returns the incremented version, which wraps as in ZooKeeper. An
+/// `expected` of −1 matches any version.
 pub fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BAD_VERSION);

@@ -27,14 +27,15 @@ const TTL_SEQUENTIAL: i32 = 6;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Create<'a> {
-    /// The opcode, which determines whether the znode is a container or has a TTL, regardless of `flags`.
+    /// The opcode. It alone determines whether the new znode is a container or TTL znode; `flags` does not.
     pub op: i32,
-    /// `None` for a null path, which fails with a marshalling error after the mode is checked.
+    /// The requested path. `None` for a null path, which fails with a marshalling error after the create mode is
+    /// checked.
     pub path: Option<&'a str>,
     pub data: Option<&'a [u8]>,
     pub acl: RawAcl<'a>,
     pub flags: i32,
-    /// −1 if the request has no TTL field.
+    /// The TTL, or −1 if the request has no TTL field.
     pub ttl_ms: i64,
 }
 
@@ -77,7 +78,7 @@ impl<'a> Create<'a> {
             ops::CREATE_CONTAINER => Kind::Container,
             ops::CREATE_TTL => Kind::Ttl(self.ttl_ms),
             _ if matches!(self.flags, EPHEMERAL | EPHEMERAL_SEQUENTIAL) => Kind::Ephemeral(session),
-            // Container flags with a plain create make a persistent znode, as in ZooKeeper.
+            // As in ZooKeeper, a plain create request with the container flag creates a persistent znode.
             _ => Kind::Persistent,
         }
     }
@@ -165,7 +166,8 @@ impl<'a> Create<'a> {
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
         if self.returns_stat() {
-            // Return the Stat as of creation, even for a quota statistics znode, whose data has already been updated.
+            // Return the Stat as it was at creation. Reading it from the store would be wrong for a quota statistics
+            // znode, whose data may already have been rewritten.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }
         effects.add_detailed_event(EventKind::Created, at, acl, self.flags.into());

@@ -46,7 +46,7 @@ impl<'a> Delete<'a> {
         remove(tree, id, self.path, context.zxid, effects)
     }
 
-    /// Runs tryRemove, which succeeds without effect if the znode is missing, has another version or has children.
+    /// Runs tryRemove, which succeeds without effect if the znode is missing, has a different version or has children.
     pub fn run_if_possible(
         &self,
         tree: &mut Tree,

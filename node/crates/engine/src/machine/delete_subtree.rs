@@ -37,7 +37,7 @@ impl<'a> DeleteSubtree<'a> {
     }
 
     /// Continues the recursive delete until the work limit `turn` is reached, always making some progress. Returns true
-    /// if it is finished, and otherwise saves `progress`.
+    /// if the delete is finished. Otherwise saves its state in `progress`.
     pub fn resume(
         &self,
         tree: &mut Tree,
@@ -74,7 +74,8 @@ impl<'a> DeleteSubtree<'a> {
         Ok(true)
     }
 
-    /// Starts the scan. Returns `None` if the znode does not exist, which is not an error.
+    /// Validates the request and starts scanning the subtree. Returns `None` if the znode does not exist, which is not
+    /// an error.
     fn begin(&self, tree: &Tree, context: &Context<'_>) -> Result<Option<Progress>, ErrorCode> {
         context.session?;
         let (parent_path, name) = path::split(self.path)?;

@@ -14,7 +14,7 @@ use super::multi;
 use super::sessions::CLUSTER_ID_BYTES;
 use super::set::{Check, SetAcl, SetData};
 
-/// Returns a one-line summary of a request, including a malformed one.
+/// Returns a one-line summary of a request. A malformed request is described as malformed.
 pub fn describe(op: i32, body: &[u8]) -> String {
     try_describe(op, body)
         .unwrap_or_else(|Malformed| format!("operation {op}, malformed, {} bytes", body.len()))

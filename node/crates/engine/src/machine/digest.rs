@@ -23,7 +23,7 @@ pub fn of_data(path: u64, data: Option<&[u8]>) -> u64 {
     data.map_or_else(|| folded_multiply(path ^ MIX[1], MIX[2]), |data| seeded(path ^ MIX[2], data))
 }
 
-/// Hashes the fields that a write to the znode changes. `acl` is the hash of its ACL.
+/// Hashes the `Stat` fields of a znode, except those that track its children. `acl` is the hash of the znode's ACL.
 pub fn of_stat(path: u64, meta: &Meta, acl: u64) -> u64 {
     let versions = u64::from(meta.version as u32) << 32 | u64::from(meta.aversion as u32);
     let pairs = [
@@ -39,7 +39,7 @@ pub fn of_stat(path: u64, meta: &Meta, acl: u64) -> u64 {
     combine_lanes(lanes)
 }
 
-/// Hashes the fields that change when a child is created or deleted.
+/// Hashes the fields of a znode that change when one of its children is created or deleted.
 pub fn of_child_changes(path: u64, meta: &Meta) -> u64 {
     let hash = folded_multiply(path ^ MIX[3] ^ meta.pzxid as u64, MIX[1]);
     folded_multiply(hash ^ u64::from(meta.creates as u32), MIX[2])

@@ -48,14 +48,14 @@ pub struct SessionOpened {
     pub password: [u8; 16],
 }
 
-/// A session that was attached to a connection.
+/// The result of attaching an existing session to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attached {
     pub session: i64,
     pub timeout_ms: i32,
     pub password: [u8; 16],
-    /// The connection that previously owned the session, as (random process ID, connection ID), if it was a different
-    /// one.
+    /// The session's previous connection, as (random process ID, connection ID). `None` if the connection did not
+    /// change.
     pub previous_owner: Option<(u64, u64)>,
 }
 
@@ -108,7 +108,7 @@ impl Effects {
         self.paths.get(event.start as usize..event.end as usize).unwrap_or_default()
     }
 
-    /// Resets the value for the next request, keeping its buffers.
+    /// Clears the effects for the next request, keeping the allocated buffers.
     pub fn clear(&mut self) {
         self.zxid = 0;
         self.error = ErrorCode::OK;
@@ -165,7 +165,8 @@ impl Effects {
         self.events.push(Event { kind, start, end, acl, detail });
     }
 
-    /// Adds `ChildrenChanged` for the parent of a stored path, reusing that path's prefix.
+    /// Adds a `ChildrenChanged` event for the parent of a path in `paths`. The event refers to a prefix of that path,
+    /// so nothing is copied.
     pub(super) fn add_parent_event(&mut self, (start, end): (u32, u32), acl: u32) {
         let path = self.paths.get(start as usize..end as usize).unwrap_or_default();
         let parent_length = path.rfind('/').unwrap_or(0).max(1) as u32;

@@ -1,7 +1,8 @@
 //! Estimates the size of a response and the work of a write in advance, in bounded time.
 //!
-//! An estimate only decides whether a request waits. It can be wrong, because the tree may change, so the memory budget
-//! always counts the real size. An operation that is not listed here is assumed to return the whole tree.
+//! An estimate only decides whether a request has to wait. Estimates can be wrong, because the tree may change, so
+//! memory accounting always uses the actual size. An operation that this module does not know is assumed to return the
+//! whole tree.
 
 use super::multi::{Operation, next_operation};
 use super::{Listing, Machine, path, quota, read_header};
@@ -22,8 +23,8 @@ const INSPECTED_BYTES_MAX: usize = 16 * 1024;
 const LARGE_BYTES: usize = 16 << 20;
 
 impl Machine {
-    /// Estimates the bytes of the response to a read. `written_bytes` is the size of the largest write that the same
-    /// client has in flight, since the read may return what that writes.
+    /// Estimates the size of the response to a read, in bytes. `written_bytes` is the size of the same client's largest
+    /// write in flight, since the read may return the data of that write.
     pub fn estimate_response(
         &self,
         session: i64,
@@ -51,9 +52,9 @@ impl Machine {
         FIXED_BYTES + bytes.unwrap_or_else(|Malformed| self.estimate_tree()).min(LARGE_BYTES)
     }
 
-    /// Estimates the maximum number of znodes that a write scans, either to remove a subtree or to count it for a new
-    /// quota. The length of the request does not bound this work, and a client can repeat a failing write any number of
-    /// times.
+    /// Estimates the maximum number of znodes that a write scans, either to remove a subtree or to measure a subtree
+    /// for a new quota. The estimate is needed because a small request can cause a long scan, and a client can repeat a
+    /// failing write any number of times.
     pub fn estimate_scan(&self, op: i32, body: &[u8]) -> u64 {
         let znodes = |operation: Operation<'_>| match operation {
             Operation::DeleteSubtree(delete) => self.node_count().min(delete.znodes_max.into()),

@@ -35,10 +35,11 @@ pub enum ForkError {
 
 /// As in ZooKeeper, a zxid is an epoch followed by a counter of this many bits.
 const COUNT_BITS: u32 = 32;
-/// 2026-01-01. Epochs are seconds since then, and their 31 bits last until 2094.
+/// 2026-01-01 in Unix milliseconds. The zxid epoch of a forked cluster is the number of seconds since this date, which
+/// fits in 31 bits until 2094.
 const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;
-/// The number of session IDs to skip if the clock is behind: more than could have been assigned since the state was
-/// saved.
+/// The number of session IDs to skip if the clock is too far behind to derive a higher ID. This is more than the old
+/// cluster could have assigned since its state was saved.
 const SESSIONS_SKIPPED: i64 = 1 << 32;
 
 impl Machine {

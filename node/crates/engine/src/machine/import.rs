@@ -26,15 +26,19 @@ use super::tree::{Tree, data_length};
 use super::work::{self, Turn};
 use super::{delete, path, quota};
 
-/// Delete the znode, which must have no children.
+/// Import record flag: delete the znode, which must have no children.
 pub const DELETE: u8 = 1;
-/// Fail with `BAD_VERSION` unless the checksum of the znode's path and versions matches the one in the import record.
+/// Import record flag: fail with `BAD_VERSION` unless the checksum of the znode's path and versions matches the one in
+/// the record.
 pub const CONDITIONAL: u8 = 2;
-/// Append to the data. A value that fits into a setData request may not fit into one record with its metadata.
+/// Import record flag: append to the znode's data. Needed because data that fits into a setData request may not fit
+/// into one record together with its metadata.
 pub const APPEND: u8 = 4;
-/// Update the parent as an ordinary create or delete does. Used when the parent itself is not imported.
+/// Import record flag: update the parent's cversion and pzxid as an ordinary create or delete does. Used when the
+/// parent itself is not imported.
 pub const UPDATE_PARENT: u8 = 8;
-/// Never lower the sequence counter or the pzxid. Used when the target ensemble already has running clients.
+/// Import record flag: never lower the znode's sequence counter or pzxid. Used when the target ensemble already has
+/// running clients.
 pub const KEEP_COUNTER: u8 = 16;
 const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COUNTER;
 
@@ -55,7 +59,7 @@ pub enum Change {
     Deleted = 3,
 }
 
-/// One znode to write or delete.
+/// One record of an import request: a znode to write or delete.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record<'a> {
     flags: u8,
@@ -104,7 +108,7 @@ impl<'a> Record<'a> {
 /// An import request in progress.
 #[derive(Clone, Copy, Debug)]
 pub struct Import {
-    /// The first zxid of the request's epoch. Every imported zxid is lower.
+    /// The first zxid of the request's epoch. Every imported zxid must be lower.
     pub zxid_floor: i64,
     /// The number of bytes of the request body that have been decoded.
     decoded_bytes: usize,
@@ -136,8 +140,8 @@ impl Import {
         })
     }
 
-    /// Decodes records until the work limit `turn` is reached, and returns true when all are decoded. Decoding before
-    /// applying ensures that a malformed request changes nothing.
+    /// Decodes import records until the work limit `turn` is reached. Returns true when all are decoded. All records
+    /// are decoded before any is applied, so that a malformed request changes nothing.
     pub fn decode(&mut self, tree: &Tree, body: &[u8], turn: Turn) -> Result<bool, Malformed> {
         let mut reader = Reader::new(body.get(self.decoded_bytes..).unwrap_or_default());
         while !reader.is_empty() && !tree.is_over(turn) {
@@ -149,7 +153,7 @@ impl Import {
         Ok(reader.is_empty())
     }
 
-    /// Applies records until the work limit `turn` is reached. Returns whether the request is finished.
+    /// Applies import records until the work limit `turn` is reached. Returns whether the request is finished.
     pub fn resume(
         &mut self,
         tree: &mut Tree,
@@ -228,7 +232,7 @@ impl Import {
     }
 }
 
-/// A validated record that writes a znode.
+/// A validated import record that creates or updates a znode.
 struct Write<'a> {
     record: &'a Record<'a>,
     data: Option<&'a [u8]>,

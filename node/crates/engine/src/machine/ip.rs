@@ -28,7 +28,7 @@ pub fn matches(address: &str, expression: &str) -> bool {
     prefix.length == address.length && mask(prefix, bits) == mask(address, bits)
 }
 
-/// Parses an expression into an address and a prefix length in bits.
+/// Parses an IP address or CIDR prefix into an address and a prefix length in bits.
 pub fn parse_prefix(expression: &str) -> Option<(Address, usize)> {
     let (address, bits) = match expression.split_once('/') {
         Some((address, bits)) => (address, Some(bits)),

@@ -9,7 +9,7 @@ use crate::store::NodeId;
 
 /// Maximum number of cached lists. Clients typically poll only a few parents.
 const ENTRIES_MAX: usize = 512;
-/// Maximum total size, enough for 2,000 lists of 100 short names.
+/// Maximum total size of the cached child lists, enough for 2,000 lists of 100 short names.
 const BYTES_MAX: usize = 4 << 20;
 /// The size of the largest child list that is cached, so that one list cannot evict all others.
 const LIST_BYTES_MAX: usize = BYTES_MAX / 4;
@@ -41,7 +41,7 @@ impl ListCache {
         }
     }
 
-    /// Drops a parent's list because its children changed or it was deleted.
+    /// Removes a znode's cached child list. Call when its children change or it is deleted.
     pub fn invalidate(&mut self, parent: NodeId) {
         if !self.lists.is_empty() && self.drop_list(parent) {
             self.order.retain(|other| *other != parent);

@@ -12,7 +12,7 @@ use super::reads::{ReadContext, put_stat};
 use super::stat::Kind;
 use super::work;
 
-/// The options of a list request, which follow its path and watch flag.
+/// The options of a request that lists children. On the wire, they follow the path and the watch flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each selects a part of the response")]
 pub struct Listing {
@@ -49,8 +49,8 @@ impl Listing {
         Ok(Self { parent_stat: op != ops::GET_CHILDREN, kinds, stats, data, has_details })
     }
 
-    /// Listing names only needs READ on the parent. Anything more, including filtering by kind, needs READ on each
-    /// child.
+    /// Returns whether the request needs the READ permission on each child. Listing only names needs READ on the parent
+    /// alone, but returning stats or data, or filtering by znode type, also reads the children.
     const fn needs_permission(self) -> bool {
         self.stats || self.data || !matches!(self.kinds, Kinds::All)
     }
@@ -87,7 +87,7 @@ impl Children {
         Self { listing, pass: Pass::Start, next: None, count: 0 }
     }
 
-    /// Returns whether the children are counted and their permissions are checked.
+    /// Returns whether all child names have been written, which means that all permission checks have passed.
     pub const fn has_listed_names(&self) -> bool {
         matches!(self.pass, Pass::Stats | Pass::Data)
     }
@@ -157,7 +157,8 @@ impl Children {
         Ok(!self.listing.has_details)
     }
 
-    /// Starts the next vector in the response. The vector stays empty unless the client requested it.
+    /// Starts the next pass over the children, which writes one vector of the response (names, stats or data). The
+    /// vector stays empty unless `is_requested` is set.
     fn start(
         &mut self,
         pass: Pass,
@@ -179,7 +180,7 @@ pub(super) struct Descendants {
     next: Option<NodeId>,
     /// The path of the parent of `next`, which is empty for the root.
     parent_path: Vec<u8>,
-    /// Listed znodes whose children are not listed yet, and where their paths are in the result.
+    /// Listed znodes whose children are not listed yet, each with the byte range of its path in the response.
     parents: VecDeque<(NodeId, Range<u32>)>,
 }
 
@@ -237,7 +238,7 @@ pub(super) struct Ephemerals {
 }
 
 impl Ephemerals {
-    /// Creates the read for a path prefix. A blank prefix, or "/", matches every path.
+    /// Starts listing the ephemeral znodes whose paths begin with `prefix`. A blank prefix, or "/", matches every path.
     pub fn new(prefix: &str) -> Self {
         let prefix = if matches!(prefix.trim(), "" | "/") { "" } else { prefix };
         Self { prefix: prefix.into(), from: NodeId(0), count: 0 }

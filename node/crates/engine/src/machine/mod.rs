@@ -20,7 +20,7 @@
 //! | `snapshot` | serializing and restoring the state |
 //! | `fork` | turning the state into that of a new cluster |
 //! | `state_import` | building the state from another server's files |
-//! | `work` | limits on the work per turn and per atomic write |
+//! | `work` | limits on the work per engine call and per atomic write |
 //! | `publish` | generating watch events and freeing deleted znodes |
 
 mod acl;
@@ -97,8 +97,8 @@ pub use work::{
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
-/// How far an entry's timestamp may lag behind the state machine's time without resetting that time. An entry that lags
-/// by more sets the time back.
+/// The largest amount by which an entry's timestamp may lag behind the state machine's clock and be ignored. An entry
+/// that lags by more sets the clock back.
 ///
 /// Synchronized clocks differ by much less, so a larger difference means that one clock is wrong. A timestamp from a
 /// clock that ran far ahead must not persist for days. A leader whose clock lags by less than this limit advances entry
@@ -142,7 +142,7 @@ enum Phase {
 }
 
 pub struct Machine {
-    /// Node-local key for the tree's hash index.
+    /// The node-local seed of the tree's hash index.
     seed: u64,
     tree: Tree,
     sessions: sessions::Sessions,
@@ -163,8 +163,8 @@ pub struct Machine {
     subtree: Option<delete_subtree::Progress>,
     /// Progress of an import that spans several calls to `apply`.
     import: Option<import::Import>,
-    /// Sessions that have sent an import request. Not replicated: it only decides whether a leader proposes to delete
-    /// empty containers and expired TTL znodes.
+    /// Sessions that have sent an import request. While any is alive, this node does not propose deleting empty
+    /// containers or expired TTL znodes. Not replicated.
     importers: BTreeSet<i64>,
     /// The data that this node serves for /zookeeper/config. If empty, the data in the tree is served.
     config: Vec<u8>,
@@ -175,7 +175,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Creates the initial state. `seed` must be secret from clients; see `Store::new`.
+    /// Creates the initial state. `seed` seeds the hash index and must be kept secret from clients; see `Store::new`.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -409,7 +409,8 @@ impl Machine {
         self.zxid
     }
 
-    /// Returns the time of the latest entry, in Unix milliseconds.
+    /// Returns the state machine's clock, in Unix milliseconds. It is derived from the timestamps of the applied
+    /// entries.
     pub const fn time_ms(&self) -> i64 {
         self.time_ms
     }
@@ -549,8 +550,8 @@ impl Machine {
     }
 }
 
-/// Returns whether a request consumes a zxid. Attaching a session, bootstrapping and setting capacities change no
-/// znode, so they do not.
+/// Returns whether a request consumes a zxid. All do, except those that attach a session, bootstrap the cluster or set
+/// member capacities.
 const fn takes_zxid(op: i32) -> bool {
     !matches!(op, ops::ATTACH_SESSION | ops::BOOTSTRAP | ops::SET_CAPACITIES)
 }

@@ -220,7 +220,8 @@ impl Progress {
     }
 }
 
-/// Returns whether any operation creates a TTL znode. A malformed multi is rejected later, when it is applied.
+/// Returns whether any operation of a multi creates a TTL znode. Decoding errors are ignored here, because a malformed
+/// multi is rejected when it is applied.
 pub fn requests_ttl(body: &[u8]) -> bool {
     let mut reader = Reader::new(body);
     while let Ok(Some(operation)) = next_operation(&mut reader) {
@@ -269,14 +270,14 @@ pub fn put_end(out: &mut Vec<u8>) {
     put_header(-1, true, -1, out);
 }
 
-/// Appends an error result.
+/// Appends the result of a failed operation to a multi response.
 pub fn put_error(error: ErrorCode, out: &mut Vec<u8>) {
     put_header(ops::ERROR, false, error.0, out);
     out.put_i32(error.0);
 }
 
-/// Appends the results of a failed multi: OK before operation `failed`, then `error`, then `RUNTIME_INCONSISTENCY` for
-/// the operations that did not run.
+/// Appends the results of a failed multi: OK for the operations before index `failed`, `error` for the failed
+/// operation, and `RUNTIME_INCONSISTENCY` for the operations that did not run.
 fn put_errors(failed: usize, error: ErrorCode, count: usize, out: &mut Vec<u8>) {
     for index in 0..count {
         put_error(

@@ -4,7 +4,7 @@
 
 use crate::error::ErrorCode;
 
-/// System znodes, which always exist and cannot be deleted.
+/// The parent of the system znodes. It and the two paths below always exist and cannot be deleted.
 pub const PROC: &str = "/zookeeper";
 pub const QUOTA: &str = "/zookeeper/quota";
 pub const CONFIG: &str = "/zookeeper/config";
@@ -48,7 +48,7 @@ pub fn is_special(path: &str) -> bool {
     matches!(path, "/" | PROC | QUOTA | CONFIG)
 }
 
-/// Returns whether the path is in a subtree whose content the server maintains.
+/// Returns whether the path is in `/zookeeper/quota` or `/zookeeper/config`, whose content the server maintains.
 pub fn is_managed(path: &str) -> bool {
     let is_within = |top| {
         path.strip_prefix(top).is_some_and(|rest: &str| rest.is_empty() || rest.starts_with('/'))
@@ -56,7 +56,7 @@ pub fn is_managed(path: &str) -> bool {
     is_within(QUOTA) || is_within(CONFIG)
 }
 
-/// Returns false for a path that cannot name any znode and needs no lookup.
+/// Returns false if the path is malformed, so that callers can skip the lookup. Also returns false for the root.
 pub fn can_exist(path: &str) -> bool {
     path.starts_with('/') && !path.ends_with('/') && !path.contains("//")
 }

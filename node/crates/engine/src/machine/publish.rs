@@ -29,8 +29,8 @@ pub(super) struct Publisher {
     subtree: Option<Position>,
     /// The pending `ChildrenChanged` event for the parent of the most recently freed znode.
     parent_event: Option<Event>,
-    /// The number of items in `Effects::sessions_closed` whose ephemeral znodes have been processed. Each session
-    /// counts once for each of the two passes of `delete_next_ephemeral`.
+    /// The progress through `Effects::sessions_closed`. `delete_next_ephemeral` makes two passes over these sessions,
+    /// so this counts up to twice their number.
     sessions: usize,
     next_ephemeral: u32,
 }
@@ -91,7 +91,8 @@ impl Machine {
         Some(event)
     }
 
-    /// Descends one level in a detached subtree, or frees a leaf and returns its event.
+    /// Takes one step in freeing a detached subtree: descends to a child, or frees a leaf and returns its `Deleted`
+    /// event.
     fn free_step(&mut self, position: Position, effects: &mut Effects) -> Option<Event> {
         let Position { id, start, end } = position;
         let (store, paths) = (&self.tree.store, &mut effects.paths);

@@ -18,11 +18,11 @@ use super::work::{self, Turn};
 pub const LIMITS: &str = "zookeeper_limits";
 pub const STATS: &str = "zookeeper_stats";
 const UNLIMITED: i64 = -1;
-/// Maximum size of a quota's limits or statistics. Larger data is treated as unparsable, because it is parsed on every
-/// write in the subtree. Valid data is under 100 bytes.
+/// Maximum data size of a quota's limits or statistics znode. The data is parsed on every write in the subtree, so
+/// larger data is treated as unparsable. Valid data is under 100 bytes.
 const DATA_BYTES_MAX: usize = 1024;
-/// Maximum number of nested quotas that count one znode. Only the nearest ones apply. Each quota adds a few
-/// microseconds to every write, and a client can create any number of them.
+/// Maximum number of nested quotas that count one znode. Only the nearest ones apply. The limit is needed because each
+/// quota adds a few microseconds to every write in its subtree, and a client can create any number of quotas.
 const NESTING_MAX: usize = 16;
 
 /// Returns the contribution of one quota path to the state size.
@@ -33,8 +33,8 @@ pub(super) const fn state_bytes(path: &str) -> u64 {
 /// The paths that have a quota.
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    /// The number of `zookeeper_limits` znodes for each path. There can be two while a deleted one is not yet freed and
-    /// its replacement exists.
+    /// The number of `zookeeper_limits` znodes for each path. There are two if a deleted limits znode has been
+    /// recreated but not yet freed.
     paths: BTreeMap<Box<str>, u32>,
     /// The contribution of `paths` to the state size.
     pub state_bytes: u64,
@@ -48,7 +48,8 @@ pub(super) struct Quotas {
 enum Pending {
     /// Measure the subtree of a new quota.
     Count { subject: Box<str>, scan: Scan },
-    /// Reset the statistics of the quotas in a removed subtree: those that start with `prefix` and follow `after`.
+    /// Reset the statistics of the quotas in a removed subtree. The remaining quota paths start with `prefix` and sort
+    /// after `after`.
     Reset { prefix: Box<str>, after: Box<str> },
 }
 
@@ -61,7 +62,7 @@ impl Quotas {
         self.paths.len()
     }
 
-    /// Registers a new znode, if it holds the limits of a quota.
+    /// Registers a quota if `path` is a `zookeeper_limits` znode.
     pub fn add(&mut self, path: &str) {
         if let Some(subject) = subject_of(path, LIMITS) {
             *self.paths.entry(subject.into()).or_default() += 1;
@@ -69,7 +70,7 @@ impl Quotas {
         }
     }
 
-    /// Reverses `add`.
+    /// Unregisters a quota if `path` is a `zookeeper_limits` znode.
     pub fn remove(&mut self, path: &str) {
         let Some(subject) = subject_of(path, LIMITS) else { return };
         let Some(count) = self.paths.get_mut(subject) else { return };
@@ -114,8 +115,8 @@ fn subject_path(quota_path: &str) -> Option<&str> {
     quota_path.strip_prefix(path::QUOTA).filter(|rest| rest.starts_with('/'))
 }
 
-/// Returns whether creating a znode with this name triggers a recount of the quota's usage. Creating the limits znode
-/// also does, because statistics are not maintained while there are no limits.
+/// Returns whether creating a znode with this name triggers a recount of the quota's usage. This holds for the limits
+/// znode as well as the statistics znode, because statistics are not maintained while there are no limits.
 fn begins_count(name: &str) -> bool {
     name == STATS || name == LIMITS
 }
@@ -196,7 +197,7 @@ fn set_stats(tree: &mut Tree, subject: &str, (count, bytes): (i64, i64)) {
     }
 }
 
-/// Adds to the statistics of the quotas that `path` falls under.
+/// Adds `count` znodes and `bytes` bytes to the statistics of every quota that covers `path`.
 pub(super) fn add(tree: &mut Tree, path: &str, count: i64, bytes: i64) {
     for subject in tree.quotas.enclosing(path) {
         let stats_path = stats_path(subject);
@@ -228,7 +229,8 @@ pub(super) fn check(tree: &Tree, path: &str, count: i64, bytes: i64) -> Result<(
     Ok(())
 }
 
-/// Writes new statistics. If the store is full they stay stale, which is better than failing the client's write.
+/// Updates a quota's statistics znode. If the store is full, the statistics stay stale rather than failing the client's
+/// write.
 fn rewrite(tree: &mut Tree, stats: NodeId, path: &str, count: i64, bytes: i64) {
     let meta = tree.store.meta(stats);
     tree.store.meter().charge(work::OPERATION);
@@ -236,17 +238,18 @@ fn rewrite(tree: &mut Tree, stats: NodeId, path: &str, count: i64, bytes: i64) {
     let _ = tree.write(stats, path, Some(text.as_bytes()), &meta);
 }
 
-/// Reads `count=N,bytes=M`: statistics, or soft limits.
+/// Parses `count=N,bytes=M`, the format of quota statistics and soft limits, into (count, bytes).
 fn parse(data: &[u8]) -> (i64, i64) {
     (parse_number(data, "count"), parse_number(data, "bytes"))
 }
 
-/// Reads `…;byteHardLimit=M;countHardLimit=N`. Returns count and bytes.
+/// Parses the hard limits of a quota, `…;byteHardLimit=M;countHardLimit=N`, into (count, bytes).
 fn parse_hard(data: &[u8]) -> (i64, i64) {
     (parse_number(data, "countHardLimit"), parse_number(data, "byteHardLimit"))
 }
 
-/// Returns the value of a field, or −1 (unknown or unlimited) if it is missing or unparsable.
+/// Returns the value of the quota field `wanted`. Returns −1 (unknown or unlimited) if the field is missing or
+/// unparsable.
 fn parse_number(data: &[u8], wanted: &str) -> i64 {
     if data.len() > DATA_BYTES_MAX {
         return UNLIMITED;

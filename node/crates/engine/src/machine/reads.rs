@@ -1,8 +1,7 @@
-//! Read operations. Each is a sequence of short steps, so that it can be suspended after any of them.
+//! Read operations. Each read is a sequence of short steps, so that it can be suspended after any step.
 //!
-//! `begin_read` finds the znode and checks the permission. `resume_read` is the only loop: it runs steps until the work
-//! limit is reached, and counts their output as work. A step handles one znode, and sees the store through a
-//! `StoreView`.
+//! `begin_read` finds the znode and checks the client's permission. `resume_read` runs steps until the work limit is
+//! reached, and counts their output as work. A step handles one znode, and sees the store through a `StoreView`.
 
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
@@ -101,12 +100,13 @@ impl Read {
         matches!(&self.cursor, Cursor::Children(children) if children.has_listed_names())
     }
 
-    /// Returns how many bytes at the end of the output the next `resume_read` needs.
+    /// Returns how many bytes at the end of the output must stay in the buffer, because the next `resume_read` may read
+    /// or modify them.
     pub const fn revisable_bytes(&self) -> usize {
         self.written
     }
 
-    /// Returns the heap memory held in addition to the result.
+    /// Returns the heap memory that the read holds, excluding its output buffer.
     pub fn memory_bytes(&self) -> usize {
         match &self.cursor {
             Cursor::Descendants(descendants) => descendants.memory_bytes(),
@@ -126,7 +126,7 @@ pub(super) struct ReadContext<'a> {
     /// Where the result starts in the output.
     pub start: usize,
     config: Option<NodeId>,
-    /// The last ACL that allowed reading. Siblings usually share one.
+    /// The most recent ACL that granted READ to the client. Cached because siblings usually share an ACL.
     readable_acl: u32,
 }
 

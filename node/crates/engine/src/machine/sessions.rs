@@ -47,7 +47,8 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Applies BOOTSTRAP. Fails if the cluster is already bootstrapped.
+    /// Applies the `BOOTSTRAP` request, which sets the cluster identity and the first session ID. Fails if the cluster
+    /// is already bootstrapped.
     pub fn bootstrap(&mut self, body: &[u8]) -> Result<(), ErrorCode> {
         let mut reader = Reader::new(body);
         let identity =
@@ -244,9 +245,10 @@ fn java_random(seed: i64) -> [u8; 16] {
 /// The first session ID of server 1, as in ZooKeeper.
 const FIRST_ID: i64 = 1 << 56;
 
-/// Returns a first session ID that is derived from the time, so that earlier IDs are not reused.
+/// Returns a starting session ID that is derived from the time, so that earlier IDs are not reused.
 ///
-/// As in ZooKeeper, it has the top byte of `like`, then the milliseconds, then 16 bits for a counter.
+/// As in ZooKeeper, the ID consists of a server byte (copied from `like`), the time in milliseconds, and a 16-bit
+/// counter.
 pub const fn id_at(like: i64, now_ms: i64) -> i64 {
     like & !TIME_BITS | (now_ms << 16) & TIME_BITS
 }

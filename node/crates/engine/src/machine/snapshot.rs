@@ -37,7 +37,8 @@ const MEMBER: u8 = 6;
 const CAPACITIES: u8 = 7;
 /// Bytes of a frame before its payload.
 const FRAME_HEADER_BYTES: usize = 5;
-/// A frame holds about one requested chunk, or one znode. A larger length indicates corruption.
+/// Maximum size of a snapshot frame. A frame holds about one chunk of `snapshot_next` or a single large znode, so a
+/// larger length indicates corruption.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
 /// A corrupt snapshot: the byte offset at which the restore failed, and the reason.
@@ -98,7 +99,7 @@ impl SnapshotWriter {
 /// The state of a restore in progress.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotReader {
-    /// An incomplete frame.
+    /// The bytes received so far of an incomplete frame.
     pending: Vec<u8>,
     /// Where `pending` starts in the snapshot.
     offset: u64,
@@ -110,18 +111,19 @@ pub(super) struct SnapshotReader {
     failed: Option<Corrupt>,
 }
 
-/// Progress of the verification after the last chunk.
+/// Progress of the verification that follows the last snapshot chunk.
 #[derive(Clone, Copy, Debug, Default)]
 enum Verified {
     #[default]
     Nothing,
-    /// The store is a complete tree, and znodes below this ID are registered in the derived indexes.
+    /// The store is verified to be a complete tree. Znodes with an ID below this value are registered in the derived
+    /// indexes.
     Store(u32),
     All,
 }
 
 impl Machine {
-    /// Starts a snapshot of the current state, aborting any in progress. Returns (applied index, zxid).
+    /// Starts a snapshot of the current state, aborting any snapshot in progress. Returns (applied index, zxid).
     pub fn snapshot_begin(&mut self) -> (u64, i64) {
         self.snapshot_abort();
         let mut head = Vec::new();
@@ -296,7 +298,8 @@ impl Machine {
         Ok(!matches!(reading.verified, Verified::All))
     }
 
-    /// Verifies the ephemeral owners and the digest.
+    /// Verifies that every ephemeral znode belongs to a known session, and that the restored state has the expected
+    /// digest.
     fn verify_totals(&self, digest: u64) -> Result<(), &'static str> {
         let mut owners = self.tree.ephemerals.keys();
         if owners.any(|session| self.sessions.get(*session).is_none()) {

@@ -3,15 +3,15 @@
 use crate::jute::Writer;
 use crate::store::{Meta, NodeId, Store};
 
-/// Size of each `Stat` field, and the total.
+/// The encoded size of each `Stat` field, in wire order.
 pub const FIELD_BYTES: [usize; 11] = [8, 8, 8, 8, 4, 4, 4, 8, 4, 4, 8];
 pub const BYTES: usize = 68;
 
-/// The owner value that marks a container.
+/// The value of the ephemeral owner field that marks a container znode.
 pub const CONTAINER_OWNER: i64 = i64::MIN;
 /// The maximum TTL, about 34 years. The owner field has 40 bits for it.
 pub const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
-/// The owner bits that mark a TTL znode.
+/// The bits of the ephemeral owner field that mark a TTL znode.
 const TTL_MARK: i64 = 0xff_u64.cast_signed() << 56;
 /// All owner bits except the TTL value.
 const TTL_MARK_MASK: i64 = !TTL_MS_MAX;
@@ -38,7 +38,7 @@ impl Kind {
         }
     }
 
-    /// Returns the flags of a create request that makes such a znode.
+    /// Returns the `flags` value of a create request for a znode of this type.
     pub const fn create_mode(self) -> i64 {
         match self {
             Self::Persistent => 0,
@@ -76,7 +76,7 @@ pub fn put(meta: &Meta, data_bytes: usize, num_children: u32, out: &mut Vec<u8>)
     put_with_owner(meta, owner, data_bytes, num_children, out);
 }
 
-/// Like `put`, with the given value as the owner.
+/// Like `put`, but writes `owner` as the `ephemeralOwner` field.
 pub fn put_with_owner(
     meta: &Meta,
     owner: i64,

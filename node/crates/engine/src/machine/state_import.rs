@@ -26,13 +26,13 @@ pub type ZnodeHash = fn(path: &[u8], data: Option<&[u8]>, meta: &Meta) -> u64;
 /// The reason why imported data is invalid.
 pub type ImportError = &'static str;
 
-/// The hash for sources whose digest cannot be recomputed.
+/// A `ZnodeHash` that always returns 0, for source servers whose digest cannot be recomputed.
 pub const fn no_hash(_: &[u8], _: Option<&[u8]>, _: &Meta) -> u64 {
     0
 }
 
-/// Compares the imported tree with the digests that the source recorded. They may differ while the log is replayed over
-/// a fuzzy snapshot, but after the first match they must always match.
+/// The state of comparing the imported tree with the digests that the source recorded. The digests may differ while the
+/// log is replayed over a fuzzy snapshot, but after the first match they must always match.
 #[derive(Clone, Copy, Debug, Default)]
 struct DigestCheck {
     is_off: bool,
@@ -53,15 +53,15 @@ pub struct StateImport {
     placeholders: BTreeSet<NodeId>,
     /// Znodes whose ACL is missing from the snapshot and must be set by the log.
     without_acl: BTreeSet<NodeId>,
-    /// The zxid at which the snapshot was completed. The log must reach it.
+    /// The zxid at which the source finished writing its snapshot. The replayed log must reach this zxid.
     required_zxid: i64,
     /// Zxid of the last imported transaction.
     pub zxid: i64,
     /// Number of log transactions replayed.
     pub transactions: u64,
-    /// Znodes in the tree before `finish` removed or added any.
+    /// The number of znodes in the tree before `finish` removed or added any.
     znodes_read: u64,
-    /// Ephemeral znodes that `finish` removed because their session had ended.
+    /// The number of ephemeral znodes that `finish` removed because their session had ended.
     ephemerals_expired: u64,
 }
 
@@ -134,7 +134,8 @@ impl StateImport {
         Ok(id)
     }
 
-    /// Marks a znode whose ACL is missing from the snapshot. `finish` fails unless the log sets it.
+    /// Marks a znode whose ACL is missing from the snapshot. `finish` fails unless a log transaction sets the ACL or
+    /// deletes the znode.
     pub fn await_acl(&mut self, id: NodeId) {
         self.without_acl.insert(id);
     }
@@ -351,8 +352,8 @@ impl StateImport {
         Ok(())
     }
 
-    /// Lets clients resume their sessions, unless they have seen a later zxid. Call after `Machine::fork_cluster`,
-    /// which makes all sessions unresumable.
+    /// Lets clients resume their imported sessions, unless they have seen a later zxid than the import includes. Call
+    /// after `Machine::fork_cluster`, which makes all sessions unresumable.
     pub fn keep_sessions(&mut self) {
         self.machine.sessions.allow_imported_resume(self.zxid);
     }

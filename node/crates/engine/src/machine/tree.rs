@@ -26,7 +26,8 @@ use super::work::{Turn, WriteSize};
 const UNDO_RECORD_BYTES: usize = 128;
 const UNDO_DATA_BYTES_MAX: usize = 4096;
 
-/// The inverse of one change. Node IDs are stable, because a multi frees no znode before it commits.
+/// An undo log record, which reverses one change. Znode IDs stay valid, because a multi frees no znode before it
+/// commits.
 #[derive(Debug)]
 enum Undo {
     Create { id: NodeId, parent: NodeId, parent_meta: Meta },
@@ -58,7 +59,7 @@ pub struct Tree {
     /// Znodes whose old data is already in `undo`.
     overwritten: BTreeSet<NodeId>,
     pub(super) write_size: WriteSize,
-    /// The digest at the start of the transaction.
+    /// The digest at the start of the current multi, which a rollback restores.
     digest_before: u64,
     recording: bool,
 }
@@ -149,7 +150,7 @@ impl Tree {
         Ok(id)
     }
 
-    /// Creates a znode, and sets its parent's pzxid to `meta.czxid`.
+    /// Creates a znode, increments its parent's child creation count, and sets the parent's pzxid to `meta.czxid`.
     pub fn create(
         &mut self,
         parent: NodeId,
@@ -203,7 +204,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Frees a leaf of a detached subtree, and returns its metadata. `path` is the path that it had.
+    /// Frees a leaf of a detached subtree, and returns its metadata. `path` is the leaf's path before it was detached.
     pub fn free_detached(&mut self, id: NodeId, path: &str) -> Meta {
         let Some(znode) = self.store.read(id) else { return Meta::default() };
         let meta = znode.meta;
@@ -236,7 +237,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Replaces the data and all metadata, including the type and the ACL. It cannot be rolled back.
+    /// Replaces a znode's data and all of its metadata, including the type and the ACL. This change cannot be rolled
+    /// back.
     pub fn replace(
         &mut self,
         id: NodeId,
@@ -256,7 +258,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Returns the change in bytes if the znode's data is replaced with `data`.
+    /// Returns by how many bytes a znode's data would grow if it were replaced with `data`. Negative if it would
+    /// shrink.
     pub(super) fn data_growth(&self, id: NodeId, data: Option<&[u8]>) -> i64 {
         data_length(data) - data_length(self.store.data(id))
     }
@@ -275,7 +278,8 @@ impl Tree {
         self.digest_child_changes(child_path, &before, &after);
     }
 
-    /// Like `set_data`, but without quota accounting. Used for the quota statistics themselves.
+    /// Like `set_data`, but without checking the state size limit or updating quotas. Also used to write the quota
+    /// statistics themselves.
     pub(super) fn write(
         &mut self,
         id: NodeId,
@@ -299,7 +303,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Replaces a znode's metadata after an ACL change. Records no undo, because a multi cannot contain setACL.
+    /// Replaces a znode's metadata after an ACL change. Adds nothing to the undo log, because a multi cannot contain
+    /// setACL.
     pub fn set_acl(&mut self, id: NodeId, path: &str, meta: &Meta) -> Result<(), ErrorCode> {
         let before = self.store.meta(id);
         let added = self.acls.bytes_if_uses(meta.acl, 0);
@@ -330,7 +335,7 @@ impl Tree {
         self.digest = self.digest.wrapping_sub(part);
     }
 
-    /// Updates the digest after the child counters of `path`'s parent changed.
+    /// Updates the digest after the pzxid or the child creation count of `path`'s parent changed.
     fn digest_child_changes(&mut self, path: &str, before: &Meta, after: &Meta) {
         let parent = path.rfind('/').and_then(|slash| path.get(..slash.max(1))).unwrap_or_default();
         let hash = digest::of_bytes(parent.as_bytes());
@@ -442,7 +447,7 @@ impl Tree {
         Ok(Some(next))
     }
 
-    /// Starts a transaction, which lasts until `commit` or `roll_back`.
+    /// Starts recording changes in the undo log, until `commit` or `roll_back`.
     pub fn begin(&mut self) {
         self.digest_before = self.digest;
         self.recording = true;

@@ -34,7 +34,7 @@ pub fn requests_ttl(op: i32, body: &[u8]) -> bool {
     }
 }
 
-/// Returns (path, czxid) of the next znode that may be deleted at `now_ms`.
+/// Returns (path, czxid) of the next container or TTL znode that may be deleted at `now_ms`.
 ///
 /// Each znode examined decrements `budget`. Returns `None` if the scan is complete or `budget` is exhausted.
 pub fn search(
@@ -71,7 +71,7 @@ pub fn search(
     None
 }
 
-/// Returns whether a childless znode may be deleted.
+/// Returns whether a znode is a container or TTL znode that may be deleted. It must have no children.
 ///
 /// A container qualifies if it once had a child, or was unused for more than `unused_ms` (0 disables this). A TTL znode
 /// qualifies if it was last modified more than its TTL ago.
@@ -87,7 +87,8 @@ fn is_collectable(tree: &Tree, id: NodeId, meta: &Meta, now_ms: i64, unused_ms: 
     }
 }
 
-/// Applies COLLECT: deletes the znode unless it was recreated or no longer qualifies.
+/// Applies a `COLLECT` request: deletes an empty container or expired TTL znode, unless it was recreated or changed so
+/// that it must be kept.
 pub fn collect(
     tree: &mut Tree,
     body: &[u8],

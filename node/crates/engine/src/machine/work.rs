@@ -1,7 +1,7 @@
-//! Bounds the work done before the state machine yields (a turn), and the size of an atomic write (ADR 16).
+//! Limits on the work that the state machine does before it yields, and on the size of an atomic write (ADR 16).
 //!
-//! These are separate measures. Steps (`meter.rs`) are local to a member, and only decide when to yield. The size of a
-//! write decides its result, so it is computed from the replicated state alone.
+//! The two are measured separately. Work (`meter.rs`) is counted locally by each member, and only decides when to
+//! yield. The size of a write decides whether it succeeds, so the size is computed from the replicated state alone.
 
 use super::Machine;
 use super::tree::Tree;
@@ -13,19 +13,20 @@ use crate::store::SubtreeSize;
 pub const PATH: usize = 20;
 /// The cost of decoding one write operation and encoding its result, excluding store accesses, in units of about 10 ns.
 pub(super) const OPERATION: usize = 40;
-/// The cost of finding the watches of one event, or of sending it to one watcher, in units of about 10 ns.
+/// The cost of finding the watches that one event triggers, in units of about 10 ns.
 pub const EVENT: usize = 10;
+/// The cost of sending one event to one watcher, in units of about 10 ns.
 pub const EVENT_SENT: usize = 20;
 
 /// Maximum total number of znodes in the subtrees that one write removes or counts for a quota. Removing this many
 /// takes about a second, during which reads wait. Changing this limit, `BYTES_PER_ZNODE` or `WRITE_BYTES_MAX` changes
-/// the results of log entries.
+/// the outcome of applying existing log entries.
 pub const WRITE_ZNODES_MAX: u64 = 2_000_000;
 /// Each full 4 KiB of paths and data in a removed subtree counts as one more znode, because hashing that much takes as
 /// long as removing a znode.
 const BYTES_PER_ZNODE: u64 = 4096;
-/// The most memory that one write may allocate for overwritten values and new ACLs. The length of the request does not
-/// bound this memory.
+/// The most memory that one write may allocate for overwritten values and new ACLs. A separate limit is needed because
+/// a small request can overwrite many large values.
 pub const WRITE_BYTES_MAX: usize = 32 << 20;
 
 /// The size of the write in progress, summed over the operations of a multi.

@@ -23,9 +23,9 @@ const SMALL_BYTES_MAX: usize = 4096;
 const FINE_BYTES_MAX: usize = 256;
 const FINE_CLASSES: usize = FINE_BYTES_MAX / UNIT_BYTES;
 const CLASSES: usize = class_of(SMALL_BYTES_MAX) + 1;
-/// Empty pages to keep, so that small fluctuations do not call the system allocator.
+/// Maximum number of empty pages to keep for reuse, so that small fluctuations do not call the system allocator.
 const SPARE_PAGES_MAX: usize = 16;
-/// Large allocations are multiples of this, so that a value may grow a little in place.
+/// The sizes of large blocks are rounded up to a multiple of this value, so that they can grow a little in place.
 const LARGE_STEP_BYTES: usize = 512;
 /// The total size of free cells below which compaction is pointless, because one partly used page per size class always
 /// remains.
@@ -50,12 +50,13 @@ const fn class_bytes(class: usize) -> usize {
     (9 + coarse % 8) << (FINE_BYTES_MAX.ilog2() as usize + coarse / 8 - 3)
 }
 
-/// Returns the bytes of a page that cells of this class can use.
+/// Returns how many bytes of a page are usable when it is divided into cells of this size class.
 const fn usable_bytes(class: usize) -> usize {
     PAGE_BYTES - PAGE_BYTES % class_bytes(class)
 }
 
-/// A page of cells. If `bytes` is empty, the page number is unused and `next` links to the next unused one.
+/// A page of equal-sized cells, each of which can hold one block. If `bytes` is empty, the page number is unused and
+/// `next` is the next unused page number.
 #[derive(Clone)]
 struct Page {
     bytes: Box<[u8]>,
@@ -66,7 +67,7 @@ struct Page {
     free: u16,
     /// The offset, in 8-byte units, at which the never-used part of the page starts.
     unused: u16,
-    /// Links in the list of this class's pages that have free cells.
+    /// The previous page in the list of this size class's pages that have free cells.
     prev: u32,
     next: u32,
     /// Whether compaction is emptying this page. If so, the page is in no list and receives no new blocks.
@@ -189,7 +190,7 @@ impl Arena {
     /// Stores a block and returns its handle. Reuses the cell of the block `old` if the new block fits, and otherwise
     /// frees that cell. `old` may be `NIL`.
     ///
-    /// A new cell gets `slack` extra bytes. Without them, the first update of every znode would move it to the next
+    /// A new cell gets `slack` extra bytes. Without them, the first update of a znode would move its block to the next
     /// size class and leave a hole.
     pub(super) fn store(&mut self, old: u32, block: &[u8], slack: usize) -> u32 {
         let handle = if old != NIL && self.fits(old, block.len()) {

@@ -46,7 +46,7 @@ impl Links {
     pub(super) const NONE: Self = Self { first: u32::MAX, count: 0 };
 }
 
-/// A decoded block or record.
+/// A decoded znode, from an in-memory block or a snapshot record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct View<'a> {
     pub name: &'a [u8],
@@ -56,7 +56,7 @@ pub(super) struct View<'a> {
     pub length: usize,
 }
 
-/// One record of a snapshot.
+/// One znode record of a snapshot.
 pub(super) struct Record<'a> {
     pub slot: u32,
     pub parent: u32,
@@ -65,7 +65,7 @@ pub(super) struct Record<'a> {
     pub view: View<'a>,
 }
 
-/// Appends a block to `out`.
+/// Encodes a znode in its in-memory format (a block) and appends it to `out`.
 pub(super) fn encode(
     out: &mut Vec<u8>,
     links: Links,
@@ -112,7 +112,8 @@ pub(super) fn encode(
     }
 }
 
-/// Returns how many bytes the znode's first update typically adds, or 0 if it was already updated.
+/// Returns how many bytes a znode's first update typically adds to its encoding. Returns 0 for a znode that was already
+/// updated.
 pub(super) fn update_slack(block: &[u8]) -> usize {
     if block.first().is_some_and(|flags| flags & CHANGED != 0) { 0 } else { CHANGE_BYTES }
 }
@@ -165,7 +166,7 @@ pub(super) fn set_child_changes(block: &mut [u8], pzxid: i64, creates: i32) {
     }
 }
 
-/// Appends a block as a snapshot record.
+/// Converts a znode's in-memory block to a snapshot record and appends it to `out`.
 pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u32, block: &[u8]) {
     let length = parse(block).map_or(0, |view| view.length);
     let block = block.get(..length).unwrap_or_default();
@@ -178,7 +179,8 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.put_u32((4 + 4 + 4 + head.len() + rest.len()) as u32);
     out.put_u32(slot);
     out.put_u32(parent);
-    // Store the previous sibling as an offset from this znode's index, because the offsets repeat and compress well.
+    // Store the previous sibling as an offset from this znode's slot number, because the offsets repeat and compress
+    // well.
     out.put_u32(if previous == NIL { 0 } else { slot.wrapping_sub(previous) });
     out.extend_from_slice(head);
     out.extend_from_slice(rest);

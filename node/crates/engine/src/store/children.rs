@@ -89,7 +89,7 @@ impl Store {
     }
 
     /// Reinserts a child before `next`, reversing `unlink`. `next` is `NIL` for the last child. No znode needs to be
-    /// saved here, because `unlink` has already saved those that change.
+    /// copied for readers of older versions, because `unlink` has already copied those that change.
     pub(super) fn link_before(&mut self, parent: u32, id: u32, next: u32) {
         if next == NIL {
             return self.link(parent, id);

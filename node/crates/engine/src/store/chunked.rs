@@ -3,7 +3,7 @@
 //! Chunks can be absent, because a restored snapshot may use widely separated slots. Their items read as `None`. Only
 //! the list of chunks is reallocated, at 16 bytes per chunk.
 
-/// `CHUNK` is the number of items per chunk, and must be a power of two.
+/// A sparse array that is allocated in chunks of `CHUNK` items. `CHUNK` must be a power of two.
 pub(super) struct Chunked<T, const CHUNK: usize> {
     chunks: Vec<Box<[T]>>,
     present: usize,
@@ -26,7 +26,7 @@ impl<T: Clone, const CHUNK: usize> Chunked<T, CHUNK> {
         self.chunks.get_mut(at / CHUNK)?.get_mut(at % CHUNK)
     }
 
-    /// Allocates the chunk that holds `at`, filled with `empty`, unless it is present.
+    /// Allocates the chunk for index `at` and fills it with `empty`, unless the chunk is already allocated.
     pub(super) fn ensure(&mut self, at: u32, empty: &T) {
         let chunk = at as usize / CHUNK;
         if self.chunks.len() <= chunk {

@@ -1,11 +1,12 @@
 //! Frees the memory that scattered deletes leave behind, in bounded steps.
 //!
-//! One surviving znode pins a whole arena page. A pass selects pages whose blocks fit into the free cells of other
-//! pages, so it needs no extra memory. It then scans the slots, which hold the only references to blocks, and moves
-//! the blocks out. It also frees empty chunks of slots and shrinks the index.
+//! A single surviving znode keeps a whole arena page allocated. A compaction pass selects pages whose blocks fit into
+//! the free cells of other pages, so it needs no extra memory. It then scans the slot table, which holds the only
+//! references to blocks, and moves the blocks out of the selected pages. It also frees empty chunks of the slot table
+//! and shrinks the hash index.
 //!
-//! Compaction is local to a member and must not change a `NodeId`, the order of children, or any result. Writes and
-//! a snapshot may proceed between any two steps.
+//! Compaction is local to a member and must not change a `NodeId`, the order of children, or the result of any request.
+//! Writes and a snapshot may proceed between any two steps.
 
 use super::Store;
 use super::slots::CHUNK;
@@ -26,10 +27,10 @@ pub(super) struct Compaction {
 
 #[derive(Clone, Copy)]
 enum Phase {
-    /// Select the pages to empty, among the page numbers below this one. Scanning downwards tends to free adjacent
-    /// memory.
+    /// Select the pages to empty, scanning downwards from this page number (exclusive). This direction tends to free
+    /// adjacent memory.
     SelectPages(u32),
-    /// Move blocks, starting at this slot.
+    /// Move blocks out of the selected pages, continuing at this slot number.
     MoveBlocks(u32),
     ShrinkIndex,
 }

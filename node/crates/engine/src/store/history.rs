@@ -1,8 +1,8 @@
 //! Point-in-time views of the store, for reads that span several engine calls (ADR 16).
 //!
-//! A read that blocked writes until it finished would stall every writer, and one that restarted after each write might
-//! never finish. Instead it pins a version, and while any version is pinned, a znode is copied before it changes.
-//! Without a pin this costs one branch for each change.
+//! A read that blocked writes until it finished would stall every writer, and a read that restarted after each write
+//! might never finish. Instead, a long read pins the current version of the store. While any version is pinned, each
+//! znode is copied before it changes. When no version is pinned, the overhead is one branch per change.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::slots::NIL;
 use super::versions::{Version, Versions};
 use super::{ACCESS_STEPS, NodeId, ROOT, Store, Znode};
 
-/// The cost of one search among the saved old values, in units of about 10 ns.
+/// The cost of one lookup among the znode copies kept for older versions, in units of about 10 ns.
 const SEARCH_STEPS: usize = 10;
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct History {
     /// The versions of the store that are retained for reads in progress, and the owner of each.
     pins: BTreeMap<Version, u64>,
     last_version: u64,
-    /// Old znodes by slot. `None` means that the slot was free.
+    /// Copies of znodes from before they changed, by slot number. `None` means that the slot was free.
     znodes: Versions<u32, Option<Saved>>,
     /// The slots of znodes that were removed from the index, by parent and name.
     names: Versions<(u32, Box<[u8]>), u32>,
@@ -89,7 +89,8 @@ impl Store {
         });
     }
 
-    /// Saves a live znode and its name before it is removed from the index.
+    /// Saves a copy of a znode and its name for readers of older versions. Call before removing the znode from the
+    /// index.
     pub(super) fn save_name_for_readers(&mut self, id: u32) {
         let Some(newest) = self.newest_pin() else { return };
         self.save_for_readers(id);
@@ -156,7 +157,7 @@ impl<'a> StoreView<'a> {
         link(block::links(self.node(id.0)?.block).unwrap_or(Links::NONE).first)
     }
 
-    /// Returns the step after `last` in a depth-first traversal, which runs from `Enter(top)` to `Leave(top)`.
+    /// Returns the step after `last` in a depth-first traversal of the subtree at `top`, or `None` after `Leave(top)`.
     pub fn next_step(self, top: NodeId, last: Step) -> Option<Step> {
         let (next, left) = match last {
             Step::Enter(id) => (self.first_child(NodeId(id)), id),

@@ -26,7 +26,8 @@ impl Index {
         Self { heads, base: BUCKETS_MIN, buckets: BUCKETS_MIN, hash: SipHash::new(seed) }
     }
 
-    /// Hashes a znode's parent and name. Members use different seeds, so the hash must not affect any visible result.
+    /// Hashes a znode's parent and name. Members use different seeds, so the hash must not affect anything that clients
+    /// see.
     #[inline]
     pub(super) fn tag(&self, parent: u32, name: &[u8]) -> u32 {
         self.hash.hash(u64::from(parent), name) as u32
@@ -80,7 +81,8 @@ impl Index {
         }
     }
 
-    /// Merges the last bucket into its sibling if there are more than two buckets per znode. Returns whether it did.
+    /// Removes the last hash bucket, merging its chain into the bucket that it was split from, if there are more than
+    /// two buckets per znode. Returns whether a bucket was removed.
     pub(super) fn shrink(&mut self, slots: &mut Slots) -> bool {
         if self.buckets <= BUCKETS_MIN.max(2 * slots.live()) {
             return false;
@@ -112,7 +114,7 @@ impl Index {
         self.bucket(self.tag(parent, name))
     }
 
-    /// Returns the length of the longest chain.
+    /// Returns the length of the longest hash chain.
     #[cfg(test)]
     pub(super) fn longest_chain(&self, slots: &Slots) -> usize {
         let length = |bucket| {

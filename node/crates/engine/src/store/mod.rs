@@ -76,7 +76,7 @@ pub struct Meta {
     /// `ephemeralOwner` as ZooKeeper stores it: 0 for a persistent znode, the session ID for an ephemeral one,
     /// `i64::MIN` for a container, and `0xFF…` for a TTL znode.
     pub owner: i64,
-    /// Id in the machine's ACL table; 0 is `world:anyone:ALL`.
+    /// The ID of the znode's ACL in the ACL table. 0 is the open ACL (`world:anyone` with all permissions).
     pub acl: u32,
 }
 
@@ -97,7 +97,7 @@ pub struct Znode<'a> {
     pub num_children: u32,
 }
 
-/// The fields that a rewrite replaces. `None` keeps the current value.
+/// The fields of a znode that `Store::rewrite` replaces. `None` keeps the current value.
 #[derive(Default)]
 struct Change<'a> {
     links: Option<Links>,
@@ -195,7 +195,7 @@ impl Store {
         (slot.is_live() && slot.parent != NIL).then_some(NodeId(slot.parent))
     }
 
-    /// Appends the absolute path.
+    /// Appends the absolute path of a znode to `out`.
     pub fn push_path(&self, id: NodeId, out: &mut Vec<u8>) {
         self.at(None).push_path(id, out);
     }
@@ -287,7 +287,7 @@ impl Store {
         self.data_bytes
     }
 
-    /// Returns the bytes of all names and data. Unlike `memory_bytes`, it is the same on every member.
+    /// Returns the total size of all znode names and data. Unlike `memory_bytes`, this is the same on every member.
     pub const fn content_bytes(&self) -> u64 {
         self.content_bytes
     }

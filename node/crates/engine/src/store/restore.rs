@@ -20,7 +20,7 @@ pub(super) struct Restore {
     stage: Stage,
 }
 
-/// The passes that run after the last record.
+/// The passes over all znodes that run after the last snapshot record is loaded.
 #[derive(Clone, Copy)]
 enum Stage {
     /// Restores the order of siblings, from this slot on. Until the index is built, `chain` holds the previous sibling.
@@ -121,7 +121,8 @@ impl Store {
         Ok(())
     }
 
-    /// Relinks siblings in their original order. `reach_step` detects broken or cyclic chains.
+    /// Relinks up to `znodes` znodes with their siblings, in the original order. Broken or cyclic sibling lists are
+    /// detected later, by `reach_step`.
     fn order_step(
         &mut self,
         pass: OrderPass,
@@ -197,7 +198,7 @@ impl Store {
         Ok(Stage::Index(1))
     }
 
-    /// Stores child links in a placeholder slot until the parent's record arrives.
+    /// Stores the child links of a znode whose snapshot record has not arrived yet, using its slot as a placeholder.
     pub(super) fn add_placeholder(&mut self, id: u32, links: Links) {
         let Some(restore) = &mut self.restoring else { return };
         restore.placeholders += 1;

@@ -8,7 +8,7 @@ use siphasher::sip::SipHasher13;
 
 use crate::folded_multiply::folded_multiply;
 
-/// Arbitrary constants for deriving the second half of the key.
+/// Arbitrary constants for deriving the second half of the hash key from the seed.
 const KEY_MIX: [u64; 2] = [0x736f_6d65_7073_6575, 0x646f_7261_6e64_6f6d];
 
 /// A 128-bit `SipHash` key.

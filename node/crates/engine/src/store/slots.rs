@@ -27,7 +27,8 @@ pub(super) struct Slot {
     pub prev: u32,
     /// The next slot in the same bucket of the index.
     pub chain: u32,
-    /// Hash of (parent, name). It avoids reading blocks in most lookups and in all bucket splits.
+    /// The hash of (parent, name). Storing it here avoids reading znode names in most failed comparisons and in all
+    /// bucket splits.
     pub tag: u32,
 }
 
@@ -99,7 +100,7 @@ impl Slots {
         Some(id)
     }
 
-    /// Allocates the first absent chunk and adds its slots to the free list.
+    /// Allocates the first unallocated chunk of the slot table and adds its slots to the free list.
     fn open_absent_chunk(&mut self) {
         let chunks = self.end.div_ceil(CHUNK as u32);
         let is_absent = |chunk: &u32| self.table.get(chunk * CHUNK as u32).is_none();
@@ -122,7 +123,8 @@ impl Slots {
         self.edit(next, |slot| slot.prev = id);
     }
 
-    /// Frees the chunk that starts at slot `first` if all its slots are on the free list. Returns whether it did.
+    /// Frees the chunk that starts at slot `first` if all its slots are on the free list. Returns whether the chunk was
+    /// freed.
     pub(super) fn release_chunk_if_free(&mut self, first: u32) -> bool {
         let ids = first..first + CHUNK as u32;
         let is_free = |id| self.table.get(id).is_some_and(|slot| slot.block == NIL);

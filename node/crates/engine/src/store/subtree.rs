@@ -1,7 +1,8 @@
 //! Measures a subtree incrementally, and detaches it in constant time.
 //!
-//! A detached subtree cannot be reached by path and is not counted, but its znodes stay where they are. So a deletion
-//! can be undone without a copy. Before the request ends, the subtree is either reattached or freed leaf by leaf.
+//! A detached subtree cannot be reached by path and is excluded from the store's totals, but its znodes stay in memory.
+//! A deletion can therefore be undone without a copy. Before the request ends, the subtree is either reattached or
+//! freed leaf by leaf.
 
 use super::children::Step;
 use super::slots::NIL;
@@ -90,7 +91,8 @@ impl Store {
         Some(Detached { top, parent, next, size })
     }
 
-    /// Puts a subtree back in its former position. All later changes must have been undone.
+    /// Puts a detached subtree back in its former position. All changes made since it was detached must have been
+    /// undone.
     pub fn reattach(&mut self, detached: Detached) {
         let Detached { top, parent, next, size } = detached;
         self.slots.edit(top.0, |slot| slot.parent = parent.0);

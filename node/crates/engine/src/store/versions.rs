@@ -1,8 +1,8 @@
 //! Keeps overwritten values for readers of earlier versions.
 //!
-//! A value is saved under the newest pinned version, before its first change after that version. A reader of version
-//! `v` takes the first value saved under `v` or later. If there is none, the current value is still the right one. So
-//! a write saves at most one copy, however many readers there are.
+//! Before a value changes for the first time since the newest pinned version, it is saved under that version. A reader
+//! of version `v` uses the first value saved under `v` or later. If there is none, the value has not changed, and the
+//! reader uses the current value. A write therefore saves at most one copy, however many readers there are.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,15 +10,15 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub(super) u64);
 
-/// Memory overhead of one entry in both containers, excluding the heap data of its key and value.
+/// Memory overhead of one saved value in `values` and `order`, excluding the heap data of its key and value.
 const ENTRY_BYTES: usize = 160;
-/// Entries dropped by one call of `prune`: about half a millisecond.
+/// Maximum number of saved values that one call of `prune` drops, which takes about half a millisecond.
 const PRUNED_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub struct Versions<K, V> {
     values: BTreeMap<(K, Version), V>,
-    /// Keys in the order of saving, with the memory of each entry.
+    /// The keys in the order in which they were saved, each with the memory used by its entry.
     order: VecDeque<((K, Version), usize)>,
     bytes: usize,
 }
@@ -42,7 +42,8 @@ impl<K: Ord + Clone, V> Versions<K, V> {
         self.values.range((from, Version(0))..).next().map(|((key, _), _)| key)
     }
 
-    /// Saves a value that is about to change, unless it is saved already. `bytes` is the heap memory that it owns.
+    /// Saves a value that is about to change, unless it was already saved under version `newest`. `bytes` is the heap
+    /// memory that the value owns.
     pub fn save(&mut self, key: K, newest: Version, bytes: usize, value: impl FnOnce() -> V) {
         if self.get(key.clone(), newest).is_none() {
             self.values.insert((key.clone(), newest), value());

@@ -29,11 +29,11 @@ use std::collections::VecDeque;
 use super::Store;
 use super::block;
 
-/// The old records that are saved during a snapshot are stored in chunks of about this size, so that adding more never
-/// copies them.
+/// The size of the chunks that hold the copy-on-write records of a snapshot. Using chunks avoids reallocating one large
+/// buffer as records are added.
 pub(super) const ASIDE_BYTES: usize = 64 * 1024;
-/// Maximum number of slots visited per call. Free slots and slots that are already saved produce no output, but still
-/// take time.
+/// Maximum number of slots that one call of `walk_next` visits. The byte limit alone does not bound the work, because
+/// free and already saved slots produce no output.
 const SLOTS_PER_STEP_MAX: u32 = 64 * 1024;
 
 pub(super) struct Walk {
@@ -68,7 +68,8 @@ impl Walk {
         self.done.len() * size_of::<u64>() + self.backlog_bytes
     }
 
-    /// Returns the backlog chunk to append the next record to.
+    /// Returns the buffer to which the next copy-on-write record is appended, starting a new buffer if the last is
+    /// full.
     fn backlog(&mut self) -> &mut Vec<u8> {
         if self.backlog.back().is_none_or(|chunk| chunk.len() >= ASIDE_BYTES) {
             self.backlog.push_back(Vec::new());
@@ -86,10 +87,11 @@ impl Store {
         self.walk = Some(Walk { at: 0, end, done, backlog: VecDeque::new(), backlog_bytes: 0 });
     }
 
-    /// Appends length-prefixed records until `bytes_max` is reached, and returns whether more remain.
+    /// Appends length-prefixed znode records for the snapshot until `bytes_max` is reached. Returns whether more
+    /// remain.
     ///
-    /// It can exceed `bytes_max` by one record or one backlog chunk. It can also append nothing and return true,
-    /// because the work per call is bounded.
+    /// The output can exceed `bytes_max` by one record or one chunk of copy-on-write records. A call can also append
+    /// nothing and return true, because the work per call is bounded.
     pub fn walk_next(&mut self, out: &mut Vec<u8>, bytes_max: usize) -> bool {
         let Some(walk) = &mut self.walk else { return false };
         let start = out.len();

@@ -13,7 +13,7 @@ const MAGIC: &[u8; 4] = b"RKLM";
 const VERSION: u32 = 1;
 const CHECKSUM_AT: usize = BLOCK_ALIGN - 4;
 
-/// The durable position of the log. Unknown fields are zero.
+/// The durable position of the log. Fields whose value is unknown are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
     /// Segment and offset just after the last durable block.
@@ -27,7 +27,8 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// Advances the durable position past a new block. Clears `lost_tail` once the log has caught up with it.
+    /// Advances the durable position past a new block. Clears `lost_tail` once the log again reaches that term and
+    /// index.
     pub fn advance(&mut self, end: (u64, u64), last: (u64, u64)) {
         let lost_tail = if last >= self.lost_tail { (0, 0) } else { self.lost_tail };
         *self = Self { end, last, lost_tail, closed: false };

@@ -1,7 +1,8 @@
 //! Groups log writes into blocks, assigns their positions, and produces jobs for the disk thread.
 //!
-//! One round is in flight at a time: hard state first, then blocks. Writes that arrive meanwhile are queued and form
-//! the next round. This is group commit: a slower disk gets larger blocks rather than more of them.
+//! One group of writes is in flight at a time, with each hard state update written before the records that follow it.
+//! Writes that arrive meanwhile are queued and form the next group. With this group commit, a slower disk gets larger
+//! blocks rather than more of them.
 
 use std::collections::VecDeque;
 
@@ -53,10 +54,11 @@ impl Segment {
 /// A log entry as (index, term, kind, payload).
 pub type Entry<P> = (u64, u64, u8, P);
 
-/// A record without its payload.
+/// The header of a log record as (index, term, kind).
 pub type RecordHeader = (u64, u64, u8);
 
-/// (segment sequence number, start offset, end offset, records) of a written block, for the log index.
+/// The position of a written block, for the log index: (segment sequence number, start offset, end offset, record
+/// headers).
 pub type BlockPosition = (u64, u64, u64, Vec<RecordHeader>);
 
 /// Segment size and target block size, in bytes.
@@ -68,7 +70,7 @@ pub struct Limits {
 
 /// An optional hard state update, followed by an optional block of records.
 struct QueuedBlock<P> {
-    /// The number of the last write that is complete once this block is durable.
+    /// The sequence number of the last queued write that is complete once this block is durable.
     number: u64,
     hard_state: Vec<Write>,
     records: Vec<Entry<P>>,
@@ -149,12 +151,12 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         self.in_flight.is_none() && self.waiting.is_empty()
     }
 
-    /// Returns the largest block that is guaranteed to fit: the free space in the last segment.
+    /// Returns the free space in the last segment, which is the size of the largest block that is guaranteed to fit.
     fn block_bytes_max(&self) -> u64 {
         self.segments.back().map_or(0, Segment::free_bytes)
     }
 
-    /// Returns the payload size that is guaranteed to fit in one more record.
+    /// Returns a conservative estimate of the space left in the last segment after all queued blocks are written.
     pub fn available_bytes(&self) -> u64 {
         let padding = BLOCK_ALIGN as u64 * (self.waiting.len() as u64 + 1);
         self.block_bytes_max().saturating_sub(self.waiting_bytes + padding)
@@ -251,7 +253,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     /// Returns a job that syncs the stored durable position of the log (`Mark`), if it has changed. No log write waits
     /// for this job.
     ///
-    /// The preceding blocks are durable by the time it runs, because the disk thread stops at the first failure.
+    /// The preceding blocks are durable by the time the job runs, because the disk thread runs jobs in order and stops
+    /// at the first failure.
     pub fn sync_mark(&mut self, closed: bool) -> Option<Job> {
         let mark = Mark { closed, ..self.mark };
         if mark == self.synced_mark {
@@ -271,7 +274,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         std::mem::take(&mut self.positions)
     }
 
-    /// Encodes a block and assigns its position. `length` excludes padding, and the caller has checked that it fits.
+    /// Encodes a block and assigns its position in the log. `length` excludes padding. The caller must have checked
+    /// that the block fits.
     fn append_block(&mut self, records: &[Entry<P>], length: u64) -> Result<Write, Malformed> {
         if self.segments.len() > 1
             && self.segments.front().is_some_and(|segment| length > segment.free_bytes())

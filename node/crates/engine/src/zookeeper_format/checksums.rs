@@ -11,7 +11,7 @@ pub struct Adler32 {
 }
 
 const MODULUS: u32 = 65521;
-/// The most bytes that can be summed without overflow.
+/// The most bytes that can be added before the Adler-32 sums must be reduced to avoid overflowing 32 bits.
 const RUN_BYTES: usize = 5552;
 
 impl Default for Adler32 {

@@ -27,8 +27,8 @@ const NOT_THE_LAST: &str = "corrupt entry before the end of the log";
 const TORN: &str = "the last entry is incomplete and was ignored";
 const OPEN_EPOCH: &str = "this log crosses a leader change and has no digests, so missing transactions at the end of \
  the previous epoch cannot be detected";
-/// Limit on the bytes checksummed while searching for valid entries after a corrupt one. Real files need a few
-/// thousand.
+/// Maximum number of bytes to checksum while searching for valid entries after a corrupt one. Real log files need only
+/// a few thousand bytes.
 const SEARCH_BYTES_MAX: usize = 1 << 30;
 /// A zxid is an epoch followed by a counter of this many bits.
 const COUNT_BITS: u32 = 32;
@@ -156,8 +156,8 @@ fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| *byte == 0)
 }
 
-/// Returns whether `bytes` contains a valid entry. This can be a later entry, or the first entry if only its length
-/// field is corrupt.
+/// Returns whether `bytes`, which starts with an invalid entry, contains a valid one. The valid entry can be a later
+/// one, or the first one if only its length field is corrupt.
 fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
     let mut left = SEARCH_BYTES_MAX;
     is_valid_except_for_length(bytes)

@@ -78,7 +78,7 @@ pub trait Format: Send {
     /// Fails if the file is truncated or its trailer is corrupt.
     fn end(&mut self, rest: &[u8], state: &mut StateImport) -> Result<(), &'static str>;
 
-    /// Returns a warning for the operator about a file that was read successfully.
+    /// Returns a warning for the user about a file that was read successfully, such as an ignored torn entry.
     fn warning(&self) -> Option<String> {
         None
     }
@@ -93,7 +93,7 @@ pub fn format_named(name: &str) -> Option<Box<dyn Format>> {
     })
 }
 
-/// Returns the znode hash that a source server uses for its digest.
+/// Returns the function that the named source server uses to hash a znode for its tree digest.
 pub fn hash_of_server(name: &str) -> ZnodeHash {
     match name {
         "zookeeper" => checksums::hash_znode,
@@ -104,7 +104,7 @@ pub fn hash_of_server(name: &str) -> ZnodeHash {
 /// Streams one file into an import.
 pub struct FileReader {
     format: Box<dyn Format>,
-    /// An incomplete record.
+    /// The bytes received so far of an incomplete record.
     pending: Vec<u8>,
     /// Where `pending` starts in the file.
     offset: u64,

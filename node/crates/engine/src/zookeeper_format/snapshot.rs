@@ -47,7 +47,7 @@ pub struct SnapshotFormat {
     stage: Stage,
     /// Checksum of all records read so far.
     checksum: Adler32,
-    /// Maps the file's ACL IDs to ours.
+    /// Maps the ACL IDs in the snapshot file to IDs in RaftKeeper's ACL table.
     acls: BTreeMap<i64, u32>,
 }
 

@@ -69,7 +69,8 @@ fn paths_to_delete<'a>(reader: &mut Reader<'a>) -> Result<Vec<&'a str>, Malforme
     (0..count).map(|_| reader.string()).collect()
 }
 
-/// Applies a multi. It has no effect if any of its operations is an error.
+/// Applies a multi transaction. Does nothing if any of its operations is an error record, which means that the multi
+/// failed.
 fn multi(
     header: &Header,
     reader: &mut Reader<'_>,

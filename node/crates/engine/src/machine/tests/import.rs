@@ -1,4 +1,4 @@
-//! The import operation preserves metadata, keeps derived state consistent, and rejects invalid input.
+//! Tests that the import operation preserves metadata, keeps derived state consistent, and rejects invalid input.
 
 use super::*;
 use crate::machine::import::{APPEND, CONDITIONAL, Change, DELETE, KEEP_COUNTER, UPDATE_PARENT};

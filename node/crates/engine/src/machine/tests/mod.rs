@@ -57,7 +57,7 @@ impl Machine {
     }
 }
 
-/// A bootstrapped machine with one session on connection 1, and the effects of its last request.
+/// A test fixture: a bootstrapped state machine with one session on connection 1, and the effects of its last request.
 pub struct World {
     pub machine: Machine,
     pub effects: Effects,

@@ -1,4 +1,4 @@
-//! Compaction frees memory in bounded steps and changes nothing else.
+//! Tests that compaction frees memory in bounded steps without changing the store's content.
 
 use super::{Meta, NodeId, ROOT, Random, Store, dump, records, restored, walk_all};
 
@@ -12,7 +12,8 @@ fn fill(store: &mut Store, prefix: &str, count: usize) -> Vec<NodeId> {
     (0..count).filter_map(insert).collect()
 }
 
-/// Returns a store from which znodes were deleted in random order. Only those whose position satisfies `keep` remain.
+/// Returns a store that was filled and then thinned out by deletes in random order. A znode remains if `keep` returns
+/// true for its insertion index.
 fn thinned(keep: fn(usize) -> bool) -> Store {
     let (mut store, mut random) = (Store::new(1), Random(1));
     let mut ids: Vec<_> = fill(&mut store, "n", COUNT).into_iter().enumerate().collect();

@@ -7,7 +7,8 @@ use crate::jute::Writer;
 use crate::store::slots::{NIL, NODES_MAX, Slot, Slots};
 use crate::store::{Corrupt, NodeId};
 
-/// A flipped bit may also produce a different valid tree, but must never cause a panic.
+/// Every corruption must either be rejected or yield a different valid tree, as a flipped bit can. None may cause a
+/// panic.
 #[test]
 fn corrupt_records_are_rejected() {
     let mut pair = ModelPair::new(9);
