@@ -67,7 +67,7 @@ class UnexpectedMethodError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class CatchUpResult:
-    """The result for one ensemble. Each sample is a half-second window of load on the other members."""
+    """The catch-up result for one ensemble. Each sample covers half a second of load on the two running members."""
 
     znodes: int
     catch_up_s: float

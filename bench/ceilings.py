@@ -42,7 +42,7 @@ class Cost:
     locked_us: float
     """Time spent holding the engine lock, which serializes a node's threads."""
     loop_us: float
-    """Time spent in the event loop of the busiest node, the leader."""
+    """Time spent in the event loop of the busiest node, which for writes is the leader."""
     requests_per_batch: float
 
     def ceiling(self, nodes: int, cpus: int) -> tuple[float, str]:
@@ -102,7 +102,7 @@ def time_under_the_lock() -> dict[str, float]:
 
 
 def measure(program: Path, ensemble: Ensemble, operation: str, locked_us: float) -> Cost:
-    """Apply load to all nodes and measure the CPU time of their threads."""
+    """Run one operation against all nodes, and return the CPU time per request of their threads."""
     readings: list[tuple[float, list[dict[str, float]]]] = []
 
     def take_reading() -> None:

@@ -23,7 +23,7 @@ DEADLINE_S = 60.0
 BATCH_SIZE = 100
 """Number of sessions opened concurrently."""
 SPARE_FILES = 300
-"""File descriptors that each process needs in addition to the measured sockets."""
+"""File descriptors that the benchmark and the node each need in addition to the measured sockets."""
 
 
 def main() -> None:

@@ -50,7 +50,7 @@ class Sample:
     """User and system CPU time, summed over all threads and server processes."""
     server_cpus: float
     load_cpus: float
-    """CPUs used by the load generator. A value near 1 means that it was the bottleneck."""
+    """CPUs used by the load generator. A value near 1 means that the load generator was the bottleneck."""
     errors: int
 
 

@@ -23,7 +23,7 @@ SETTLE_S = 3.0
 
 @dataclass(frozen=True, slots=True)
 class MillionResult:
-    """The result for one server. Memory is in bytes and times are in seconds."""
+    """The memory usage and restart times of one server. Memory is in bytes and times are in seconds."""
 
     znodes: int
     preload_s: float

@@ -39,14 +39,14 @@ class Plan:
     warm_up_s: float
     measured_s: float
     server_warm_up_s: float
-    """How long requests are sent before the first measurement, so that the JVM's JIT compiler warms up."""
+    """How long each server is loaded before the first measurement, so that the JVM's JIT compiler warms up."""
     million_znodes: int
     idle_sessions: int
     idle_s: float
 
 
 def plan_quick() -> Plan:
-    """Return a two-minute smoke test. Its results are too noisy to publish."""
+    """Return the plan for a two-minute smoke test. Its results are too noisy to publish."""
     cells = tuple(Cell(op, 30, depth, 100) for op, depth in product(OPERATIONS, DEPTHS))
     return Plan(
         name="quick",
@@ -86,7 +86,7 @@ def plan_default() -> Plan:
 
 
 def plan_all() -> Plan:
-    """Return the full matrix with longer measurements, which takes about an hour."""
+    """Return the plan with every workload and longer measurements, which takes about an hour."""
     cells = tuple(
         Cell(op, connections, depth, value_bytes)
         for value_bytes, op, connections, depth in product(

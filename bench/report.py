@@ -55,7 +55,7 @@ class Measured:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """Benchmark results. `parts` lists the parts that were measured."""
+    """Benchmark results. `parts` names the benchmarks that ran, and records when and how each was measured."""
 
     parts: dict[str, Measured]
     cells: list[CellResult] = field(default_factory=list)
@@ -76,7 +76,10 @@ FIELDS = {
 
 
 def write(report: Report, directory: Path) -> None:
-    """Merge `report` into the one in `directory`, and publish the result if it is complete."""
+    """Merge `report` into the saved report in `directory`.
+
+    If the merged report is complete and `directory` is the default, also update the documentation.
+    """
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / "benchmarks.json"
     if path.exists():
@@ -90,7 +93,7 @@ def write(report: Report, directory: Path) -> None:
 
 
 def merge(new: Report, old: Report) -> Report:
-    """Return `new`, with the parts that it lacks taken from `old`."""
+    """Return the report `new`, filling in the results of any benchmark that it lacks from `old`."""
     missing = [part for part in old.parts if part not in new.parts]
     retained = {FIELDS[part]: getattr(old, FIELDS[part]) for part in missing}
     parts = {part: new.parts.get(part) or old.parts.get(part) for part in FIELDS}

@@ -19,7 +19,7 @@ KINDS = ("raftkeeper", "zookeeper")
 
 HEAP = "2g"
 HEAP_LARGE = "4g"
-"""Heap size for a million znodes, large enough that garbage collection does not dominate."""
+"""The JVM heap size for a million znodes, large enough that garbage collection does not dominate."""
 
 JCMD_DEADLINE_S = 60.0
 
@@ -46,7 +46,7 @@ def _emptied(directory: Path) -> Path:
 
 
 def live_heap_bytes(pid: int) -> int:
-    """Return the size of a JVM's live objects. The class histogram forces a full collection."""
+    """Return the size of a JVM's live objects, from a class histogram, which forces a full garbage collection."""
     done = subprocess.run(
         ["jcmd", str(pid), "GC.class_histogram"],
         capture_output=True,

@@ -23,7 +23,7 @@ MEMORY_SHARE = 0.5
 RESTART_SHARE = 0.5
 
 FEW_CONNECTIONS = 10
-"""Up to this many connections, write batches are small, so the target is only to match ZooKeeper's throughput."""
+"""Up to this many connections, write batches are small, so RaftKeeper's throughput targets are lower."""
 
 
 @dataclass(frozen=True, slots=True)

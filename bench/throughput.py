@@ -15,7 +15,7 @@ from plan import VALUE_BYTES, Cell, Plan
 Server = servers.Server | servers.Ensemble
 
 ZNODES = 1000
-"""Size of the working set, small enough to fit in both servers' caches."""
+"""The number of znodes that gets and sets choose from, small enough to fit in both servers' caches."""
 
 
 @dataclass(frozen=True, slots=True)

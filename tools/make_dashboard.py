@@ -15,7 +15,8 @@ TARGET = Path(__file__).parent.parent / "charts/raftkeeper-operator/files/dashbo
 PANELS_PER_ROW = 3
 COLUMNS = 24
 HEIGHT = 8
-# Label selectors for one cluster. The ServiceMonitor adds `raftkeeper_cluster`.
+# Label selectors for the metrics of one cluster. The ServiceMonitor adds the `raftkeeper_cluster`
+# label.
 NODE = '{namespace="$namespace",raftkeeper_cluster="$cluster"}'
 OPERATOR = '{namespace="$namespace",cluster="$cluster"}'
 

@@ -58,7 +58,7 @@ class Writes:
         return found
 
     def longest_gap_us(self, from_us: int) -> int:
-        """Return the longest interval between acknowledgements, from the last one before `from_us` onward."""
+        """Return the longest interval between two acknowledgements, starting at the last acknowledgement before `from_us`."""
         longest, later = 0, 0
         for write in reversed(self.acknowledged):
             if later:
@@ -184,7 +184,7 @@ async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes
 
 
 async def gap_ms(writes: Writes, fault_us: int) -> float:
-    """Return the time from the fault until the first write sent after it is acknowledged."""
+    """Return the milliseconds from the fault until the first write that was sent after the fault is acknowledged."""
     write: Write = await async_wait_until(
         lambda: writes.first_sent_after(fault_us), "a write is acknowledged", interval_s=POLL_S
     )

@@ -1,7 +1,7 @@
 """Measure write unavailability after killing or freezing the leader, or transferring leadership.
 
-A gap lasts from the fault until a surviving member acknowledges a write that was sent after the
-fault.
+The outage (a "gap") lasts from the fault until a surviving member acknowledges a write that was
+sent after the fault.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Transfers:
     gaps_ms: list[float] = field(default_factory=list)
     """For each transfer, the longest interval between acknowledgements that any client saw."""
     failed: int = 0
-    """Writes that failed or lost their connection."""
+    """The number of writes that failed or lost their connection."""
     acknowledged: int = 0
 
 

@@ -38,7 +38,7 @@ class PartitionError(Exception):
 
 
 def measure_partitions(times: int) -> Gaps:
-    """Partition the leader `times` times in a subprocess. The result is empty if this machine cannot do that."""
+    """Partition the leader `times` times in a subprocess. The result is empty if this machine lacks support."""
     if not times:
         return Gaps()
     with tempfile.TemporaryDirectory(prefix="raftkeeper-partitions-") as temporary:

@@ -1,4 +1,4 @@
-"""The failover benchmark's calculations and report."""
+"""Tests of the failover benchmark's calculations and report."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 //! One client session on a non-blocking socket.
 //!
-//! Sessions are opened in groups. The server can commit a whole group with one fsync, and a group is small enough for
-//! any server's listen backlog (50 in ZooKeeper).
+//! Sessions are opened concurrently in groups, so that the server can commit a whole group with one fsync. A group is
+//! small enough for the server's listen backlog (50 in ZooKeeper).
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -47,7 +47,8 @@ impl Channel {
         registry.register(&mut self.stream, token, Interest::READABLE | Interest::WRITABLE)
     }
 
-    /// Writes as much as the socket accepts. The rest waits for the next writable event.
+    /// Writes as much buffered output as the socket accepts. The rest stays buffered until the socket is writable
+    /// again.
     pub fn flush(&mut self) -> io::Result<()> {
         let mut written = 0;
         while written < self.outgoing.len() {

@@ -1,10 +1,10 @@
 //! Latency histogram with three significant digits, in constant memory.
 
-/// Larger latencies are recorded as this value, one hour.
+/// The largest latency that the histogram tracks, one hour. Larger latencies are recorded as this value.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// Records nanoseconds and reports microseconds.
+/// A latency histogram that records nanoseconds and reports microseconds.
 pub struct Histogram(hdrhistogram::Histogram<u64>);
 
 impl Histogram {

@@ -28,7 +28,7 @@ pub fn list_child(root: &str, number: usize) -> String {
     format!("{root}/list/child-{number:0digits$}")
 }
 
-/// Returns the parent of the znodes that one connection creates in one run.
+/// Returns the parent path for the znodes that one connection creates during one benchmark run.
 pub fn own_parent(root: &str, run: u64, connection: usize) -> String {
     format!("{root}/own-{run:x}-{connection}")
 }

@@ -26,10 +26,10 @@ impl Progress {
     }
 }
 
-/// Calls `source(channel, out, xid)` to append requests until it returns false for every channel. Sends those requests,
-/// waits for all responses, and returns the number of requests.
+/// Sends the requests that `source` generates, waits for all responses, and returns the number of requests.
 ///
-/// Xids start at `first_xid`, which must be unused. Error codes in `tolerated` count as success.
+/// `source(channel, out, xid)` appends one request to `out`, or returns false when the channel has no more. Xids start
+/// at `first_xid`, which must be unused. Error codes in `tolerated` count as success.
 pub fn drive(
     poll: &mut Poll,
     channels: &mut [Channel],

@@ -49,7 +49,7 @@ pub struct RunDone {
     pub seconds: f64,
     pub requests: u64,
     pub per_second: f64,
-    /// Number of error responses by code. They are included in `requests`.
+    /// The number of error responses by error code. These responses are also counted in `requests`.
     pub errors: BTreeMap<i32, u64>,
     pub lost_connections: usize,
     /// The longest period without any response, at a resolution of 10 ms.

@@ -116,7 +116,7 @@ fn print(options: &Options, measured: &Measured) -> Result<(), String> {
 }
 
 fn longest_silence_ms(slots: &[u32]) -> u64 {
-    // Ignore the last time slot, because the run ended partway through it.
+    // Ignore the last 10 ms interval, because the measurement ended partway through it.
     let complete = &slots[..slots.len().saturating_sub(1)];
     let longest = complete.split(|count| *count > 0).map(<[u32]>::len).max().unwrap_or(0);
     longest as u64 * SLOT.as_millis() as u64

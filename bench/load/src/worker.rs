@@ -31,7 +31,7 @@ pub struct Measured {
     pub latency: Histogram,
     pub errors: BTreeMap<i32, u64>,
     pub lost_connections: usize,
-    /// Number of responses in each `SLOT` of the window.
+    /// The number of responses in each 10 ms interval (`SLOT`) of the measurement window.
     pub slots: Vec<u32>,
 }
 
@@ -65,7 +65,7 @@ impl Worker {
         Ok(worker)
     }
 
-    /// Runs until the window has closed and all responses have arrived.
+    /// Sends requests until the measurement window closes, then waits for the outstanding responses.
     pub fn measure(&mut self, window: Window) -> Result<Measured, String> {
         let mut measured = Measured::new(window);
         let mut events = Events::with_capacity(EVENTS_PER_TURN);
@@ -88,8 +88,8 @@ impl Worker {
         Ok(measured)
     }
 
-    /// Deletes the znodes that the run created, if `clean` is set, and closes the sessions. Fails if a connection was
-    /// lost.
+    /// Deletes the znodes that this worker created, if `clean` is set, and closes the sessions. Fails if a connection
+    /// was lost.
     pub fn finish(&mut self, clean: bool) -> Result<(), String> {
         if self.sessions.iter().any(|session| !session.alive) {
             return Err("cannot delete the znodes that this run created: connections were lost".into());

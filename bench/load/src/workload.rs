@@ -134,7 +134,8 @@ impl Workload {
         }
     }
 
-    /// Appends a delete for the oldest znode that this connection created. Returns false if none is left.
+    /// Appends a delete request for the oldest remaining znode that this connection created. Returns false if none is
+    /// left.
     pub fn put_clean(&mut self, out: &mut Vec<u8>, xid: i32) -> bool {
         if self.created == self.deleted {
             return false;

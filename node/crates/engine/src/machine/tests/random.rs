@@ -130,7 +130,8 @@ fn hash_seed_does_not_affect_results() {
     }
 }
 
-/// Also checks that a snapshot in progress includes none of the request's changes.
+/// Checks that yielding during a request does not change its outcome, and that a snapshot in progress includes none of
+/// the request's changes.
 #[test]
 fn request_split_across_time_slices_has_the_same_outcome() {
     let mut turns = 0;

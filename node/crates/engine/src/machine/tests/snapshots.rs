@@ -252,7 +252,7 @@ fn new_snapshot_can_start_after_an_abort() {
     assert!(restore(&bytes, 64).is_ok());
 }
 
-/// Recursion over 3,000 levels would overflow the thread's stack.
+/// The tree is 3,000 levels deep, so a recursive traversal would overflow the thread's stack.
 #[test]
 fn snapshot_of_a_deep_tree_does_not_overflow_the_stack() {
     let check = || {

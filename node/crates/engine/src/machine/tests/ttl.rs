@@ -77,7 +77,7 @@ fn ttl_znode_is_collected_when_childless_and_unmodified_for_its_ttl() {
     assert_eq!(collect(&mut world, "/t", czxid), ErrorCode::OK);
 }
 
-/// Znodes written while the clock was wrong keep their timestamps.
+/// New znodes get correct timestamps again once the clock is fixed. Znodes written while it was wrong keep theirs.
 #[test]
 fn znode_timestamps_recover_after_a_clock_jump_far_into_the_future() {
     let mut world = World::new();

@@ -1,4 +1,4 @@
-//! The size limit of an atomic write, and the undo of large deletions.
+//! Tests of the size limit of an atomic write, and of rolling back large deletions.
 
 use super::*;
 use crate::machine::multi::first_error;
