@@ -58,7 +58,7 @@ class Writes:
         return found
 
     def longest_gap_us(self, from_us: int) -> int:
-        """Return the longest interval between two acknowledgements, starting at the last acknowledgement before `from_us`."""
+        """Return the longest interval between acknowledgements, starting with the last one before `from_us`."""
         longest, later = 0, 0
         for write in reversed(self.acknowledged):
             if later:

@@ -176,7 +176,7 @@ fn failed_random_multi_leaves_state_unchanged() {
         let mut world = World::new();
         world.auth.push(id("digest", "u:h"));
         for step in 0..300 {
-            // A snapshot in progress changes which znode IDs the store allocates, which must not affect the results.
+            // Sometimes start a snapshot, because a snapshot in progress must not affect the results.
             if rng.below(3) == 0 {
                 world.machine.snapshot_begin();
                 world.machine.snapshot_next(100, &mut Vec::new());
