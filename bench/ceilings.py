@@ -97,7 +97,7 @@ def time_under_the_lock() -> dict[str, float]:
     command = ["cargo", "run", "--quiet", "--release", "--locked", "--example", "measure_front"]
     command += ["--manifest-path", str(REPOSITORY / "node" / "crates" / "engine" / "Cargo.toml")]
     done = subprocess.run(command, check=True, capture_output=True, text=True)
-    lines = re.findall(r"^(\w+).* (\d+) ns a request$", done.stdout, re.MULTILINE)
+    lines = re.findall(r"^(\w+).* (\d+) ns per request$", done.stdout, re.MULTILINE)
     return {operation: int(nanoseconds) / 1000 for operation, nanoseconds in lines}
 
 
