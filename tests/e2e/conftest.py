@@ -71,7 +71,7 @@ def next_image(provider: Provider) -> str:
 
 @pytest.fixture
 def operator(release: Operator) -> Iterator[Operator]:
-    """Yield the operator, and restore its replica count afterwards."""
+    """Yield the operator, and scale it back to two replicas after the test."""
     yield release
     release.scale(2)
 
@@ -89,7 +89,7 @@ def namespace(request: pytest.FixtureRequest, api: Api, provider: Provider) -> I
 
 @pytest.fixture
 def ensemble(operator: Operator, api: Api, namespace: str) -> Ensemble:
-    """Return a cluster named `zoo` that has not been created yet."""
+    """Return a handle for a RaftKeeperCluster named `zoo`, which has not been created yet."""
     return Ensemble(api, namespace, "zoo", images.NODE_IMAGE)
 
 

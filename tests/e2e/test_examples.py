@@ -82,7 +82,7 @@ PREREQUISITES: dict[str, Callable[[Site], None]] = {
     "import-from-volumes.yaml": prepare_import,
     "tls.yaml": prepare_tls,
 }
-"""For each example, a function that creates the prerequisites that the example's comments list."""
+"""The setup function for each example manifest that has prerequisites, keyed by file name."""
 
 
 @pytest.mark.usefixtures("operator")

@@ -12,8 +12,8 @@ from e2e.load import Load
 # The operator restarts after each of about twenty actions, and each restart takes several seconds.
 SCALE_TIMEOUT_S = 420
 ROLLOUT_TIMEOUT_S = 420
-# The operator restarts once per action, so fewer restarts than this mean that the failpoint did not
-# trigger.
+# The minimum number of operator restarts. The operator restarts once per action, so fewer restarts
+# mean that the failpoint did not trigger.
 SCALE_RESTARTS_MIN = 4
 ROLLOUT_RESTARTS_MIN = 4
 

@@ -38,7 +38,7 @@ def test_connections_even_out_after_a_rollout(ensemble: Ensemble, api: Api, name
         assert max(counts) - min(counts) <= SPREAD_MAX, counts
         return counts
 
-    # test_rollout.py checks the sessions during a rollout.
+    # Ignore sessions that expired during the rollout, because test_rollout.py covers those.
     expired_before = load.report().counts["expired"]
     ensemble.change(disruption={"rebalanceClients": True})
     balanced = ensemble.wait("the connections to even out", even, TIMEOUT_S)

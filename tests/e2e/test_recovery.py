@@ -17,7 +17,7 @@ def test_forced_recovery_requires_an_explicit_acknowledgment(
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     load.wait_for_progress(writes=400)
-    print(load.finish(ensemble.addresses()))  # every member has all writes
+    print(load.finish(ensemble.addresses()))  # verifies that every member has all writes
     later = Load(api, ensemble.namespace, "later")
     later.start(ensemble.host, NODE_IMAGE)
     old, ids = ensemble.status()["clusterId"], {member.id for member in ensemble.members()}

@@ -337,7 +337,7 @@ class FaultyDisk:
         return self._issued
 
     def run(self, count: int = 1 << 30) -> None:
-        """Run the next `count` jobs."""
+        """Run up to `count` queued write jobs."""
         while self.waiting and count and not self._failure[0]:
             fd, offset, data, note = self.waiting.pop(0)
             count -= 1

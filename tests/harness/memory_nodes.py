@@ -1,7 +1,7 @@
-"""Full nodes in one thread without system calls, for measuring and tracing the write path.
+"""Complete RaftKeeper nodes that run in one thread with fake I/O, for measuring and tracing the write path.
 
-The engine, core, writer, driver and links are real. The disk completes jobs immediately, and sockets and the event loop
-are in-memory queues, so measurements include only the nodes' own work.
+The engine, Raft core, log writer, driver and peer links are real. The disk completes jobs
+immediately, and sockets and the event loop are in-memory queues, so measurements exclude I/O time.
 """
 
 import sys

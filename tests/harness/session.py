@@ -77,7 +77,7 @@ class ResumableSession:
         self.node = 0
         """The number by which the caller identifies the server that this session is connected to."""
         self.contact_us = 0
-        """The time of the latest response."""
+        """The monotonic time at which the server last sent a response or watch event to this session."""
         self.on_event: Callable[[wire.Response], None] | None = None
         self._check_zxids = check_zxids
         self._error: Exception | None = None

@@ -86,7 +86,8 @@ class TcpProxy:
     def refuse(self) -> None:
         """Close the listening socket, so that new connections are refused."""
         if self._listener is not None and self._accepting is not None:
-            # Unregister the descriptor before closing it, because its number may be reused.
+            # Cancel the accept task before closing the listener, because the listener's descriptor
+            # may be reused.
             self._accepting.cancel()
             self._listener.close()
             self._listener = None
@@ -199,7 +200,7 @@ class _Connection:
         self.tasks.add(asyncio.get_running_loop().create_task(body))
 
     def end(self, *, reset: bool) -> None:
-        """Cancel the tasks before closing the sockets, because their descriptors may be reused."""
+        """Close the connection. Tasks are canceled first, because the sockets' descriptors may be reused."""
         for task in self.tasks:
             if task is not asyncio.current_task():
                 task.cancel()

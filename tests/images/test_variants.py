@@ -92,7 +92,7 @@ class Deployment:
     run_container: Callable[..., str]
 
     def create_volumes(self) -> str:
-        """Start an idle container that runs as root and owns a new set of volumes, and return its ID."""
+        """Start an idle root container with a new set of volumes, and return its ID for `--volumes-from`."""
         mounts = [f"--volume={path}" for path in self.variant.mounts]
         return self.run_container("--user=0", *mounts, "--entrypoint=sleep", self.image, "infinity")
 

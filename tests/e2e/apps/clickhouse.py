@@ -25,7 +25,7 @@ REPLICAS = ("first", "second")
 # Timeout for inserting one batch during a rolling restart, which may include a session expiry.
 INSERT_TIMEOUT_S = 120
 SESSION_TIMEOUT_MS = 15_000
-# Pause between batches, so that merges keep up with the new parts.
+# Pause between batches, so that ClickHouse's background merges keep up with the new data parts.
 PAUSE_S = 0.2
 # The number of batches to wait for, which is enough for each replica to receive at least one.
 MORE_BATCHES = 4
@@ -103,8 +103,8 @@ class ClickHouse:
     def check(self, batches: int) -> None:
         """Assert that both replicas contain exactly the first `batches` batches.
 
-        An insert that loses its connection can leave an unregistered local part. Reattaching the
-        table removes it.
+        An insert that loses its ZooKeeper connection can leave a local data part that was never
+        registered. Each table is first detached and attached again, which removes such parts.
         """
         for replica in REPLICAS:
             for text in (

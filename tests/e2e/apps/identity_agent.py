@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Handler of credential requests."""
+    """An HTTP handler that returns the S3 keys to the expected ServiceAccount, and 403 to any other caller."""
 
     def do_GET(self) -> None:
         claims = self.headers["Authorization"].split(".")[1]

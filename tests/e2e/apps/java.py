@@ -16,7 +16,10 @@ QUICK = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 
 def java_image(name: str, tag: str, source: Path) -> Path:
-    """Return an image with `source` in /NAME/classes, and the dependencies of the pom.xml next to it in /NAME/jars."""
+    """Return an image archive with the compiled `source` in /NAME/classes and its dependencies in /NAME/jars.
+
+    The dependencies come from the pom.xml next to `source`.
+    """
     root, pom = debian.root("java", PACKAGES), source.with_name("pom.xml")
     inputs = pom.read_bytes() + source.read_bytes() + f"{root.name} {USER}".encode()
 

@@ -23,7 +23,8 @@ START_TIMEOUT_S = 60
 
 def image() -> Path:
     """Return the path of the object store's image archive, building it if necessary."""
-    # conda-forge's rclone needs no libraries, but is position-independent and needs the loader.
+    # conda-forge's rclone needs no shared libraries, but it is position-independent, so the image
+    # must contain the dynamic loader.
     loaders = [*Path("/lib64").glob("ld-linux*"), *Path("/lib").glob("ld-linux*")]
     files = {"/rclone": binary("rclone"), **{str(path): path.resolve() for path in loaders}}
 
@@ -63,7 +64,10 @@ class ObjectStore:
         )
 
     def start_identity_agent(self, service_account: str) -> Object:
-        """Give the store's keys to one ServiceAccount, and return a podTemplate with the settings that EKS injects."""
+        """Start a fake EKS Pod Identity agent that gives the store's keys to one ServiceAccount.
+
+        Return a podTemplate with the settings that EKS would inject into that account's pods.
+        """
         command = ["python", "-c", AGENT.read_text(), str(PORT), service_account]
         pod = program_pod("agent", command)
         pod["spec"]["terminationGracePeriodSeconds"] = 1

@@ -1,7 +1,4 @@
-"""Writes container images in the `docker save` format, without a container engine.
-
-This suits images that contain a single program, such as pause and CoreDNS.
-"""
+"""Writes container images in the `docker save` format, without a container engine."""
 
 import hashlib
 import io
@@ -35,7 +32,7 @@ def layer_of(archive: Path, files: Mapping[str, Path]) -> Path:
 def write_layers(
     target: Path, name: str, layers: Sequence[Path], command: Sequence[str], user: str = "0"
 ) -> None:
-    """Write an image from layers, lowest first, and delete the temporary layer that `layer_of` created."""
+    """Write an image from layers, lowest first, and delete any temporary layer that `layer_of` created for `target`."""
     config = {
         "architecture": "amd64",
         "os": "linux",

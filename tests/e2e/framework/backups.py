@@ -43,7 +43,7 @@ def kind_of(suffix: str = "") -> Object:
 
 
 def make_claim(api: Api, namespace: str) -> None:
-    """Create the claim of `VOLUME`, which only one node can mount."""
+    """Create the ReadWriteOnce PersistentVolumeClaim that the `VOLUME` backup destination refers to."""
     body = {
         "metadata": {"name": "backups"},
         "spec": {

@@ -97,5 +97,5 @@ def _write_logs(api: Api, namespace: str, pod: str, directory: Path) -> None:
         try:
             output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
         except (ApiError, OSError):
-            continue  # this run of the container has no log
+            continue  # the requested container (current or previous) has no log
         (directory / f"{pod}{suffix}").write_text(output)

@@ -94,7 +94,7 @@ def _build_one(docker: Engine, target: str, path: Path) -> None:
 
 
 def _base(docker: Engine) -> str:
-    """Return the configured base image, the default one, or one built from Debian packages."""
+    """Return the base image: RAFTKEEPER_E2E_BASE if set, else the default image or one built from Debian packages."""
     named = os.environ.get("RAFTKEEPER_E2E_BASE")
     if named:
         return named

@@ -40,7 +40,7 @@ class Operator:
             "image": {"repository": repository, "tag": tag},
             "nodeImage": NODE_IMAGE.rpartition(":")[0],
             "replicas": REPLICAS,
-            # The tests set failpoints through an annotation.
+            # Enable failpoints, which the tests set through an annotation on the RaftKeeperCluster.
             "testing": {"clusterFailpoints": True},
         }
         chart = REPOSITORY / "charts" / "raftkeeper-operator"
@@ -56,7 +56,7 @@ class Operator:
         self._helm("uninstall", self._release, "--ignore-not-found", "--wait")
 
     def restart(self) -> None:
-        """Replace the pods, so that they use an image that was reloaded under the same name."""
+        """Replace the operator's pods, so that they pick up an image that was reloaded under the same name."""
         self.kill()
         self.wait_ready()
 

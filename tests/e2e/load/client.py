@@ -21,7 +21,7 @@ class Expired(Exception):
 
 
 class Client:
-    """A session. `tls` is the TLS context and the expected server name."""
+    """A client for one ZooKeeper session. `tls` holds the TLS context and the expected server name."""
 
     def __init__(self, host: str, port: int, tls: tuple[ssl.SSLContext, str] | None = None) -> None:
         self._address = (host, port)

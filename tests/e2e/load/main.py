@@ -23,7 +23,7 @@ MISSING_SHOWN_MAX = 20
 
 
 class Load:
-    """All writers of the pod."""
+    """All writers in the workload pod, and the final verification of their writes."""
 
     def __init__(self, options: argparse.Namespace) -> None:
         pause = options.clients / options.rate

@@ -19,7 +19,7 @@ def main() -> None:
 
 
 def probe(target: str) -> str:
-    """Probe one target. `unreachable` means that the connection attempt timed out."""
+    """Probe one target, and return `accepted`, `refused`, or `unreachable` if the connection attempt timed out."""
     how, host, port = target.split(":")
     try:
         connection = socket.create_connection((host, int(port)), TIMEOUT_S)

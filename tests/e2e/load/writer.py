@@ -14,7 +14,7 @@ from raftkeeper.client.wire import NODE_EXISTS, OK
 from .client import Client, Expired, Unknown
 
 ROOT_PATH = "/load"
-# Every fifth write also updates a register znode with an increasing value.
+# Before every fifth create, the writer also sets a register znode to an increasing value.
 SET_EVERY = 5
 RECONNECT_PAUSE_S = 0.05
 RECONNECT_PAUSE_MAX_S = 0.5

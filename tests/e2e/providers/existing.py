@@ -45,7 +45,7 @@ class ExistingCluster:
 
     @property
     def storage_class(self) -> str:
-        """The storage class in RAFTKEEPER_E2E_STORAGE_CLASS, or else the cluster's default class."""
+        """The storage class in RAFTKEEPER_E2E_STORAGE_CLASS, or an empty string for the cluster's default class."""
         return os.environ.get("RAFTKEEPER_E2E_STORAGE_CLASS", "")
 
     @property

@@ -23,7 +23,7 @@ class CertificateAuthority:
     """A CA whose certificate is stored in `file`."""
 
     def __init__(self, directory: Path) -> None:
-        import trustme  # imported lazily, as the package docstring explains
+        import trustme  # lazy, so that importing this package needs only the standard library
 
         directory.mkdir(parents=True, exist_ok=True)
         self.directory = directory

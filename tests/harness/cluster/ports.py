@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 HOST = "127.0.0.1"
 FIRST, LAST = 10_000, 32_000
-"""The range of test ports. It is below the ephemeral ports, which start at 32,768 on Linux."""
+"""The bounds of the test port range. It lies below the ephemeral ports, which start at 32,768 on Linux."""
 
 
 def _ports() -> Iterator[int]:

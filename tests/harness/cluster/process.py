@@ -162,7 +162,7 @@ class Process(Lifetime):
         self.frozen = False
 
     def close(self) -> None:
-        """Stop the process, and remove its directory if that is temporary."""
+        """Stop the process, and remove its working directory if the directory is temporary."""
         try:
             self.stop()
         finally:

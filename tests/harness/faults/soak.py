@@ -101,7 +101,7 @@ class Workload:
                 second.call(wire.CLOSE_SESSION, b"")
 
     def writes(self) -> None:
-        """Write and read enough data to cause a snapshot and a log compaction every few minutes."""
+        """Write and read large values, so that the members take a snapshot and compact the log every few minutes."""
         with self._connect() as client:
             client.handshake()
             for length_max in 100, 10_000, 900_000:
@@ -163,7 +163,10 @@ def limit_memory(node: Node, cleanup: contextlib.ExitStack) -> str:
 
 
 def measure(node: Node) -> Sample:
-    """Return the node's current usage. Raises AssertionError if it exited or exceeds the limit."""
+    """Return the node's memory and file descriptor usage.
+
+    Raises AssertionError if it exited or uses too much memory.
+    """
     assert node.process.poll() is None, f"a member exited, see {node.log_path}"
     process = Path(f"/proc/{node.process.pid}")
     mib = int((process / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / MIB
@@ -172,7 +175,7 @@ def measure(node: Node) -> Sample:
 
 
 def soak(directory: Path, minutes: float) -> list[str]:
-    """Run the ensemble in `directory`, print its usage, and return the problems found."""
+    """Run the soak test in `directory`, print each member's resource usage, and return the problems found."""
     ensemble: Ensemble[Node] = Ensemble(directory, tls=True)
     workload = Workload(ensemble)
     samples: dict[int, list[Sample]] = {number: [] for number in ensemble.nodes}

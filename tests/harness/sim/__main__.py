@@ -128,7 +128,7 @@ def _outcomes(jobs: Iterable[Job], processes: int) -> Generator[Outcome, None, N
 
 def _run_one(job: Job) -> Outcome:
     seed, level, mutation = job
-    # The trace keeps most objects alive until the end, so collecting garbage earlier is wasted work.
+    # Disable garbage collection for speed. Most objects stay alive until the simulation ends.
     gc.disable()
     try:
         return run_seed(seed, level=level, mutation=mutation, keep="none")

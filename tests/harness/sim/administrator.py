@@ -139,7 +139,7 @@ class Administrator:
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Start each machine with an empty disk under the ID that a committed membership assigns to that disk."""
+        """Start each empty machine, first giving it a member ID if a committed membership lists its disk's incarnation."""
         for machine in self._world.machines:
             if machine.member:
                 continue
@@ -202,7 +202,8 @@ class Administrator:
             if len(membership.voters) < VOTERS_MAX:
                 yield Promote(new)
         for machine in machines:
-            # Like the admin API, reject a release that does not support the active feature level.
+            # Like the admin API, do not add a machine whose software does not support the active
+            # feature level.
             can_read = machine.feature_level >= membership.level
             if machine.number in self._target and machine.incarnation not in ids and can_read:
                 yield AddLearner(

@@ -25,7 +25,7 @@ class CoreClients:
         self._count = 0
         self._token = 0
         self._waiting: dict[tuple[int, int], tuple[int, int]] = {}
-        """The (term, write number) of each pending proposal, by (machine, index)."""
+        """The (term, write number) of each pending proposal, by (machine number, log index)."""
         self._reads: dict[int, int] = {}
         """The machine on which each pending read was requested, by read token."""
         self._calm_writes = 0

@@ -361,7 +361,7 @@ class CoreNode:
         self.process_ready()
 
     def verify_snapshot(self) -> None:
-        """Verify the newest snapshot after a peer failed to install it."""
+        """Schedule a check of the newest snapshot, after a peer failed to receive an intact copy of it."""
         if self.machine.node is self:
             self.loop.soon(self._verify_snapshot)
 

@@ -32,7 +32,7 @@ class DiskOptions:
     sync_min_us: int = 100
     sync_jitter_us: int = 300
     slow_per_mille: int = 0
-    """The number of disk jobs per thousand that take up to `slow_us` longer."""
+    """The number of disk jobs per thousand that are delayed by up to `slow_us` extra microseconds."""
     slow_us: int = 200_000
     file_us: int = 2_000
     """The mean duration of one background file task, such as creating a segment."""

@@ -1,4 +1,4 @@
-"""A full node: the real driver, engine, core and storage, with simulated I/O and time.
+"""A simulated full node: the real driver, engine, Raft core and storage, with simulated I/O and time.
 
 Startup follows the same order as server/startup.py. The checkers observe the node through the
 wrappers in observers.py.

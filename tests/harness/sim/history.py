@@ -48,7 +48,7 @@ class Operation:
 
     @property
     def is_read(self) -> bool:
-        """Whether the response reflects the tree as of the response's zxid. This is false for a rejected write."""
+        """Whether the operation is a read or a sync. A rejected write is neither a read nor a write."""
         return not self.is_write and not self.is_rejected
 
     @property

@@ -27,7 +27,7 @@ SILENCE_US = 400_000
 FETCH_US = 30_000
 DROP_PER_MILLE = 5
 RESET_PER_MILLE = 1
-"""The probability, in thousandths, that a link is reset at random in each poll."""
+"""The probability, in thousandths, that a link is reset at random in each `POLL_US` interval."""
 
 
 @dataclass(slots=True)
@@ -169,7 +169,7 @@ class LinkManager:
     def _is_retransmitting(self, link: Link) -> bool:
         """Return whether the network is dropping a large message, so that the TCP connection will time out.
 
-        A stalled proxy does not count, because it still acknowledges packets.
+        A one-way stall does not count, because it models a proxy that still acknowledges packets.
         """
         limits = self._world.network.size_limits
         one, two = link.ends[0].machine.number, link.ends[1].machine.number

@@ -67,7 +67,8 @@ class Machine:
         self.is_rolled_back = False
         """Whether the data directory was rolled back to an older copy."""
         self.files_before_loss: FaultyFiles | None = None
-        """The files from before a log truncation, kept until the member has recovered the lost entries."""
+        """A copy of the files from before an injected log truncation, kept until the member recovers the lost entries.
+        """
         self.is_diverged = False
         """Whether the state built from this disk has diverged from the other members."""
         self.is_rejected = False

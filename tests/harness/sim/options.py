@@ -85,14 +85,16 @@ class Options:
     mixed_releases: bool
     """Whether some machines start on an older release and are upgraded. Used only in simulations of full nodes."""
     mark_ticks: int
-    """The interval, in log writer ticks, between fsyncs of the recorded durable log end (`LogMark`). 0 disables them.
+    """The number of log writer ticks between fsyncs of the `LogMark`, which records the log's durable end.
+
+    0 disables these fsyncs.
     """
     compare_every: int
-    """The number of log entries between comparisons of the members' state digests. 0 disables them."""
+    """The number of log entries between comparisons of the members' state digests. 0 disables comparisons."""
     apply_steps_max: int
-    """The maximum work that the engine does per event loop iteration.
+    """The maximum work that the engine does to apply entries in one event loop iteration.
 
-    A small value splits entries across iterations.
+    With a small value, applying one entry takes several iterations.
     """
 
     @property
@@ -145,8 +147,8 @@ def draw_options(seed: int) -> Options:
         payload_bytes_max=rng.pick([20, 200, RECORD_BYTES_MAX]),
         snapshot_every=rng.pick([15, 40, 120]),
         tail_entries=rng.pick([0, 5, 40]),
-        # Options that were added later use separate random streams, so that existing seeds are
-        # unaffected.
+        # These two options use a separate random stream, so that they do not change the other
+        # options of recorded seeds.
         tail_bytes=catching_up.pick([2_000, 20_000, 1 << 20]),
         catch_up_bytes_per_s=catching_up.pick([0, 1 << 20, 16 << 20]),
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),

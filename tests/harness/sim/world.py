@@ -150,7 +150,7 @@ class World:
         self.trace.add(self.loop.now_us, "--", what, details)
 
     def announce_gone(self, machine: Machine) -> None:
-        """Send a connection reset to a random subset of a dead process's peers. The others see a timeout."""
+        """Close a dead process's connections. Each peer sees either a connection reset or a timeout."""
         if self.level == "node":
             noticed = machine.rng.happens(RESET_PER_MILLE)
             self.links.process_gone(machine, noticed=noticed)

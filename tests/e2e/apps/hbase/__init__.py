@@ -19,8 +19,8 @@ from harness.polling import wait_until
 HERE = Path(__file__).resolve().parent
 IMAGE = "localhost/hbase:2.6"
 POD = "hbase"
-# A new master waits for its region server and assigns regions, which can take minutes on two busy
-# CPUs.
+# A new HBase master waits for its region server and assigns regions, which can take minutes on two
+# busy CPUs.
 READY_TIMEOUT_S = 420
 CLIENT_TIMEOUT_S = 120
 # Extra time for the overhead of `kubectl exec`.

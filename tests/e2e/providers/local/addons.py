@@ -124,7 +124,7 @@ def _dns_service() -> Object:
 
 
 def _dns_pods() -> Object:
-    """Return a DaemonSet, so that DNS keeps working while a zone is down."""
+    """Return the CoreDNS DaemonSet. With one pod per node, DNS keeps working while a zone is down."""
     labels = {"k8s-app": "kube-dns"}
     container = {
         "name": "coredns",

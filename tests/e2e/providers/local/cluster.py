@@ -1,4 +1,4 @@
-"""The lifecycle of the local cluster. `provider.py` documents the methods."""
+"""The lifecycle of the local cluster. The `Provider` protocol in `framework/provider.py` documents the methods."""
 
 import fcntl
 import functools

@@ -21,8 +21,8 @@ NODE_GRACE = "16s"
 NODE_CHECK = "2s"
 ETCD_URL = f"http://{CONTROL_PLANE_ADDRESS}:{ETCD_PORT}"
 
-# These processes start before the controllers, which exit if the API server has not created its
-# default RBAC roles yet.
+# etcd and the API server start before the controllers, which exit if the API server has not created
+# its default RBAC roles yet.
 SERVER = ("etcd", "apiserver")
 CONTROLLERS = ("controller-manager", "scheduler", "proxy")
 

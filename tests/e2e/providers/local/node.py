@@ -84,7 +84,7 @@ def power_off(node: Node, processes: Processes) -> None:
 
 
 def kill_node_processes(node: Node) -> None:
-    """Kill the node's containers and their shims."""
+    """Kill all processes of the node: its daemons, its containers and their shims."""
     kill_cgroup(node.daemons_cgroup)
     kill_cgroup(CGROUPS / "pids" / node.pods_cgroup.lstrip("/"))
 

@@ -113,7 +113,7 @@ def matches(selector: Object, labels: dict[str, str]) -> bool:
 
 
 def pod_of(item: Object) -> Pod:
-    """Convert an API object. Host-network and terminated pods get an empty address."""
+    """Convert a Kubernetes pod object to a `Pod`. Host-network and terminated pods get an empty address."""
     status = item.get("status", {})
     has_no_ip = item["spec"].get("hostNetwork") or status.get("phase") in {"Succeeded", "Failed"}
     meta = item["metadata"]

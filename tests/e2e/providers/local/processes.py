@@ -63,7 +63,7 @@ class Processes:
         return self._pid(name) is not None
 
     def stop(self, name: str, *, force: bool = False) -> None:
-        """Stop a daemon with SIGTERM, then SIGKILL, and wait for it to exit."""
+        """Stop a daemon and wait for it to exit. Send SIGTERM and then SIGKILL, or only SIGKILL with `force`."""
         pid = self._pid(name)
         if pid is not None:
             end(pid, force=force)

@@ -1,4 +1,4 @@
-"""A chart of a run's throughput per second, with the faults marked."""
+"""A chart of the throughput per second during an ensemble fault test, with the injected faults marked."""
 
 from __future__ import annotations
 

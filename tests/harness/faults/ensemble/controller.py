@@ -53,7 +53,7 @@ class Ensemble:
         }
         self.members: set[int] = set()
         self.serving: set[int] = set()
-        """The numbers of the testbed nodes that clients connect to."""
+        """The slots (node numbers in the testbed) of the members that clients may connect to."""
 
     async def bootstrap(self, slots: Collection[int]) -> None:
         """Start the initial members and wait until they are healthy."""

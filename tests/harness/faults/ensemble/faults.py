@@ -20,9 +20,10 @@ FULL_DEADLINE_S = 90.0
 """The time allowed for a node with a full disk to use up its preallocated log segments."""
 TRANSFERS = 5
 GRAY_HOLD_S = (6.0, 12.0)
-"""The range of gray failure durations.
+"""The minimum and maximum duration of a gray failure (a node or link that is degraded but not down).
 
-They exceed the shortest session timeout, because nodes detect such failures only through timeouts.
+Nodes detect gray failures only through timeouts, so the durations exceed the shortest session
+timeout.
 """
 HUNG_MS = 3_600_000
 
@@ -34,7 +35,7 @@ class FaultContext:
     ensemble: Ensemble
     rng: random.Random
     note: Callable[[str], None]
-    """A callback that adds a detail to the fault's line in the output."""
+    """A callback that adds a detail to the line that the test prints for this fault."""
     renew_clients: Callable[[], None]
     """A callback that makes all clients open new sessions."""
 

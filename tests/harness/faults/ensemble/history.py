@@ -19,7 +19,7 @@ NO_RESPONSE = 1
 NONE = -1
 OK, NO_NODE, BAD_VERSION, NODE_EXISTS = 0, -101, -103, -110
 SYSTEM_ERROR = -1
-"""The error code returned by a node that is rejecting writes. The response has the node's latest zxid."""
+"""The error code returned by a node that is rejecting writes. Such a response carries the node's latest zxid."""
 
 
 class Kind(IntEnum):
@@ -56,7 +56,7 @@ class Record(NamedTuple):
     kind: int
     space: int
     session: int
-    """The session's sequence number within the run."""
+    """The number that the test assigned to the session. It is not the ZooKeeper session ID."""
     node: int
     number: int
     """The znode's index within its group of znodes, such as the registers (see `Space`)."""

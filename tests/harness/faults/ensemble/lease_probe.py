@@ -21,7 +21,7 @@ TIMEOUT_MS = 4_000
 """The default minimum session timeout, so that sessions expire during the longer faults."""
 PAUSE_S = 0.1
 RESPONSE_DEADLINE_S = 15.0
-"""The response timeout. It outlasts any process freeze, so that the first responses after a freeze are checked."""
+"""The response timeout. It is longer than any SIGSTOP pause, so that a resumed node's first responses are checked."""
 
 
 class LeaseChecker:
@@ -30,7 +30,7 @@ class LeaseChecker:
     def __init__(self) -> None:
         self.violations: dict[str, str] = {}
         self.fault_us: dict[str, int] = {}
-        """The time at which each znode was first observed to be deleted."""
+        """The time at which each probe's ephemeral znode was first observed to be deleted, keyed by znode name."""
         self._created_zxid: dict[str, int] = {}
 
     def created(self, name: str, zxid: int) -> None:

@@ -17,11 +17,11 @@ LINEARIZABLE, NOT_LINEARIZABLE = 0, 1
 
 
 class InconclusiveError(Exception):
-    """The checker could not be built, or did not finish."""
+    """The Porcupine checker could not be built, or did not finish."""
 
 
 def build(directory: Path) -> Path:
-    """Compile the checker into `directory`, and return its path."""
+    """Compile the Porcupine checker into `directory`, and return the path of the executable."""
     go = shutil.which("go")
     if go is None:
         raise InconclusiveError(

@@ -18,11 +18,11 @@ PAD = b" " + b"." * 90
 _NO_STAT = (0, 0, 0)
 
 TimedHandler = Callable[["wire.Response | None", int], None]
-"""A callback that receives the response, or None, and the time at which the request was sent."""
+"""A callback that receives the response (None if the connection closed first) and the time the request was sent."""
 
 
 class Requests:
-    """The operations of one session."""
+    """Sends the workload's requests for one session, and records their results in the history."""
 
     def __init__(self, recorder: Recorder, session: ResumableSession) -> None:
         self._recorder = recorder

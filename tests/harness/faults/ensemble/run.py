@@ -94,9 +94,8 @@ class Run:
         self._errors: list[str] = []
 
     async def execute(self) -> Outcome:
-        """Run all faults and check the history. The disks are kept if a fault caused a failure."""
-        # Disable garbage collection. The history's millions of objects live until the end, and
-        # scanning them would stall the workload.
+        """Inject faults under load, and check the history. The disk images are kept if the run reported an error."""
+        # Disable garbage collection, because its pauses would stall the workload.
         gc.disable()
         self._testbed.build()
         async with aiohttp.ClientSession() as http:

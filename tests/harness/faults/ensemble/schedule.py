@@ -68,7 +68,10 @@ def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
 
 
 def _check_with_porcupine(directory: Path, history: Path) -> list[str]:
-    """Return the violation that Porcupine found as a list of failures. An inconclusive check is not a failure."""
+    """Run Porcupine, and return one failure if the history is not linearizable.
+
+    An inconclusive check is not a failure.
+    """
     try:
         linearizable, output = porcupine.check(porcupine.build(directory), history)
     except porcupine.InconclusiveError as error:

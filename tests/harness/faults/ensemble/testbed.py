@@ -1,7 +1,7 @@
-"""The network and disks of a run: a bridge, and a network namespace and disk image for each node.
+"""The network and disks of the ensemble fault test: a bridge, and a network namespace and disk image for each node.
 
-The testbed runs in its own network, mount and PID namespaces (see `enter`), so the kernel cleans up even after a crash.
-It needs root.
+The testbed runs in its own network, mount and PID namespaces (see `enter`), so the kernel cleans up
+even after a crash. It needs root.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ BRIDGE = "faults0"
 SUBNET = "10.93.7"
 RUNNER_ADDRESS = f"{SUBNET}.254"
 INSIDE = "RAFTKEEPER_FAULTS_INSIDE"
-"""An environment variable that is set once the process is inside the namespaces."""
+"""The name of the environment variable that is set once the process runs inside the testbed's Linux namespaces."""
 EXIT_UNSUPPORTED = 3
 """The exit code when this machine cannot run the testbed."""
 DISK_BYTES = 512 << 20
@@ -114,7 +114,10 @@ class Testbed:
             self._build_disk(slot)
 
     def close(self) -> None:
-        """Remove the disks. Everything else disappears with the namespaces."""
+        """Remove the disk images.
+
+        The network devices are removed automatically when the Linux namespaces are destroyed.
+        """
         for slot in self.slots:
             run("umount", "--lazy", str(self.disk(slot)))
             (self.directory / f"disk{slot}.img").unlink()
@@ -149,7 +152,7 @@ class Testbed:
         return sum(int(rule.split()[0]) for rule in rules if "DROP" in rule)
 
     def drop(self, slot: int, sources: Collection[int], *match: str) -> None:
-        """Drop packets from the nodes `sources` to node `slot`. The iptables `match` may limit which packets."""
+        """Drop packets from the nodes in `sources` to node `slot`. `match` holds optional iptables match arguments."""
         for source in sources:
             self._iptables(slot, "-A", "INPUT", "-s", address_of(source), *match, "-j", "DROP")
 

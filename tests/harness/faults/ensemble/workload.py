@@ -53,7 +53,7 @@ class LoadError(Exception):
 
 
 class Client:
-    """A client that holds one session at a time."""
+    """A workload client that sends random pipelined requests, using one session at a time."""
 
     def __init__(self, recorder: Recorder, nodes: Nodes, rng: random.Random, rate: float) -> None:
         self._recorder = recorder

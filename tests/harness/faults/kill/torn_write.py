@@ -20,7 +20,7 @@ TORN_BYTES_MAX = 5_000
 
 
 def tear_tail(data_directory: Path, rng: random.Random) -> bool:
-    """Write a block header and garbage after the last block. Returns False if there was no space for it."""
+    """Write a block magic and random bytes after the last log block, and return whether the torn block was written."""
     for path in sorted((data_directory / "log").glob("*.log"), reverse=True):
         content = path.read_bytes()
         salt = int.from_bytes(content[SALT], "little")

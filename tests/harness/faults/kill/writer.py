@@ -124,7 +124,8 @@ class Writer:
             for path, response in zip((*paths, "seq"), responses, strict=True)
         ]
         sequential = found.pop()[1]
-        # cversion is creates plus deletes, and the child count is creates minus deletes.
+        # The parent's cversion equals creates plus deletes, and its child count equals creates
+        # minus deletes.
         created = (sequential.cversion + sequential.children) // 2
         return Observed(dict(zip(paths, found, strict=True)), created)
 
@@ -194,7 +195,7 @@ class Writer:
         return {path for path, znode in self.acknowledged.by_path.items() if znode.owner}
 
     def _check_zxids(self, observed: Observed) -> None:
-        """Check that writes that were in flight have higher zxids than all acknowledged writes."""
+        """Check that writes in flight at the crash have higher zxids than this writer's acknowledged writes."""
         for path, (_, stat) in observed.by_path.items():
             known = self.acknowledged.by_path.get(path)
             new = known is None or known.stat is None or known.stat.mzxid != stat.mzxid

@@ -38,9 +38,9 @@ class DiskState:
     ever: int = 0
     """The highest index that was ever durable."""
     lost: dict[int, int] = field(default_factory=dict)
-    """Entries that the member reported as lost.
+    """The term of each log entry that the member reported as lost, by index.
 
-    They still count toward quorums, because the member keeps voting as if it had them.
+    These entries still count toward quorums, because the member keeps voting as if it had them.
     """
     waiting: deque[tuple[int, int]] = field(default_factory=deque)
     """The (index, term) of entries, and of log resets after a snapshot, that are not yet known to be durable.
@@ -160,8 +160,8 @@ class Durability(Checker):
         if term is None or index <= core.first_index - 1:
             return
         holders = {member for member, disk in self._disks.items() if disk.holds(index, term)}
-        # The leader may have committed the entry either before or after a membership change in this
-        # step, so accept a quorum of either membership.
+        # The leader may have committed the entry just before or just after a membership change, so
+        # accept a quorum of either membership.
         newest = self._configs[machine.number][-1][1]
         if not any(is_quorum(membership, holders) for membership in (newest, previous)):
             self.fail(
@@ -202,7 +202,11 @@ class Durability(Checker):
             )
 
     def _check_reply_term(self, machine: "Machine", reply: HeartbeatReply) -> None:
-        """Check that a heartbeat reply confirms reads only for the latest term, and that the term in it is durable."""
+        """Check a heartbeat reply's term against the disk.
+
+        A reply that confirms reads must not be older than the durable term. Any other reply must
+        not be newer.
+        """
         term = self._disks[machine.member].vote[0]
         if reply.sequence and term > reply.term:
             self.fail(
@@ -270,7 +274,7 @@ def disk_state_of(recovered: Recovered) -> DiskState:
 
 
 def is_quorum(membership: Membership, members: set[int]) -> bool:
-    """Return whether `members` are a quorum, independently of the core under test."""
+    """Return whether `members` form a quorum. This deliberately does not use the Raft core's quorum code."""
     voter_sets = (
         [membership.voters, membership.outgoing] if membership.outgoing else [membership.voters]
     )

@@ -19,7 +19,7 @@ class ElectionSafety(Checker):
         self._leaders: dict[int, tuple[int, int]] = {}
         self._counted_as_voters: set[int] = set()
         self._votes: dict[int, dict[int, int]] = {}
-        """The votes that each member has sent, by term."""
+        """The candidate that each member voted for, keyed by member ID and then by term."""
 
     def rollback(self, machine: "Machine") -> None:
         self._votes.pop(machine.member, None)

@@ -88,7 +88,7 @@ class SessionLease(Checker):
 
     def __init__(self) -> None:
         self._acquired_us: dict[int, int] = {}
-        """The time at which each client learned that it holds the lock, keyed by the zxid of the acquisition."""
+        """The time at which each client learned that it holds the lock znode, keyed by the zxid of the acquisition."""
         self._index = 0
         self._live: set[int] = set()
         self._expired_us: dict[int, int] = {}

@@ -21,11 +21,11 @@ FULL_MAX_US = 1_200_000
 FREE_BYTES_MAX = 6_000
 """The maximum free space on a full disk: less than one log segment."""
 _SALT = slice(16, 24)
-"""The position of the salt in a segment header. It is needed to validate blocks."""
+"""The byte range of the salt in a log segment header. The salt is needed to validate the segment's blocks."""
 
 
 class DiskFaults:
-    """Injects full disks and bit rot. It has its own random generator, so enabling it does not change other faults."""
+    """Injects full disks and bit rot, using a separate random stream so that other faults are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

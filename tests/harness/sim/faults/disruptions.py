@@ -18,7 +18,7 @@ class Disruptions:
         self.rng = world.rng.stream("disruptions")
 
     def inject(self) -> None:
-        """Apply a random event to a random machine."""
+        """Give a random machine a spurious connection reset, a new election priority, or a demotion to learner."""
         leader, machine = self._world.leader(), self.rng.pick(self._world.machines)
         if leader is None or leader.loop is None or machine.loop is None or machine.node is None:
             return

@@ -14,9 +14,12 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 DURATION_MAX_US = 2_000_000
-"""The longest gray failure. It exceeds both a lock holder's session timeout and the log stall threshold."""
+"""The maximum duration of a gray failure. It exceeds the lock clients' session timeout and `LOG_STALL_S`."""
 SIZE_LIMITS = (20, 100, 300)
-"""Payload sizes at which messages are blocked. A heartbeat has no payload; a session report has at least 24 bytes."""
+"""The payload sizes at or above which a size-dependent loss fault blocks messages.
+
+A heartbeat has no payload, so it always passes. A session activity report has at least 24 bytes.
+"""
 
 
 class GrayFaults:
@@ -57,8 +60,8 @@ class GrayFaults:
         duration_us = self.rng.between(DURATION_MAX_US // 2, DURATION_MAX_US)
         clients = self._world.clients
         if isinstance(clients, SessionClients):
-            # Prefer a member that has a client session, because only such members depend on session
-            # leases.
+            # Prefer a member to which a lock client is connected, so that the fault exercises
+            # session leases.
             machine = self.rng.pick(
                 [c.machine for c in clients.lock_clients if c.session] or [machine]
             )

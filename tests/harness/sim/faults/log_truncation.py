@@ -23,7 +23,7 @@ Block = tuple[Path, int, int]
 
 
 class TruncationFaults:
-    """Injects log truncations. It has its own random generator, so enabling it does not change other faults."""
+    """Injects log truncations, using a separate random stream so that other faults are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

@@ -31,7 +31,7 @@ class SlowFaults:
         """The index that each term's leader must commit to prove progress, keyed by term."""
 
     def inject(self) -> None:
-        """Replace the current fault with a random one."""
+        """Replace the current slowdown with a random one: slow disks, CPU throttling or limited bandwidth."""
         self.lift()
         world, rng = self._world, self.rng
         one = rng.pick(world.machines)
@@ -71,7 +71,7 @@ class SlowFaults:
             machine.sync_delay_us = machine.link_bytes_per_s = 0
 
     def pending(self) -> str:
-        """Describe the progress that the ensemble has yet to make under the current fault, or return '' if none."""
+        """Describe the progress still required under the current slowdown, or return '' if none is required."""
         leader = self._world.leader()
         if leader is not None and leader.node is not None:
             core = leader.node.core

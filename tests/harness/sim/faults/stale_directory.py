@@ -25,7 +25,7 @@ class Copy(NamedTuple):
 
 
 class RollbackFaults:
-    """Injects data directory rollbacks. It has its own random generator, so it does not change other faults."""
+    """Injects data directory rollbacks, using a separate random stream so that other faults are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

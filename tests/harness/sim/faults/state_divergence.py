@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class DivergenceFaults:
-    """Injects state divergence. It has its own random generator, so enabling it does not change other faults."""
+    """Injects state divergence, using a separate random stream so that other faults are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world

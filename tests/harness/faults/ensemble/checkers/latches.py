@@ -22,7 +22,7 @@ class _Step(NamedTuple):
     zxid: int
     observed: bool
     exists: bool
-    """Whether the latch znode exists after the change, or existed when it was read."""
+    """Whether the latch (a znode that clients repeatedly create and delete) exists after this change or read."""
     czxid: int
     """The creation zxid, or NONE if unknown."""
     done_by_us: int

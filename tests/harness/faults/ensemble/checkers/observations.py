@@ -26,7 +26,7 @@ class ObservedWrite(NamedTuple):
     record: Record
     zxid: int
     version: int
-    """The znode's version after the write, or NONE if reads saw only the other write of the same multi."""
+    """The znode's version after the write. NONE if the write is part of a multi and no read returned its value."""
     seen_us: int
     """The latest possible time at which the write was applied."""
 
@@ -44,7 +44,7 @@ class Observations:
     synced_reads: int = 0
 
     def of(self, space: Space) -> Iterator[Record]:
-        """Return the records for one kind of znode, except writes that were rejected with a system error."""
+        """Return the records for one group of znodes, except operations that were rejected with a system error."""
         return (
             record
             for record in self.history

@@ -36,7 +36,7 @@ class ZxidTimeline:
 
 
 def check_order(history: History, seen: Observations) -> Iterator[str]:
-    """Yield the violations of real-time order, sync and session order."""
+    """Yield the violations of real-time write order, of freshness after a sync, and of per-session order."""
     timeline = ZxidTimeline(history)
     last_of_session: dict[int, int] = {}
     owner_of_zxid: dict[int, Record] = {}
@@ -84,7 +84,7 @@ def _is_second_half(record: Record) -> bool:
 def _zxid(record: Record, seen: Observations) -> int:
     """Return the operation's zxid, or 0 if it is unknown."""
     if record.has_response:
-        # An expiry notice carries no zxid.
+        # A record of a session expiry has no zxid.
         return 0 if record.kind == Kind.EXPIRED else record.zxid
     revealed = seen.revealed.get(record.value)
     return revealed.zxid if revealed is not None else 0

@@ -10,7 +10,7 @@ from .observations import FinalState, Observations
 
 
 def check_queue(records: Iterable[Record], finals: Sequence[FinalState]) -> Iterator[str]:
-    """Check that sequence numbers increase with zxids, and that every node has all acknowledged entries."""
+    """Check that sequence numbers increase with zxids, and that every node has all acknowledged sequential znodes."""
     numbers: set[int] = set()
     acknowledged: list[tuple[int, int]] = []
     indeterminate = 0
