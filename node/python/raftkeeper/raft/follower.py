@@ -138,7 +138,7 @@ class Follower:
                 state.memberships.append(entry.index, Membership.decode(entry.payload))
 
     def _check_not_acknowledged(self, index: Index) -> None:
-        """Raise AcknowledgedEntryLost if `index`, where the log conflicts with the leader's, was already acknowledged."""
+        """Raise AcknowledgedEntryLost if the conflicting entry at `index` was acknowledged and committed."""
         if index <= self._acknowledged_commit:
             raise AcknowledgedEntryLost(
                 f"log entry {index} differs from the committed entry, but this member had "

@@ -34,7 +34,7 @@ from raftkeeper.raft.ready import SnapshotMeta
 
 
 class RaftState:
-    """The state that all roles of a member share. Its indexes always satisfy:
+    """The state that all roles of a member share. Its indexes always satisfy the following inequalities.
 
     applied_index <= applying_index <= commit_index <= log.last_index
     applying_index <= persisted_index <= persisting_index <= log.last_index

@@ -48,9 +48,6 @@ class _Command:
     cancel: Cancel | None = None
 
 
-#
-
-
 class Clients:
     """The client listeners. Ports are bound on construction and served after `serve`."""
 

@@ -22,7 +22,7 @@ UNUSABLE = (OSError, ValueError, ssl.SSLError)
 
 
 class ReloadingFiles(Generic[T]):
-    """The most recent value that loaded successfully. `name` identifies the setting in logs."""
+    """A value loaded from files, which is reloaded when they change. `name` identifies the setting in logs."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T], name: str) -> None:
         """Load the initial value, or raise one of UNUSABLE."""

@@ -68,9 +68,10 @@ class Scheduler:
         self._clock = clock
         self._queues = {lane: _Queue() for lane in Lane}
         self._floor_us = 0
-        """The time used so far (`used_us`) by the kind of work that ran last.
+        """The accumulated run time (`used_us`) of the queue that ran last.
 
-        A kind of work that was idle resumes from this value, so that it cannot accumulate credit.
+        A queue that was idle resumes from this value, so that it cannot accumulate credit while
+        idle.
         """
         self._slice_us = 0
         self._is_scheduled = False
@@ -96,7 +97,7 @@ class Scheduler:
             cancel()
 
     async def run(self, lane: Lane, address: str, work: Callable[[], Awaitable[T]]) -> T:
-        """Await `work()`, running each stretch of code between its suspension points as one scheduler step.
+        """Await `work()`, letting the scheduler decide when it starts and when it resumes after each suspension.
 
         The work runs in the calling task, so timeouts and cancellation behave as usual. Tasks that
         it creates bypass the scheduler.

@@ -93,7 +93,7 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
 
 
 async def _transfer_leadership(parts: NodeParts) -> None:
-    """Transfer leadership while still serving, so that there is no gap without a leader."""
+    """Transfer leadership while still serving, so that the ensemble does not have to wait for an election."""
     core, driver = parts.core, parts.driver
     if core.role is not Role.LEADER or not core.members:
         return

@@ -255,8 +255,8 @@ def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
 def build_first_entry(engine: Engine, identity: Identity, clock: Clock) -> bytes:
     """Build the entry that sets a new cluster's ID, secret and first session ID.
 
-    As in ZooKeeper, the session ID combines the member ID and the time, so different clusters issue
-    different IDs.
+    As in ZooKeeper, the first session ID combines the member ID and the time, so that different
+    clusters issue different session IDs.
     """
     now_ms = clock.wall_ms()
     first_session = (identity.member_id << 56) | ((now_ms << 16) & 0x00FF_FFFF_FFFF_FFFF)

@@ -45,7 +45,7 @@ class AdminTls:
             [path for path in paths if path is not None], self._load, "admin.tls"
         )
         self.context = self._build()
-        """The listener's context. Each handshake switches to the latest certificates."""
+        """The TLS context of the admin listener. Each handshake switches to the latest certificates."""
         self.context.sni_callback = self._choose
 
     def _choose(

@@ -126,7 +126,7 @@ class DataDirectory:
     def create(self, identity: Identity) -> None:
         """Durably bind the directory to a member.
 
-        A waiting directory (see `Identity.waiting`) is bound again when it joins an ensemble.
+        A node with a waiting identity (`Identity.waiting`) calls this again when it joins an ensemble.
 
         Raises:
             ValueError: The directory already belongs to a member, or has a different incarnation.
@@ -233,7 +233,9 @@ class DataDirectory:
         disk: Disk | None = None,
         executor: Executor | None = None,
     ) -> Writer:
-        """Start the log writer. Call this once, after `recover`. This accepts any loss of entries in `Recovered.lost`.
+        """Start the log writer. Call this once, after `recover`.
+
+        Starting the writer accepts any loss of entries that `Recovered.lost` reports.
 
         Args:
             channel: The channel through which background threads wake the event loop.

@@ -254,7 +254,7 @@ def _free_name(files: Files, root: Path, identity: Identity) -> str:
 
 
 def _files_in(files: Files, directory: Path) -> list[str]:
-    """List the files in a directory, excluding subdirectories. A missing directory is treated as empty."""
+    """List a directory, except for its log and snapshot subdirectories. A missing directory is treated as empty."""
     try:
         names = files.names(directory)
     except FileNotFoundError:

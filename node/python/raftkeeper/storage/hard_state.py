@@ -84,7 +84,7 @@ class LogMark(NamedTuple):
     last: LogPosition = EMPTY_LOG
     """The position of the last entry before `end`."""
     lost_tail: LogPosition = EMPTY_LOG
-    """The last acknowledged entry that the disk has lost. Kept until the log reaches that position again."""
+    """The position of the last acknowledged entry that the disk has lost. Kept until the log reaches it again."""
     closed: bool = False
     """True after a clean shutdown, which guarantees that nothing was written after `end`."""
 

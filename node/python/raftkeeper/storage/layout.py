@@ -35,7 +35,10 @@ FORMAT_VERSION = 1
 """The format version of all files. A node rejects a directory with any other version."""
 
 RESTART = 0
-"""The record kind that invalidates all earlier log records. Such a record is not a Raft entry."""
+"""The kind of record that restarts the log after a snapshot, invalidating all earlier records.
+
+It is not a Raft entry.
+"""
 
 SECTOR_BYTES = 512
 """The smallest unit that disks write atomically. Segment headers and hard state slots fit in one."""
@@ -69,7 +72,7 @@ def is_unfinished(name: str) -> bool:
 
 
 def quarantine_path(path: Path) -> Path:
-    """Return the quarantine path of a corrupt file. The node never reads it again."""
+    """Return the path to which a corrupt file is renamed. The node never reads the file again."""
     return path.with_name(path.name + CORRUPT_SUFFIX)
 
 

@@ -37,7 +37,7 @@ RecordLocations = list[tuple[int, int, int, int, int]]
 class LogImage:
     """The result of a scan.
 
-    `segments` ends with the last one that has entries; `spares` are the empty ones after it.
+    `segments` ends with the last segment that has entries; `spares` are the empty segments after it.
     """
 
     segments: list[Segment] = field(default_factory=list)
@@ -45,13 +45,13 @@ class LogImage:
     index: LogIndex = field(default_factory=LogIndex)
     last_crc: int = 0
     restart_index: int = 0
-    """The index of the last RESTART record. A snapshot covering this index existed when it was written."""
+    """The log index in the last RESTART record. A snapshot covering that index existed when it was written."""
     torn: tuple[Segment, int, int] | None = None
     """The partial block after the last valid one, as (segment, start offset, end offset)."""
     ends_early: StorageError | None = None
     """The error to report if the log ends before the position recorded as durable, or None."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
-    """The (index, payload) of each record of the kind that the scan was asked to collect."""
+    """The (index, payload) of each membership entry (each record of kind `collect_kind`) in the log."""
 
 
 class LogScan:

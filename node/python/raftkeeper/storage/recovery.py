@@ -148,7 +148,7 @@ def _build_result(
 def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
     """Prepare the log for appends.
 
-    If its tail was lost, record the loss and move the recorded durable position back to the log's
+    If the log lost its tail, record the loss and move the recorded durable position back to the log's
     actual end.
     """
     image, hard_state = recovered.log, recovered.hard_state_file
@@ -168,7 +168,7 @@ def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
 def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: int) -> None:
     """Remove the spare segments if `segment_bytes` has changed since they were created.
 
-    The largest record might not fit in them, which would block all writes.
+    The largest record might not fit in a spare of the old size, which would block all writes.
     """
     if any(spare.size != segment_bytes for spare in spares):
         # Remove the last segment first, so that a crash leaves no gap in the sequence.

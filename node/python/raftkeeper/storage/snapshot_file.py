@@ -6,7 +6,7 @@
     trailer = 0 u32, chunks u64, raw bytes u64, file bytes before the trailer u64,
               crc32c u32 of all bytes before the trailer, crc32c u32 of the trailer
 
-Numbers are little-endian. Chunks are independent, so a transfer can resume at any of them.
+Numbers are little-endian. Each chunk is compressed and checksummed independently.
 """
 
 import json
@@ -43,7 +43,7 @@ class SnapshotMeta:
     installed: bool = False
     """Whether the snapshot came from another member, in which case the local log may end before it.
 
-    This is recorded in the file name, because the contents are the sender's.
+    For a received snapshot this flag is in the file name, because the contents are copied unchanged.
     """
     config_index: int = 0
     """The index of the entry that holds the membership, or 0 if the header does not record it."""

@@ -232,8 +232,8 @@ class SnapshotStore:
     def purge_index(self, before_tail: Callable[[int], int]) -> int:
         """Return the index up to which the log may be purged.
 
-        The oldest retained snapshot must cover the index. While there is only one snapshot the
-        result is 0, because that snapshot may turn out to be corrupt.
+        The oldest retained snapshot must cover the index. While there is only one snapshot, the result is 0
+        (unless only one is retained), because that snapshot may turn out to be corrupt.
 
         Args:
             before_tail: `Writer.before_tail`, which protects the entries retained for lagging

@@ -18,10 +18,11 @@ ZERO_CHUNK_BYTES = 1 * MIB
 """Bytes written between fsyncs when zero-filling a segment, so that log writes never queue behind a whole segment."""
 
 ZERO_WRITE_BYTES = MIB // 16
-"""The size of each write when zero-filling.
+"""The size of each write when zero-filling a log segment.
 
 Linux sizes page cache folios by the write that created them, and later fsyncs process whole folios.
-On ext4, a block costs 52 µs of CPU after 1 MiB writes and 42 µs after small ones.
+On ext4, syncing a log block costs 52 µs of CPU after zero-filling with 1 MiB writes, and 42 µs with
+small writes.
 """
 
 SNAPSHOT_SYNC_BYTES = 4 * MIB

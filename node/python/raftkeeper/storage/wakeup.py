@@ -25,7 +25,7 @@ class WakeupChannel:
         return cls(read_fd, write_fd)
 
     def wakeup(self) -> FdWakeup:
-        """Return an object that signals and drains the channel until it is closed."""
+        """Return an object that signals and drains this channel. It must not be used after `close`."""
         return FdWakeup(self.read_fd, self.write_fd)
 
     def close(self) -> None:

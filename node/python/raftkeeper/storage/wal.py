@@ -58,7 +58,7 @@ class Wal:
     def follow(self) -> None:
         """Index the blocks written since the last call, and close full segments once they are durable.
 
-        Every read calls this first. Call it periodically too, to keep the backlog small.
+        Every read calls this first. Call it periodically too, so that unindexed blocks do not accumulate.
         """
         for sequence, start, end, records in self._log.take_block_positions():
             while self._segments[-1].sequence < sequence:

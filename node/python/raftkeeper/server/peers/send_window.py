@@ -20,7 +20,7 @@ class SendWindow:
     def __init__(self) -> None:
         self.in_flight_bytes = 0
         self._in_flight: deque[tuple[int, int, bool]] = deque()
-        """Send time and length of each fragment, and whether nothing else was in flight ahead of it."""
+        """The send time and length of each unacknowledged fragment, and whether it was sent with nothing in flight."""
         self._delivered: deque[tuple[int, int]] = deque()
         """Time and length of recent acknowledgements."""
         self._delivered_bytes = 0
@@ -45,7 +45,7 @@ class SendWindow:
         return min(window // link_limits.WINDOW_FRAGMENTS, link_limits.FRAGMENT_BYTES_MAX)
 
     def on_sent(self, length: int, now_us: int) -> None:
-        """Record `length` bytes that one acknowledgement will cover."""
+        """Record that `length` bytes were sent, which the peer will confirm with a single acknowledgement."""
         self._in_flight.append((now_us, length, not self._in_flight))
         self.in_flight_bytes += length
 
@@ -75,9 +75,9 @@ class SendWindow:
         """If acknowledgements are delayed, pause until nothing is in flight. Return whether sending is paused.
 
         This happens at most once per ROUND_TRIP_MEMORY_US. Only an empty network path shows whether
-        the delay comes from a queue or a longer route. All connections of a process pause at the
-        same time and resume slowly. Otherwise each would mistake the queueing caused by the other
-        connections for distance, and add to it.
+        the delay comes from a queue or from a longer route. All connections of a process pause at
+        the same time and resume slowly. Otherwise each connection would mistake the queueing caused
+        by the others for network latency, and would enlarge its window.
         """
         epoch = now_us // link_limits.ROUND_TRIP_MEMORY_US
         if epoch != self._epoch:

@@ -306,7 +306,7 @@ class PeerTransport:
     def errors(self) -> tuple[str, ...]:
         """Return the connection errors for unreachable members.
 
-        Before bootstrap, these are the errors for the configured nodes.
+        Before `serve` is called, return the errors from discovering the configured members instead.
         """
         if self._link_table is None:
             return tuple(error for _, error in sorted(self._discovery_errors.items()) if error)

@@ -4,7 +4,7 @@ Mechanisms run in a dedicated thread, because Kerberos reads files and must not 
 loop. A connection sends its next token only after the previous response, so no further ordering is
 needed.
 
-The thread has one token at a time, chosen by the scheduler. The others stay in the engine, where
+The thread verifies one token at a time, chosen by the scheduler. Other tokens stay in the engine, where
 they count against the client memory budget and are freed when their connection closes.
 """
 

@@ -80,7 +80,7 @@ class PasswordExchange:
 
 
 def prove(user: str, password: str, fields: Mapping[str, str], request: str) -> str:
-    """Compute the RFC 2831 response value. The client's and the server's values differ only in `request`."""
+    """Compute the RFC 2831 response value. The client's proof and the server's proof differ only in `request`."""
     realm = fields.get("realm", "").encode("latin-1")
     secret = _hash(_encode(user) + b":" + realm + b":" + _encode(password))
     parts = [fields.get("nonce", ""), fields.get("cnonce", "")]

@@ -16,10 +16,12 @@ from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
 
 ENTRY_OVERHEAD_BYTES = 64 * KIB
-"""Upper bound on the size of an entry excluding its requests: the headers, and the last added client's identities.
-"""
+"""Upper bound on the size of a log entry excluding its requests: its headers and one client's identities."""
 DECISIONS_BYTES_MAX = 128 * KIB
-"""Upper bound on the part of an entry that the leader generates: 64 KiB, plus the expiry of 4,096 sessions."""
+"""Upper bound on the size of the requests that the leader itself adds to a log entry.
+
+This is 64 KiB, plus the expiry of 4,096 sessions.
+"""
 
 
 class Storage(Section):

@@ -70,7 +70,7 @@ def parse_config(text: bytes) -> "Config":
 
 
 def _create_anonymous_file() -> int:
-    """Return the descriptor of a file without a name. A memfd needs no writable directory."""
+    """Create an anonymous file and return its descriptor. Prefer a memfd, which needs no writable directory."""
     if hasattr(os, "memfd_create"):
         return os.memfd_create("raftkeeper-config", 0)
     import tempfile

@@ -50,7 +50,7 @@ _UNITS = {
     "_bytes_max": "bytes",
     "_bytes_per_s": "bytes per second",
 }
-"""The unit that each key suffix implies. Error messages name it when a value such as `4s` includes a unit."""
+"""The unit implied by each setting name suffix, for error messages about values such as `4s` that include a unit."""
 
 _INTEGER_ERRORS = {
     "int_type",

@@ -37,7 +37,7 @@ SECRET_BYTES = 32
 TERMS_SKIPPED = 1_000_000
 """The amount by which a forced recovery advances the term, beyond any term that the lost members could have reached.
 
-It only keeps logs unambiguous; the old and new ensembles never communicate.
+The jump only keeps the two Raft logs distinguishable; the old and new ensembles never communicate.
 """
 
 
@@ -201,7 +201,7 @@ def begin_successor(
 def begin_in(
     path: Path, state: CompleteState, identity: Identity, membership: Membership, term: int
 ) -> None:
-    """Write the engine's state into an empty directory as the first snapshot of a new ensemble, like `begin_successor`.
+    """Write `state` into the empty directory at `path` as the first snapshot of a new ensemble.
 
     This is not atomic: after a crash, the caller must start over.
     """

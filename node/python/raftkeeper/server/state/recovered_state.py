@@ -83,7 +83,7 @@ def load_state(
 ) -> None:
     """Load a snapshot into an empty engine and apply the entries after it, whether committed or not.
 
-    This blocks until it is done, so it is meant for offline tools.
+    This blocks until it is done, so do not call it on a running node's event loop.
 
     Raises:
         EngineError: The snapshot or an entry is inconsistent.

@@ -67,7 +67,7 @@ class SnapshotInstaller:
         self.diverged = ""
         """Why this member's state has diverged, or '' if no divergence has been detected."""
         self.on_replace: Callable[[SnapshotMeta], None] = lambda _meta: None
-        """Called before the state is replaced."""
+        """Called with the new snapshot's metadata before the engine's state is replaced."""
         self._runner = runner
         self._clients = clients
         self._applier = applier
@@ -226,12 +226,12 @@ class SnapshotInstaller:
         return first - 1 if first else self._core.applied_index
 
     def _advance(self) -> None:
-        """Take the next repair step, unless it has to wait.
+        """Take the next step in repairing a diverged state, unless that step has to wait.
 
         The engine must not get ahead of the core, or the core would deliver entries that the engine
-        already has. The snapshot therefore waits until the core has delivered every entry that it
-        covers. A snapshot beyond the commit index is offered to the core, which installs it or
-        advances its commit index.
+        already has. The repair therefore waits until the core has delivered every entry that the
+        snapshot covers. A snapshot beyond the commit index is offered to the core, which installs
+        it or advances its commit index.
         """
         meta, core = self._snapshot, self._core
         if meta is None or self._step not in {Step.WAITING, Step.CLEARED}:

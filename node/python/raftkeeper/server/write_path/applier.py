@@ -126,7 +126,7 @@ class Applier:
         self._work_soon()
 
     def clear(self) -> None:
-        """Discard the queue, because a snapshot covers it."""
+        """Discard the queued entries, because a snapshot covers them."""
         self._waiting.clear()
 
     def block(self, *, blocked: bool) -> None:

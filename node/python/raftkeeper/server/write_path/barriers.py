@@ -33,9 +33,10 @@ class Barriers:
             self._read_index(token)
 
     def start(self, on_passed: OnPassed, *, wait_for_apply: bool = True) -> None:
-        """Start a barrier for the node itself. `on_passed` may be called before this returns.
+        """Start a read barrier for the node itself. `on_passed` receives the result, possibly before this returns.
 
-        Without `wait_for_apply`, it passes as soon as a quorum has confirmed the leader.
+        If `wait_for_apply` is false, the barrier passes as soon as a quorum has confirmed the
+        leader.
         """
         if len(self._pending) >= limits.INTERNAL_BARRIERS_MAX:
             on_passed(False)
@@ -50,7 +51,7 @@ class Barriers:
             token, index = grant.token, grant.index
             if token > 0:
                 if token >= self._failed:
-                    self._failed = 0  # a later barrier also covers earlier ones
+                    self._failed = 0  # this barrier also covers the failed one
                 self._engine.complete_barrier(token, index)
             elif token in self._pending:
                 on_passed, wait_for_apply = self._pending.pop(token)

@@ -44,11 +44,11 @@ class Batcher(Protocol):
     """Submits batches for one Raft role."""
 
     def propose(self) -> bool:
-        """Submit the next batch if one is ready and pacing allows it. Return whether one was submitted."""
+        """Submit the next batch of writes if one is ready and not being delayed. Return whether one was submitted."""
 
 
 class _Pacer:
-    """Enforces the spacing between batches."""
+    """Delays the next batch of writes briefly, so that more writes can join it."""
 
     def __init__(self, clock: Clock, loop: Loop, schedule: Callable[[], None]) -> None:
         """Create a pacer that calls `schedule` when a wait ends."""
@@ -149,7 +149,7 @@ class LeaderBatcher:
     def _release_notices_in_time(self) -> None:
         """Send the commit index to followers once proposals pause.
 
-        While proposals continue, append messages carry it.
+        While proposals continue, the append messages already carry the commit index.
         """
         wait_us = self._pacer.last_sent_us + limits.COMMIT_NOTICE_WAIT_US - self._clock.now_us()
         self._has_notice_timer = wait_us >= limits.TIMER_US_MIN

@@ -1,6 +1,6 @@
 """Callbacks that wait for a condition.
 
-The driver checks the conditions after every step, so they must be cheap. There are no timeouts: a
+The driver checks the conditions each time it runs, so they must be cheap. There are no timeouts: a
 caller that stops waiting must make its condition true.
 """
 
@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 
 class ConditionWaiters:
-    """A short list of pending waits, such as for membership changes, transfers and drains."""
+    """Callbacks that wait for a condition, such as the end of a membership change, leadership transfer or drain."""
 
     def __init__(self) -> None:
         self.waiting: list[tuple[Callable[[], bool], Callable[[], None]]] = []

@@ -48,7 +48,7 @@ class LeaseGrant(NamedTuple):
     data: bytes
     """Opaque payload for `Engine.renew_leases`."""
     commit_index: int
-    """The leader's actual commit index. Heartbeats cap it at the receiver's last acknowledged entry."""
+    """The leader's commit index. Unlike the one in heartbeats, it is not capped at the receiver's match index."""
     log_stalled: bool
     """Whether the leader's log has stopped making progress."""
 
@@ -158,12 +158,12 @@ class PeerLinks(Protocol):
         """Acknowledge a member's session activity report, which renews that member's session leases."""
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        """Tell the leader whether this member may lead.
+        """Tell the leader whether this member is eligible for leadership.
 
         Args:
             to: The leader.
             term: The leader's term.
-            ineligible: Why this member should not lead, or '' if it may.
+            ineligible: The reason why this member is ineligible, or '' if it is eligible.
         """
 
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
@@ -227,7 +227,7 @@ class PeerHandler(Protocol):
         """Handle the leader's response to this member's report of session activity."""
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
-        """Record why a follower should not lead, or '' if it may."""
+        """Record the reason why a follower is ineligible for leadership, or '' if it is eligible."""
 
     def on_capacity(self, sender: MemberId, report: Capacity) -> None:
         """Record how much state a follower can hold."""
@@ -258,7 +258,7 @@ class PeerHandler(Protocol):
         Args:
             member: The peer.
             reset: True if the peer closed the connection, which suggests that its process exited.
-                False if it timed out.
+                False if the connection timed out or was closed locally.
         """
 
     def on_snapshot(self, meta: SnapshotMeta | None) -> None:

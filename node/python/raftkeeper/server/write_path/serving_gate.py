@@ -59,7 +59,7 @@ class ServingGate:
         """Time taken to catch up after startup or a suspension."""
         self._behind_since_us = self._clock.now_us()
         self.removed = ""
-        """Why this member will never serve again, or '' while it belongs to the ensemble."""
+        """The message that reports this member's removal, or '' while it belongs to the ensemble."""
 
     def begin(self) -> None:
         """Start serving if this node has caught up. The leader of a new ensemble first proposes the bootstrap entry."""

@@ -20,9 +20,9 @@ class StepRunner:
         self._is_scheduled = False
 
     def schedule(self) -> None:
-        """Schedule processing for the next loop iteration.
+        """Schedule a run of the driver for the next event loop iteration.
 
-        Call it after giving the Raft core or the engine any input.
+        Call this after giving the Raft core or the engine any input.
         """
         if not self._is_scheduled:
             self._is_scheduled = True
@@ -48,7 +48,7 @@ class StepRunner:
             self._on_fatal(error)
 
     def _run_scheduled(self) -> None:
-        # Clear the flag first, because the step may schedule itself again.
+        # Clear the flag first, because the callback may call `schedule` again.
         self._is_scheduled = False
         if self.stopped:
             return

@@ -59,15 +59,15 @@ class StorageHealth:
 
     @property
     def halted(self) -> str:
-        """Why session expiry must be suspended, or '' if the log still advances.
+        """The reason to suspend session expiry because no entries are being applied, or '' if the log advances.
 
-        A log that merely lags must still expire sessions, to release the locks of dead clients.
+        A member that merely lags must still expire sessions, to release the locks of dead clients.
         """
         return self.stalled if self._samples_since_apply >= self._stall_samples else ""
 
     @property
     def why_not_lead(self) -> str:
-        """Why this member should not lead, or '' if it may.
+        """The reason why this member's disk makes it ineligible for leadership, or '' if it is eligible.
 
         A slow disk does not count if the peers' disks are equally slow.
         """
@@ -95,7 +95,10 @@ class StorageHealth:
         self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
 
     def sample(self, core: LogPositions, write: int | None) -> None:
-        """Update all conditions. `write` identifies the disk write in progress; None if the disk is idle."""
+        """Update the health conditions from one sample of the log indexes.
+
+        `write` is the number of the disk write in progress, or None if the disk is idle.
+        """
         committed = max(core.commit_index, self._leader_commit)
         self._samples_since_healthy_leader += 1
         if write is not None and write == self._write:
