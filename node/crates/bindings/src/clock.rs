@@ -5,7 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use pyo3::prelude::*;
 
-/// The clock behind both `Instant` and Python's `time.monotonic`. The I/O threads extrapolate from it with `Instant`.
+/// The system clock that both Rust's `Instant` and Python's `time.monotonic` use. They must match, because the I/O
+/// threads compute the time by adding an `Instant` interval to a reading of this clock.
 #[cfg(target_vendor = "apple")]
 const MONOTONIC: libc::clockid_t = libc::CLOCK_UPTIME_RAW;
 #[cfg(not(target_vendor = "apple"))]

@@ -16,7 +16,8 @@ use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
 use raftkeeper_engine::wal::writer::{Job, Write};
 
-/// Maximum number of fsync latency samples that are buffered until `fsync_us` collects them.
+/// Maximum number of fsync latency samples that are buffered until `fsync_us` collects them. A full buffer is
+/// discarded.
 const DURATIONS_MAX: usize = 4096;
 
 /// Requested scheduler time slice. The thread runs for tens of microseconds at a time, and a short slice gets it
@@ -42,7 +43,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// Locks the state. Ignores poisoning, because no code panics while it holds the lock.
+    /// Locks the disk thread's state. Ignores poisoning, because no code panics while it holds the lock.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -219,7 +220,7 @@ impl FdWakeup {
         notify(self.write_fd);
     }
 
-    /// Discards the pending wakeups. An eventfd takes one read, which fails only if none is pending.
+    /// Discards all pending wakeups by reading the descriptor until it is empty.
     fn drain(&self) {
         let mut buffer = [0u8; 256];
         loop {
@@ -233,7 +234,8 @@ impl FdWakeup {
     }
 }
 
-/// Signals an eventfd or pipe. The write fails only if it is full, in which case a wakeup is already pending.
+/// Signals an eventfd or pipe. Errors are ignored, because the write fails only if the descriptor is full, and then a
+/// wakeup is already pending.
 pub fn notify(fd: RawFd) {
     let one = 1u64.to_ne_bytes();
     // SAFETY: `one` is eight bytes and outlives the call.

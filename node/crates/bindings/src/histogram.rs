@@ -31,7 +31,7 @@ pub struct Histogram {
     minimum: i64,
     #[pyo3(get, set)]
     maximum: i64,
-    /// Running timers as (operation number, start time).
+    /// The operations being timed, as (operation number, start time).
     timers: VecDeque<(u64, i64)>,
 }
 

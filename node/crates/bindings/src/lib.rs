@@ -1,4 +1,5 @@
-//! The `raftkeeper._engine` extension module. It only converts values; the logic is in the other crates.
+//! The `raftkeeper._engine` extension module: Python bindings for the engine and client I/O crates, plus native helpers
+//! such as the disk thread and the peer message codec.
 mod clients;
 mod clock;
 mod describe;

@@ -24,7 +24,7 @@ pub struct MessageStream {
     route: (u64, u64),
     frame_bytes_max: usize,
     unsent_bytes_max: usize,
-    /// The classes of messages that are subject to flow control.
+    /// The classes of bulk messages, which are subject to flow control.
     bulk_types: Py<PyTuple>,
     /// Flow control credit: the bytes of bulk messages that may be written directly, bypassing the Python subclass's
     /// send queue.

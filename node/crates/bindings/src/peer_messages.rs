@@ -21,8 +21,8 @@ use rmp::{decode, encode};
 const HEADER_BYTES: usize = 8;
 /// Initial buffer capacity, enough for a frame with a few small writes.
 const SHORT_FRAME_BYTES: usize = 512;
-/// Size above which a field is copied straight into the frame instead of being buffered first. Copying a large write
-/// twice would delay heartbeats.
+/// Size above which a message field is copied directly into the frame, bypassing the intermediate buffer. Copying a
+/// large field twice would delay heartbeats.
 const BUFFERED_FIELD_BYTES_MAX: usize = 256 * 1024;
 /// Upper bound for indexes, terms and zxids, so that adding one cannot overflow a `u64`.
 const COUNT_MAX: u64 = (1 << 63) - 1;
@@ -110,7 +110,8 @@ impl FrameReader {
         Ok(Some(body))
     }
 
-    /// Discards the first `end` bytes. The remainder is copied, to release the memory of a large frame.
+    /// Discards the first `end` bytes of the buffer. The remainder is copied to a new buffer, to release the memory of
+    /// a large frame.
     fn consume(&mut self, end: usize) {
         if end > 0 {
             self.buffer = self.buffer[end..].to_vec();
@@ -130,8 +131,8 @@ enum Field {
     Flag,
     Bytes,
     Text,
-    /// Consecutive log entries. The three preceding fields must be the sender's term, and the index and term of the
-    /// entry before the first.
+    /// Consecutive log entries. The three preceding fields must be the sender's term, the previous log index and the
+    /// previous log term.
     Entries,
 }
 

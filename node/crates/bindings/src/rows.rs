@@ -14,7 +14,7 @@ pub enum Row {
     Session((i64, i32, i64)),
     /// A session ID and one chunk of its ephemeral or watched paths.
     Paths((i64, Vec<String>)),
-    /// A path and some of the sessions that watch it.
+    /// A watched path and the sessions that have data watches on it.
     Watchers((String, Vec<i64>)),
 }
 

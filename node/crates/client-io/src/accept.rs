@@ -44,7 +44,7 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// Registers the listeners under consecutive tokens, starting at `first`.
+    /// Registers the listening sockets for polling, with consecutive poll tokens starting at `first`.
     pub fn new(
         registry: &Registry,
         first: usize,
@@ -132,7 +132,7 @@ fn admit(
         dispatch(thread, Mail::Evict { ticket });
     }
     let options = SockRef::from(&socket);
-    // These options only improve latency, so errors are ignored.
+    // These socket options are not needed for correctness, so errors are ignored.
     let _ = options.set_tcp_nodelay(true);
     #[cfg(target_os = "linux")]
     let _ = options.set_tcp_notsent_lowat(crate::limits::KERNEL_UNSENT_BYTES);

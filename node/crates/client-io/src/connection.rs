@@ -16,11 +16,13 @@ pub const FIRST_BYTES: usize = 4;
 /// The protocol stage of a socket.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Waiting for a TLS handshake slot. `is_queued` is set once the first TLS record has arrived.
+    /// Waiting to start the TLS handshake. `is_queued` is set once the first TLS record has arrived and the socket has
+    /// joined the queue in `HandshakeSlots`.
     Hello { is_queued: bool },
     /// The TLS handshake is in progress.
     Handshake,
-    /// Waiting for the first four bytes, which select the protocol. Holds those received so far.
+    /// Waiting for the first four bytes, which distinguish a four-letter command from a client handshake. Holds the
+    /// bytes received so far.
     FirstBytes(Vec<u8>),
     /// Sending the output of a four-letter command.
     Command {
@@ -66,9 +68,9 @@ pub struct Connection {
     pub is_slow: bool,
     /// Whether to close the socket once all output is sent.
     pub is_closing: bool,
-    /// Whether data has arrived since the last read.
+    /// Whether data has arrived since the socket was last read or checked for a timeout.
     pub has_new_input: bool,
-    /// Whether the peer has closed its end. This is remembered because the event fires only once.
+    /// Whether the peer has closed its end. This is stored because the poll event for it fires only once.
     pub has_eof: bool,
     /// When the socket entered its current protocol stage, or when the client last read some output.
     pub since_us: i64,
@@ -81,7 +83,7 @@ pub enum Next {
     Nothing,
     /// All output is sent. Close the socket.
     Close,
-    /// The client has caught up. Resume reading.
+    /// The client has read enough of its responses. Resume reading its requests.
     Read,
     /// Request the next chunk of a command's output.
     RequestChunk,
@@ -143,8 +145,8 @@ impl Connection {
             .then_some((conn, report))
     }
 
-    /// Updates the state after a write attempt, and appends any resulting engine requests. `made_progress` tells whether
-    /// the kernel accepted any bytes.
+    /// Updates the connection's state after a write attempt, and returns what to do next. May append engine requests to
+    /// `requests`. `made_progress` is true if the kernel accepted any bytes.
     pub fn after_write(
         &mut self,
         made_progress: bool,
@@ -206,7 +208,8 @@ impl Connection {
         self.is_slow || self.is_closing || !matches!(self.stage, Stage::Client(_))
     }
 
-    /// Returns the reason if the socket has timed out. The reason is empty for timeouts that are not logged.
+    /// Returns the reason for closing the socket if it has timed out. The reason is empty for timeouts that are not
+    /// logged.
     pub const fn overdue(&self, now_us: i64, stall_us: i64) -> Option<&'static str> {
         let (us_max, reason) = match self.stage {
             _ if self.is_closing || self.is_slow => {

@@ -1,8 +1,8 @@
-//! The total and per-address connection limits.
+//! Enforces the total and per-address limits on client connections.
 //!
-//! At a limit, a new connection evicts a connection that has no session, or one whose address has more than twice as
-//! many connections as the new client's address. If there is no such connection, the new one is closed without a
-//! response, as in ZooKeeper.
+//! At either limit, a new connection may evict one that has gone without a session for longer than a grace period. At
+//! the total limit, it may also evict a connection whose address has more than twice as many connections as the new
+//! client's address. If nothing can be evicted, the new connection is closed without a response, as in ZooKeeper.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -26,7 +26,7 @@ pub struct Admitted {
     pub evicted: Option<(usize, u64)>,
 }
 
-/// Tracks connection slots and enforces the limits.
+/// Counts the open client connections and enforces the total and per-address limits.
 #[derive(Debug, Default)]
 pub struct ConnectionLimits {
     total_max: usize,
@@ -44,8 +44,8 @@ impl ConnectionLimits {
         Self { total_max, per_address_max, ..Self::default() }
     }
 
-    /// Assigns a connection slot to a new connection that `thread` will serve. If the connection is rejected, the error
-    /// names the limit that was reached.
+    /// Admits a new connection that the I/O thread `thread` will serve, evicting another if necessary. If the
+    /// connection is rejected, the error names the limit that was reached.
     pub fn admit(
         &mut self,
         address: IpAddr,

@@ -17,7 +17,8 @@ pub const BATCH_TURNS_MAX: u32 = 2;
 pub const EVENTS_MAX: usize = 64;
 /// Maximum bytes read from one socket per iteration of the poll loop.
 pub const READ_BYTES_MAX: usize = 64 * 1024;
-/// Maximum encrypted bytes per read. It leaves space for completing a TLS record that was started earlier.
+/// Maximum encrypted bytes per socket read. It is one TLS record less than `READ_BYTES_MAX`, because the read may also
+/// complete a record that arrived earlier, and all of the plaintext must fit.
 pub const ENCRYPTED_BYTES_MAX: usize = READ_BYTES_MAX - TLS_RECORD_BYTES_MAX;
 /// Size of the buffer for all input of one iteration of the poll loop. Any remaining input is read in the next
 /// iteration.
@@ -34,8 +35,9 @@ pub const ENGINE_STEPS_MAX: u64 = 20_000;
 /// The amount of work after which an I/O thread postpones unfinished requests and polls its sockets again: about a
 /// millisecond, in steps of about 10 ns.
 pub const ROUND_STEPS_MAX: u64 = 100_000;
-/// Extra work that a thread may spend on input that it has already read, after reaching `ROUND_STEPS_MAX`. The unit is
-/// the work limit of one engine call. With input from 64 sockets, each socket still gets about a hundred small reads.
+/// Extra work that an I/O thread may spend on input that it has already read, after reaching `ROUND_STEPS_MAX`. It is
+/// given as a multiple of the work limit of one engine call. Shared among 64 sockets, this allows about a hundred small
+/// reads per socket.
 pub const ROUND_FULL_TURNS: usize = 3;
 /// Maximum connections accepted per iteration of the poll loop, so that a reconnect storm does not starve existing
 /// clients.
@@ -61,23 +63,23 @@ pub const BUDGET_BYTES_PER_HANDSHAKE: usize = 256 * 1024;
 pub const SLOT_GRACE_US: i64 = 2_000_000;
 /// The memory of an idle TLS connection: keys, state and the smallest receive buffer.
 pub const TLS_STATE_BYTES: usize = 8 * 1024;
-/// The TLS library grows its receive buffer in steps of this size.
+/// rustls grows its receive buffer in increments of this size.
 pub const TLS_BUFFER_STEP_BYTES: usize = 4 * 1024;
 /// The largest TLS record, with its overhead.
 pub const TLS_RECORD_BYTES_MAX: usize = 18 * 1024;
-/// The most that the TLS library buffers in each direction.
+/// The maximum number of bytes that rustls buffers in each direction.
 pub const TLS_BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// Maximum output that the engine hands to the I/O threads at a time without counting it against the memory budget.
 /// Output that is counted needs a second engine call to confirm its arrival, which is too costly for small responses.
 pub const UNCHARGED_MAIL_BYTES: usize = 32 * 1024;
-/// High watermark: above this many unsent bytes, a connection is not read.
+/// High watermark for unsent output. Above it, the I/O thread stops reading from the connection.
 pub const UNSENT_HIGH_BYTES: usize = 16 * 1024;
-/// Low watermark at which reading resumes. The gap prevents flapping.
+/// Low watermark for unsent output, at which reading resumes. The gap to the high watermark prevents flapping.
 pub const UNSENT_LOW_BYTES: usize = 4 * 1024;
 /// Limit on unsent bytes in the kernel. Without it, the kernel buffers megabytes for a stalled client and hides the
 /// stall.
 pub const KERNEL_UNSENT_BYTES: u32 = 128 * 1024;
-/// The sent prefix of a buffer is dropped once it reaches this size and exceeds the unsent part.
+/// The already sent part of an output buffer is freed once it reaches this size and is larger than the unsent part.
 pub const SENT_PREFIX_BYTES_MAX: usize = 64 * 1024;
 
 // Limits on notifications to the Python event loop

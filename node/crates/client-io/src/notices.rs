@@ -9,7 +9,7 @@ use crate::limits::NOTICES_MAX;
 pub struct CommandId {
     pub thread: u8,
     pub socket: u32,
-    /// Distinguishes commands that reuse a socket number.
+    /// A sequence number that distinguishes commands whose sockets have the same index.
     pub serial: u32,
 }
 

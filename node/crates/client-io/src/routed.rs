@@ -13,7 +13,8 @@ use crate::accept::Accepted;
 use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
 use crate::shared_engine::Routing;
 
-/// The `PENDING_*` constants are the bits of the mask that tells the event loop which kinds of work are pending.
+/// The bit of the pending work mask that tells the event loop that writes are waiting to be batched. The other
+/// `PENDING_*` constants are the remaining bits of the mask.
 pub const PENDING_BATCH: u8 = 1;
 pub const PENDING_ACTIONS: u8 = 2;
 pub const PENDING_BARRIER: u8 = 4;
@@ -34,7 +35,7 @@ pub enum Mail {
     /// Output for a client. If `is_charged`, it counts against the memory budget until the I/O thread reports its
     /// arrival.
     Write { socket: u32, conn: u64, bytes: Vec<u8>, is_charged: bool },
-    /// An action that the engine requests for a connection.
+    /// A socket operation that the engine requests for a connection, such as closing it or pausing reads.
     Act { socket: u32, conn: u64, action: Action, reason: Reason },
     /// A new socket for this thread.
     Accepted(Accepted),
@@ -100,7 +101,8 @@ pub struct RoutedEngine {
     is_reading: bool,
     /// The number of `Feed` requests among which the work limit of one engine call is divided.
     pub sharers: usize,
-    /// An instant and the engine's time at that instant. `None` until an I/O thread has used the engine.
+    /// A reference point for computing the engine's time: an `Instant` and the engine's clock reading at that instant.
+    /// `None` until an I/O thread has used the engine.
     pub clock: Option<(Instant, i64)>,
 }
 

@@ -41,7 +41,7 @@ pub struct Metrics {
     pub idle_timeouts: AtomicU64,
     /// Connections that were closed to make space for another client's connection or TLS handshake.
     pub evicted: AtomicU64,
-    /// TLS handshakes in progress.
+    /// TLS handshakes that are in progress or waiting to start.
     pub handshakes: AtomicU64,
     pub handshakes_failed: AtomicU64,
     /// TLS handshakes that were delayed by the limit on concurrent handshakes.
@@ -93,7 +93,8 @@ pub struct Server {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// Returns the default number of I/O threads: one less than the CPU count, to leave a CPU for consensus.
+/// Returns the default number of I/O threads: one less than the CPU count, to leave a CPU for consensus, but between 1
+/// and `THREADS_MAX`.
 pub fn default_thread_count() -> usize {
     let cpus = available_parallelism().map_or(1, usize::from);
     cpus.saturating_sub(1).clamp(1, THREADS_MAX)
@@ -189,7 +190,7 @@ impl Server {
     pub fn stop(&mut self) {
         self.broadcast(Broadcast::Quit);
         for thread in self.threads.drain(..) {
-            // A panic would have aborted the process, so the result can be ignored.
+            // A panic in an I/O thread aborts the process, so `join` cannot return an error.
             let _ = thread.join();
         }
     }

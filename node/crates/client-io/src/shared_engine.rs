@@ -87,7 +87,7 @@ struct State<E: Routing> {
     sorted: Vec<Vec<E::Mail>>,
     /// Bit mask of the pending work that the event loop has already seen, or for which a wakeup is already requested.
     announced: u8,
-    /// Total time that the event loop has waited for the lock.
+    /// Total time that the event loop has waited for the engine lock.
     waited_us: u64,
 }
 
@@ -123,7 +123,8 @@ impl<E: Routing> SharedEngine<E> {
         (shared, LoopKey(()))
     }
 
-    /// Creates a mailbox and a key for each of the `wakeups`. Returns no keys if called again.
+    /// Registers one I/O thread for each of the `wakeups`, and returns the threads' keys for locking the engine.
+    /// Returns an empty list if threads were already registered.
     pub fn add_threads(&self, wakeups: Vec<Wakeup>, loop_wakeup: Wakeup) -> Vec<IoKey> {
         let count = wakeups.len();
         let mailboxes = wakeups
@@ -138,10 +139,10 @@ impl<E: Routing> SharedEngine<E> {
         (0..count).map(IoKey).collect()
     }
 
-    /// Runs `work` under the lock, on an I/O thread.
+    /// Runs `work` under the engine lock, on an I/O thread.
     ///
-    /// `mail` receives all output for this thread's clients, in order: the mailbox, whatever `work` adds, and then any
-    /// other output that the engine has for them.
+    /// `mail` receives all output for this thread's clients, in order: the contents of its mailbox, whatever `work`
+    /// adds, and then any other output that the engine has for those clients.
     pub fn enter<T>(
         &self,
         key: &mut IoKey,
@@ -164,7 +165,8 @@ impl<E: Routing> SharedEngine<E> {
         result
     }
 
-    /// Runs `work` under the lock, on the event loop. Client output stays in the engine until `deliver` or `enter`.
+    /// Runs `work` under the engine lock, on the event loop. Client output stays in the engine until `deliver` or
+    /// `enter`.
     ///
     /// The `Send` bound keeps `work` from capturing Python objects.
     pub fn call<T: Send>(&self, _key: &mut LoopKey, work: impl FnOnce(&mut E) -> T + Send) -> T {
@@ -174,7 +176,7 @@ impl<E: Routing> SharedEngine<E> {
         result
     }
 
-    /// Returns the total time that the event loop has waited for the lock.
+    /// Returns the total time that the event loop has waited for the engine lock.
     pub fn waited_us(&self, _key: &mut LoopKey) -> u64 {
         self.lock_for_loop().waited_us
     }

@@ -29,7 +29,8 @@ pub struct Input {
 pub struct Output {
     bytes: Vec<u8>,
     sent: usize,
-    /// The end of the frame that is being sent. It lies beyond `bytes` while a streamed response is incomplete.
+    /// The end offset of the frame that is being sent. It can exceed the length of `bytes` if the rest of a streamed
+    /// response has not been queued yet.
     frame_end: usize,
 }
 
@@ -47,7 +48,8 @@ impl Output {
         self.bytes.len() - self.sent
     }
 
-    /// Drops sent bytes. Returns the buffer for reuse if everything was sent, and otherwise an empty one.
+    /// Frees the bytes that have been sent. If everything was sent, returns the buffer for reuse, and otherwise returns
+    /// an empty `Vec`.
     fn trim(&mut self) -> Vec<u8> {
         if self.unsent() == 0 {
             (self.sent, self.frame_end) = (0, self.frame_end.saturating_sub(self.sent));
@@ -94,8 +96,8 @@ impl Stream {
         self.tls = Some(Box::new(session));
     }
 
-    /// Returns whether the first TLS record is still incomplete, without consuming it. Errors and invalid records
-    /// return false, so that the handshake reports them. `scratch` must hold a record.
+    /// Returns whether the first TLS record is still incomplete, without consuming it. Returns false for errors and
+    /// invalid records, so that the handshake reports them. `scratch` must be large enough for a TLS record.
     pub fn awaits_first_record(&self, scratch: &mut [u8]) -> bool {
         match self.socket.peek(scratch).map(|count| &scratch[..count]) {
             Ok([HANDSHAKE_RECORD, _, _, high, low, payload @ ..]) => {
@@ -114,8 +116,9 @@ impl Stream {
         if self.tls.is_some() { TLS_STATE_BYTES + steps * TLS_BUFFER_STEP_BYTES } else { 0 }
     }
 
-    /// Estimates the memory used by output that is still unsent after a `write`. Unsent output means that the kernel's
-    /// send buffer is full, so that buffer is included: it also counts against the container's memory.
+    /// Estimates the memory used by output that is still unsent after a `write`. If any output is unsent, the kernel's
+    /// send buffer is full. The estimate then includes that buffer, because it also counts against the container's
+    /// memory limit.
     pub fn buffered_bytes(&self, output: &Output) -> usize {
         let own = output.bytes.len() + if self.has_encrypted() { TLS_BUFFER_BYTES_MAX } else { 0 };
         if own == 0 { 0 } else { own + KERNEL_UNSENT_BYTES as usize }
@@ -209,10 +212,10 @@ fn write_plain(socket: &mut TcpStream, output: &mut Output) -> io::Result<bool> 
     Ok(output.sent > before)
 }
 
-/// Writes each frame in its own TLS record, as ZooKeeper does.
+/// Encrypts and writes pending output, starting a new TLS record for each frame, as ZooKeeper does.
 ///
 /// kazoo and ZooKeeper's C client read one frame and then wait for the socket to become readable. Their TLS library has
-/// already consumed the whole record, so a second frame in it would not wake them.
+/// already consumed the whole record, so a second frame in the same record would not wake them.
 fn write_tls(
     socket: &mut TcpStream,
     tls: &mut ServerConnection,

@@ -85,7 +85,7 @@ impl IoThread {
         }
     }
 
-    /// Queues a socket for a handshake slot once its first TLS record has arrived.
+    /// Queues a socket for its TLS handshake once its first TLS record has arrived.
     fn check_client_hello(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.has_eof {
@@ -166,7 +166,7 @@ impl IoThread {
         CommandId { thread: self.key.thread() as u8, socket, serial }
     }
 
-    /// Handles EOF. A client is disconnected, but a four-letter command still gets its output.
+    /// Handles EOF on a socket. A ZooKeeper client is disconnected, but a four-letter command still gets its output.
     fn end_input(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         match connection.stage {

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The engine lock is never held during a system call. All output for this thread's clients, whichever thread caused
-//! it, arrives as one list of mail in the order in which the engine produced it.
+//! it, arrives as one list of messages (`Mail`) in the order in which the engine produced it.
 //!
 //! `input.rs` handles reading. `output.rs` handles writing, closing and timeouts.
 
@@ -35,7 +35,7 @@ use crate::routed::{Mail, Reason, Request, RoutedEngine};
 use crate::server::Common;
 use crate::shared_engine::{IoKey, SharedEngine};
 
-/// Poll tokens: the waker, then the listening ports, then the client sockets.
+/// The poll token of the thread's waker. The tokens of the listening ports and then of the client sockets follow it.
 pub const WAKER_TOKEN: usize = 0;
 pub const FIRST_PORT: usize = 1;
 const FIRST_SOCKET: usize = 8;
@@ -67,8 +67,8 @@ pub struct IoThread {
     /// Reports of socket memory usage. They are passed to the engine before any request, so that admission control sees
     /// the current usage.
     reports: Vec<(u64, SocketReport)>,
-    /// Whether the connections that wait for memory should be resumed, because a socket has reported usage that may
-    /// have freed some.
+    /// Whether to resume the connections that wait for memory, because a socket report may have shown that memory was
+    /// freed.
     needs_resume: bool,
     mail: Vec<Mail>,
     /// Output buffers that are fully sent and can be returned to the engine for reuse.

@@ -51,7 +51,7 @@ impl IoThread {
         }
     }
 
-    /// Leaves the `Connecting` stage after the engine rejected the connection.
+    /// Moves a socket out of the `Connecting` stage after the engine has rejected it, so that `remove` can close it.
     pub(super) fn cancel_connecting(&mut self, socket: u32) {
         if let Some(connection) = self.sockets[socket as usize].as_deref_mut() {
             connection.stage = Stage::FirstBytes(Vec::new());
@@ -149,8 +149,8 @@ impl IoThread {
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
                 connection.is_paused = true;
-                // If the client is not slow, the engine paused the connection only to limit the output of one call, so
-                // resume immediately. `read_again` resumes a slow client later, once its output has been sent.
+                // The engine may have deferred work until the next `feed` call, so schedule that call now. If the
+                // client is slow to read, `read_again` schedules the call later, once its output has been sent.
                 if !connection.is_slow {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
@@ -286,7 +286,7 @@ impl IoThread {
         }
     }
 
-    /// Closes timed-out sockets and evicts stalled handshakes.
+    /// Runs the periodic timeout check: closes timed-out sockets and evicts stalled TLS handshakes.
     pub(super) fn sweep(&mut self) {
         if self.watched.is_empty() || self.now_us < self.sweep_at_us {
             return;
@@ -330,7 +330,7 @@ impl IoThread {
     }
 }
 
-/// Keeps a few buffers for the engine to reuse.
+/// Keeps a sent output buffer for the engine to reuse, unless the buffer is too large or enough are already kept.
 fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
     // Drop oversized buffers here rather than under the engine lock, because freeing one can make a system call.
     if (1..=POOLED_BUFFER_BYTES_MAX).contains(&buffer.capacity())

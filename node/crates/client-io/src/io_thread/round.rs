@@ -7,7 +7,7 @@
 use crate::limits::{ROUND_FULL_TURNS, ROUND_STEPS_MAX};
 use crate::routed::Request;
 
-/// The work of one thread since it last polled its sockets.
+/// The amount of work that an I/O thread has done in the current iteration of its poll loop.
 #[derive(Debug, Default)]
 pub struct Round {
     pub steps: u64,

@@ -1,4 +1,5 @@
-//! Reads the certificates in the node's own files. Certificates sent by clients are parsed by `webpki`.
+//! Parses the certificates in the node's certificate and CA files. The chains that clients send are verified by
+//! `webpki` instead.
 
 use x509_cert::certificate::{CertificateInner, Raw, Version};
 use x509_cert::der::{Decode, Encode, Error};

@@ -15,7 +15,8 @@ use webpki::EndEntityCert;
 
 use crate::limits::SUBJECT_BYTES_MAX;
 
-/// Returns the subject of the client's verified certificate, or `None` if it presented none.
+/// Returns the subject of the client's verified certificate, or `None` if the client presented no certificate or the
+/// subject is empty.
 ///
 /// # Errors
 /// Returns the reason for rejecting the client if the subject is malformed or too long.

@@ -36,7 +36,7 @@ struct Progress {
     batches: usize,
     /// The number of applied requests in the current batch, or `None` until that batch has passed deduplication.
     requests: Option<usize>,
-    /// Whether the current request has been executed and its events are being published.
+    /// Whether the current request has been executed and its watch events are being delivered.
     is_publishing: bool,
 }
 
@@ -119,8 +119,8 @@ impl Front {
         let (count, turn) =
             (self.applying.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
         for id in core::mem::take(&mut self.applying.postponed) {
-            // One unit of work can copy a megabyte, so per-connection limits do not bound the time spent in this loop.
-            // Defer large responses once the shared work budget is spent.
+            // The per-connection work limits do not bound the time spent in this loop, because a single read can copy a
+            // megabyte. Defer large responses once the loop as a whole has reached its work limit.
             self.budget.defer_large(self.machine.is_over(turn));
             self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
@@ -230,7 +230,7 @@ impl Front {
         progress.is_publishing =
             progress.is_publishing || self.machine.apply(request, auth, &mut effects, turn);
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
-        // Reads have their own work budget, so exclude the work of this write from the read budget.
+        // The work limit of this call is meant for serving reads, so do not count the work of this write against it.
         let used = self.machine.steps() - before;
         self.turn.exclude(used);
         if !is_finished {
@@ -301,7 +301,8 @@ impl Front {
             connection.is_some_and(|c| machine.can_read(acl, auth.ids(c.auth)))
         };
         let work = watches.select_recipients(kind, path, may_read);
-        // The fixed cost per event already includes a typical search for watchers, so add only the work beyond that.
+        // `STEPS_PER_EVENT` is already charged for each event and covers a typical search for watchers. Charge only the
+        // excess.
         machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
         if self.watches.recipients().is_empty() {
             return 0;
@@ -451,8 +452,8 @@ impl Front {
         let Some((version, id)) = oldest else { return false };
         let Some(connection) = self.connections.get(id) else { return false };
 
-        // Connections whose unfinished reads delay a write share one work budget, so that more connections do not mean
-        // a longer delay. Once the shared budget is spent, each connection still gets `STEPS_MAX`, so that short reads
+        // All connections whose unfinished reads delay a write share `OVERDUE_STEPS_MAX`, so that the delay does not
+        // grow with the number of connections. After that, each connection still gets `STEPS_MAX`, so that short reads
         // can complete.
         let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
             OVERDUE_STEPS_MAX
@@ -477,8 +478,8 @@ impl Front {
         false
     }
 
-    /// Handles a batch that the state machine skipped. A duplicate needs no action, since its clients already have
-    /// their responses.
+    /// Handles a batch of writes that the state machine did not apply. A duplicate needs no action. If a batch from
+    /// this node was out of sequence or superseded, the node abandons its pending batches.
     fn skip(&mut self, id: BatchId, verdict: Verdict) {
         self.metrics.batches_skipped += 1;
         if !self.proposals.is_current(id, &self.config) {
@@ -563,8 +564,8 @@ impl Front {
         self.machine.restore_chunk(data).map_err(FatalError::from)
     }
 
-    /// Does part of the work of `restore_end`, for about `znodes` znodes. Call it after the last chunk. Returns whether
-    /// work remains.
+    /// Performs a slice of the work that `restore_end` would otherwise do all at once, covering about `znodes` znodes.
+    /// Call it after the last snapshot chunk. Returns whether work remains.
     ///
     /// # Errors
     ///

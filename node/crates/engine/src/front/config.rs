@@ -1,4 +1,4 @@
-//! The configuration of the front end.
+//! The configuration of the engine's client-facing front end.
 
 use std::hash::BuildHasher;
 
@@ -41,7 +41,7 @@ pub struct Config {
     pub ttl_enabled: bool,
     /// How long to keep a container that has never had a child. 0 keeps it indefinitely.
     pub container_unused_ms: i64,
-    /// This node's availability zone, for clients that prefer their own. Empty if not configured.
+    /// This node's availability zone, for clients that prefer a server in their zone. Empty if not configured.
     pub zone: String,
     /// Whether every read waits until this node has applied all previously committed writes.
     pub linearizable_reads: bool,

@@ -97,8 +97,8 @@ impl Front {
         self.proposals.wants_batch()
     }
 
-    /// Like `wants_batch`, but true only if the writes come from prompt clients, which send their next write as soon as
-    /// they get a response.
+    /// Like `wants_batch`, but true only if recent writes came from "prompt" clients: clients that send their next
+    /// write as soon as they get a response.
     pub fn wants_prompt_batch(&self) -> bool {
         self.proposals.wants_prompt_batch()
     }
@@ -152,11 +152,12 @@ impl Front {
         }
     }
 
-    /// On the leader: queues a follower's batch. Ignores a batch that has already arrived over the same link.
+    /// On the leader: queues a batch of writes forwarded by a follower. Ignores a batch that has already arrived over
+    /// the same peer connection.
     ///
     /// # Errors
     ///
-    /// Fails if the batch is malformed or an earlier one is missing. The caller should close the link.
+    /// Fails if the batch is malformed or an earlier one is missing. The caller should close the peer connection.
     pub fn queue_batch(
         &mut self,
         member: u32,
@@ -167,7 +168,8 @@ impl Front {
         self.proposals.queue_batch(member, number, bytes, is_prompt)
     }
 
-    /// Discards a follower's queued batches after its link has closed. The follower resends them on its next link.
+    /// Discards a follower's queued batches after its peer connection has closed. The follower resends them when it
+    /// reconnects.
     pub fn discard_queued_batches(&mut self, member: u32) {
         self.proposals.discard_queued_batches(member);
     }
@@ -223,7 +225,8 @@ impl Front {
         self.barriers.take()
     }
 
-    /// Sets the read index for `token`. Its requests are served once the entry at `index` is applied.
+    /// Sets the read index of the read barrier `token`. The requests waiting for that barrier are served once the entry
+    /// at `index` is applied.
     pub fn complete_barrier(&mut self, token: u64, index: u64) {
         self.begin_turn();
         self.barriers.grant(token, index);
@@ -263,7 +266,7 @@ impl Front {
     }
 
     /// Returns (connection, remote address) for each new SASL token, and (connection, `None`) for each connection that
-    /// closed during its exchange.
+    /// closed during its SASL exchange.
     pub fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
         self.auth.take_sasl_events(&self.connections)
     }
@@ -273,7 +276,8 @@ impl Front {
         self.auth.take_sasl_token(id)
     }
 
-    /// Enables the audit log and sets the timestamp of the following lines. `user` is the user of this process.
+    /// Enables the audit log and sets the timestamp for subsequent audit lines. `user` is the user that this process
+    /// runs as.
     pub fn set_audit_time(&mut self, time: &str, user: &str) {
         self.auth.set_audit_time(time, user);
     }
@@ -283,7 +287,7 @@ impl Front {
         self.auth.take_audit_lines()
     }
 
-    /// Records activity of a connection's client.
+    /// Records client activity on a connection, which keeps its session alive.
     pub fn touch(&mut self, id: u64) {
         if let Some(connection) = self.connections.get_mut(id) {
             self.sessions.touch(connection, self.turn.now_us());
@@ -303,11 +307,11 @@ impl Front {
         self.sessions.take_touches(&mut self.connections, &self.config, now_us)
     }
 
-    /// On the leader: extends the sessions in a member's activity report, and returns the grant, the acknowledgement
-    /// that renews that member's session leases.
+    /// On the leader: extends the sessions in a member's activity report. Returns a grant, which is the acknowledgement
+    /// that renews the member's session leases.
     ///
     /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms the
-    /// leadership after it.
+    /// leadership after this call.
     ///
     /// # Errors
     ///
@@ -335,12 +339,14 @@ impl Front {
         self.sessions.require_leases(required, &mut self.connections, now_us);
     }
 
-    /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes their connections.
+    /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes the connections that have a
+    /// session.
     pub fn suspend_leases(&mut self, suspended: bool) {
         self.sessions.suspend_leases(suspended, &mut self.connections);
     }
 
-    /// Returns whether this member rejects new sessions because it has no lease.
+    /// Returns whether this member has lost its lease from the leader, and so accepts only read-only sessions or none
+    /// at all.
     pub fn read_only(&self) -> bool {
         self.sessions.read_only(&self.config, self.turn.now_us())
     }
@@ -361,8 +367,9 @@ impl Front {
         examined
     }
 
-    /// Starts the lease of a session that was just created or attached. The lease can safely count from `requested_us`,
-    /// because any leader restarts the session's timeout later than that, when it applies the entry.
+    /// Starts the lease of a session that was just created or attached. The lease starts at `requested_us`, the time of
+    /// the handshake. This is safe because every leader restarts the session's timeout later, when it applies the
+    /// entry.
     pub(super) fn begin_lease(&mut self, id: u64, requested_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.session != 0 {
@@ -431,7 +438,8 @@ impl Front {
         self.connections.undrain();
     }
 
-    /// Sets the member ID of a node that learns it after startup. Has no effect once a batch has been numbered.
+    /// Sets the member ID, for a node that learns its ID after startup. Call it before the node creates its first batch
+    /// of writes.
     pub const fn set_member(&mut self, member: u32) {
         if !self.proposals.has_started_run() {
             self.config.member = member;

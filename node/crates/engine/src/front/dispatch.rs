@@ -1,5 +1,5 @@
-//! Routes each frame. A handshake proposes a session, a write is added to a batch, and other requests are served
-//! locally.
+//! Dispatches each client frame. A handshake becomes a proposal to create or attach a session, a write is added to a
+//! batch, and other requests are served locally.
 
 use super::auth::sasl::SaslStep;
 use super::auth::sets::decode_auth;
@@ -156,7 +156,8 @@ impl Front {
         self.proposals.push(self.auth.sets_mut(), header, body);
     }
 
-    /// Reports the session as expired, which makes the client create a new one, and closes the connection.
+    /// Rejects a handshake by reporting the session as expired, and closes the connection. The client then has to
+    /// create a new session.
     pub(super) fn reject_session(&mut self, id: u64, reason: &'static str) {
         self.connections.write_connect_response(id, &ConnectResponse::EXPIRED);
         self.metrics.handshakes_rejected += 1;
@@ -344,7 +345,7 @@ impl Front {
     }
 
     /// Checks the ensemble name that a client expects. On a mismatch, closes the connection without a response, so that
-    /// the client tries its next address. An error response would end its session.
+    /// the client tries the next server. An error response would make the client give up its session.
     fn on_ensemble_name(&mut self, id: u64, xid: i32, name: &[u8], now_us: i64) {
         let names = &self.config.ensemble_names;
         if !name.is_empty() && !names.iter().any(|own| own.as_bytes() == name) {
@@ -423,8 +424,8 @@ impl Front {
         self.complete_driver_request(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
     }
 
-    /// Completes the request `op` that was processed outside the engine: queues `response` in its place and resumes the
-    /// connection.
+    /// Completes a `reconfig` or SASL request that the Python server has processed. Replaces the queued request with
+    /// `response` and resumes the connection.
     fn complete_driver_request(
         &mut self,
         id: u64,

@@ -1,4 +1,4 @@
-//! The fatal error of the front end.
+//! The error type for failures that force the node to stop.
 
 use std::borrow::Cow;
 

@@ -46,7 +46,7 @@ impl Front {
         self.feed_shared(id, data, now_us, 1);
     }
 
-    /// Like `feed`, but with the work limit of one call divided by `sharers`.
+    /// Like `feed`, but limited to an equal share of the usual work limit, which is split among `sharers` connections.
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
@@ -66,8 +66,8 @@ impl Front {
             }
             return self.postpone_input(id, data);
         }
-        // The caller collects this connection's output immediately after this call. Set the dirty flag now, so that the
-        // connection is not also added to the list of connections with pending output.
+        // The caller collects this connection's output immediately after this call. Set the dirty flag in advance, so
+        // that writing a response does not also add the connection to the list of connections with pending output.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::None {
             self.resume(id, now_us);
@@ -89,7 +89,8 @@ impl Front {
         self.resume_memory_waiters();
     }
 
-    /// Responds to a lone ping while a write is in progress, because a ping reads no state. Returns whether it did.
+    /// Responds to `data` if it is a single ping with no requests ahead of it, and returns whether it did. A ping reads
+    /// no state, so this is safe while a write is partially applied.
     fn respond_to_ping(&mut self, id: u64, data: &[u8], now_us: i64) -> bool {
         let Some(frame) = data.strip_prefix(&PING_LENGTH) else { return false };
         let is_next = frame.get(4..) == Some(&ops::PING.to_be_bytes())
@@ -152,8 +153,8 @@ impl Front {
                 }
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
-                // Keep the memory of a complete but postponed frame reserved. Otherwise any number of further frames
-                // could be admitted in the meantime.
+                // Keep memory reserved for a frame that is complete but has to wait. Otherwise its memory would appear
+                // free, and any number of further frames could be admitted in the meantime.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }

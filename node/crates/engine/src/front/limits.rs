@@ -1,4 +1,4 @@
-//! Fixed limits of the front end, each with the rationale for its value.
+//! Fixed limits for handling client connections and requests, each with the rationale for its value.
 
 /// Maximum number of identities per connection. The identities are replicated in every batch that contains a write from
 /// the connection.
@@ -16,8 +16,8 @@ pub const BATCHES_WAITING_MAX: usize = 4;
 /// A client that sends its next write within this time of its last response is considered to be writing continuously. A
 /// batch waits this long for the next writes of such clients (`BATCH_SPACING_US`).
 pub const PROMPT_US: i64 = 3_000;
-/// Maximum advance of the session expiry clock per tick, equal to the server's longest tick interval. This keeps a
-/// stalled node from counting the stall against its sessions.
+/// Maximum advance of the session expiry clock per tick, equal to the server's longest tick interval. This prevents
+/// sessions from expiring merely because the node itself was stalled.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;
 /// Width of one bucket of the session timer wheel. A session expires late by at most this time plus one tick.
 pub const BUCKET_US: i64 = 100_000;
@@ -43,7 +43,8 @@ pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
 /// Maximum work per call into the engine, in steps of about 10 ns. This is about 1 ms, during which no other client is
 /// served. Size limits are not enough, since a small request with a small response can scan every znode.
 pub const STEPS_MAX: u64 = 100_000;
-/// Size of queued reads at which a connection is no longer read. A thousand typical reads use a tenth of this.
+/// Total size of queued reads at which the node stops reading from a connection. A thousand typical reads use a tenth
+/// of this.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of stopped connections rechecked after a disconnect. If there are more, the next entry or tick
 /// rechecks them, so that a mass disconnect does not take quadratic time.
@@ -53,8 +54,8 @@ pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
 /// The amount of work that a read may do even after the engine call has reached `STEPS_MAX`. Suspending a small read
 /// costs more than finishing it.
 pub const STEPS_MIN: u64 = 500;
-/// Work limit, in steps, for each resumption of a suspended read. It is small because other clients may have to wait
-/// this long at every stage of their requests.
+/// Work limit, in steps of about 10 ns, each time a suspended read is resumed. It is small because other clients may be
+/// delayed by this much at every stage of their requests.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
 /// The old znode values that are kept for long-running reads may use an eighth of `memory_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
@@ -65,12 +66,12 @@ pub const BUFFERED_SHARE: usize = 16;
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
 /// The work limit of one call to `apply`, in steps of about 10 ns: about 4 ms. A typical batch needs only one call.
 pub const APPLY_STEPS_MAX: usize = 400_000;
-/// If the leader stops renewing leases, a member keeps a connection open for 1/n of its session timeout after the grace
-/// period. A client is idle for at most a third of the timeout, which leaves it another third to move to a healthy
-/// member.
+/// If the leader stops renewing leases, a member closes a connection after the grace period plus the session timeout
+/// divided by this number. A client may already have been idle for a third of its timeout, so it still has a third left
+/// to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;
-/// A lease ends 1/n of the session timeout early. Half of this margin covers clock rates that differ by 1% (NTP slews
-/// by 0.05%). The other half gives the disconnect time to reach the client.
+/// A lease ends early by a safety margin: the session timeout divided by this number. Half of the margin covers clock
+/// rates that differ by 1% (NTP slews by 0.05%). The other half gives the disconnect time to reach the client.
 pub const LEASE_MARGIN_PARTS: i64 = 50;
 /// Maximum number of connections examined by one call to `check_leases`: about 2 ms of work.
 pub const LEASE_CHECKS_MAX: usize = 8192;
@@ -85,10 +86,11 @@ pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
 /// Maximum number of reconnecting sessions in one activity report. The timeouts of sessions beyond this number are not
 /// extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 4096;
-/// Size at which the leader stops adding its own requests, such as session expiries, to its next entry. The expiries of
-/// one tick, or one request with a long path, may exceed this size.
+/// Size at which the leader stops adding internal requests, such as session expiries, to its next entry. The expiries
+/// of one tick, or one request with a long path, may exceed this size.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;
-/// Maximum number of watches of closed connections removed per sweep: about 2 ms. One client can leave 100,000.
+/// Maximum number of watches left by closed connections that one cleanup pass removes: about 2 ms of work. A single
+/// client can leave 100,000 watches behind.
 pub const WATCHES_SWEPT_MAX: usize = 2000;
 /// Number of stale watches removed whenever a watch is added. At two, cleanup outpaces a client that repeatedly adds
 /// watches and disconnects.
@@ -99,9 +101,11 @@ pub const WRITE_EVENTS_MAX: usize = 8_000_000;
 /// Number of watch events that each connection may receive from one write, even after `WRITE_EVENTS_MAX` is reached.
 /// Locks and leader elections need only a few.
 pub const EVENTS_PER_WATCHER_MIN: usize = 100;
-/// Maximum number of watches or ephemeral znodes examined for one row of a listing: a few microseconds.
+/// Maximum number of watches or ephemeral znodes examined per row of an administrative listing: a few microseconds of
+/// work.
 pub const LISTED_PER_ROW: usize = 100;
-/// Size of paths at which a listing row ends early. A single path can be 1 MB.
+/// Total size of the paths in one row of an administrative listing at which the row ends early. A single path can be 1
+/// MB.
 pub const LISTED_BYTES_PER_ROW: usize = 64 * 1024;
 /// Watches may use 1/n of `memory_bytes_max`. They get the largest share because they are long-lived, and thousands of
 /// clients can have a million of them.
@@ -125,12 +129,13 @@ pub const SMALL_BYTES: usize = 4096;
 pub const MEMORY_PROGRESS_US_MAX: i64 = 1_000_000;
 /// A request waits for memory for at most a quarter of the session timeout. Clients may time out after a third.
 pub const MEMORY_WAIT_PARTS: i64 = 4;
-/// The unit in which time without progress is counted: about the time to transfer the largest znode.
+/// The unit for measuring how long a client's transfer has been stalled. It is about the time needed to transfer the
+/// largest znode.
 pub const STALL_PERIOD_US: i64 = 100_000;
 /// Periods without progress after which a transfer counts as stalled: half a second, more than a TCP retransmission.
 pub const STALLED_PERIODS_MIN: usize = 5;
-/// Cap on the stall periods that multiply a connection's usage when choosing one to evict, so that a few stalled bytes
-/// never outrank megabytes.
+/// Upper bound on the stall periods that weight a connection's memory usage when choosing a connection to evict. It
+/// ensures that a connection with a few stalled bytes is never evicted before one that holds megabytes.
 pub const STALLED_PERIODS_MAX: usize = 64;
 /// How long the log is considered contended after two different sessions have written to it. Long enough to cover
 /// clients that write every few seconds.

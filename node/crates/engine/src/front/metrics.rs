@@ -107,7 +107,7 @@ pub struct ConnectionMetrics {
 }
 
 impl ConnectionMetrics {
-    /// Resets everything except the connection time.
+    /// Resets all counters, keeping the time at which the connection was established.
     pub fn reset(&mut self) {
         *self = Self { established_us: self.established_us, ..Self::default() };
     }

@@ -127,7 +127,7 @@ impl Front {
         self.sessions.observe(now_us);
     }
 
-    /// Resets the work limit. Called at the start of each call into the engine.
+    /// Resets the limit on how much work one call into the engine may do. Called at the start of each such call.
     pub fn begin_turn(&mut self) {
         self.turn.begin(&self.machine);
     }

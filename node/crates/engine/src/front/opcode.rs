@@ -87,7 +87,8 @@ pub fn is_write(op: i32) -> bool {
 
 /// Returns the error for a request that uses a feature disabled on this node.
 ///
-/// The error is replicated in place of the request, because other members may have the feature enabled.
+/// The caller replicates the error instead of the request, because a member that has the feature enabled would
+/// otherwise execute the request.
 pub fn disabled(config: &Config, op: i32, body: &[u8]) -> Option<ErrorCode> {
     if op == ops::RECONFIG && !config.reconfig_enabled {
         return Some(ErrorCode::RECONFIG_DISABLED);

@@ -1,4 +1,5 @@
-//! The output side of a connection: serving queued requests in order, charging their memory, and closing.
+//! The output side of a connection: serving queued requests in order, accounting for the memory of responses, and
+//! closing the connection.
 
 use std::borrow::Cow;
 
@@ -328,7 +329,7 @@ impl Front {
 
     /// Counts the buffers that an I/O thread holds for a connection against the memory budget. May close connections.
     ///
-    /// Reports must arrive in order. Call `resume_memory_waiters` after the last one.
+    /// Reports must arrive in order. Call `resume_memory_waiters` after each batch of reports.
     pub fn report_socket(&mut self, id: u64, report: SocketReport, now_us: i64) {
         self.observe(now_us);
         self.begin_turn();

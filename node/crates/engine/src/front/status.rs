@@ -39,7 +39,7 @@ impl Cursor {
     pub const START: Self = Self { key: i64::MIN, entry: 0 };
     const END: Self = Self { key: i64::MAX, entry: 0 };
 
-    /// Returns the cursor for entry `rest` of `key`, or for the next key if `rest` is `None`.
+    /// Returns the cursor that resumes a listing at offset `rest` within `key`, or at the next key if `rest` is `None`.
     fn after(key: i64, rest: Option<u32>) -> Self {
         match (rest, key.checked_add(1)) {
             (Some(entry), _) => Self { key, entry },
@@ -48,7 +48,7 @@ impl Cursor {
         }
     }
 
-    /// Returns the key as a connection slot or path number.
+    /// Returns the cursor's key as an index into the table of connections or of watched paths.
     fn number(self) -> u32 {
         u32::try_from(self.key.max(0)).unwrap_or(u32::MAX)
     }
@@ -186,7 +186,7 @@ impl Front {
         self.config.memory_bytes_max
     }
 
-    /// Returns the size of the largest response that can be served.
+    /// Returns the limit on buffered output for one connection. A larger response can be sent only by streaming it.
     pub const fn response_bytes_max(&self) -> usize {
         self.config.unsent_bytes_max
     }
@@ -202,7 +202,7 @@ impl Front {
         features(&self.config).collect()
     }
 
-    /// Returns the next connection, or `None` at the end of the listing.
+    /// Returns the statistics of the next connection, or `None` at the end of the listing.
     pub fn next_connection(&self, cursor: &mut Cursor) -> Option<ConnectionView> {
         let connection = self.connections.next(cursor.number())?;
         *cursor = Cursor::after(slot_of(connection), None);

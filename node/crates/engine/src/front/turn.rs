@@ -36,7 +36,8 @@ impl CurrentTurn {
         self.steps_before = self.steps_before.wrapping_add(steps);
     }
 
-    /// Returns the remaining work limit of this call, which is always enough for a small read.
+    /// Returns how much more work the current engine call may do. The result is at least `STEPS_MIN`, enough for a
+    /// small read.
     pub fn remaining(&self, machine: &Machine) -> Turn {
         let used = machine.steps().wrapping_sub(self.steps_before);
         machine.turn(STEPS_MAX.saturating_sub(used).max(STEPS_MIN))

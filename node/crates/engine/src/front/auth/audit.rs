@@ -36,9 +36,9 @@ const PERMISSIONS: [(i32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (
 /// The buffer of audit lines that the server has not yet collected for writing.
 #[derive(Default)]
 pub struct Audit {
-    /// The timestamp that prefixes new lines.
+    /// The timestamp that prefixes new audit lines.
     time: Box<str>,
-    /// The user recorded for deletions that no client requested.
+    /// The user name logged for operations that no client requested, such as deletions of ephemeral znodes.
     user: Box<str>,
     lines: String,
     /// The number of lines dropped because the buffer was full.
@@ -70,7 +70,7 @@ impl Audit {
         self.put(request.session, auth, &fields, true);
     }
 
-    /// Logs the outcomes that fire no watch event: a failed request, a setACL or an import.
+    /// Logs a request that `add_change` does not cover: a failed write, a setACL or an import.
     pub fn add_outcome(&mut self, request: &Request<'_>, auth: &[AuthId], effects: &Effects) {
         let succeeded = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
         if succeeded && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
@@ -105,7 +105,7 @@ impl Audit {
         self.put(request.session, auth, &fields, succeeded);
     }
 
-    /// Appends one line, omitting empty fields. An empty `auth` attributes the operation to this node.
+    /// Appends one audit line, omitting empty fields. If `auth` is empty, the line names the user of this process.
     fn put(&mut self, session: i64, auth: &[AuthId], fields: &[(&str, &str)], succeeded: bool) {
         let Self { time, user, lines, dropped } = self;
         if lines.len() >= AUDIT_BYTES_MAX {
@@ -132,7 +132,8 @@ impl Audit {
     }
 }
 
-/// Appends a field. Separators are stripped from the value, because a rejected path can contain any character.
+/// Appends a field to an audit line. Tabs and line breaks are stripped from the value, because the path in a rejected
+/// request can contain any character.
 fn put_field(line: &mut String, name: &str, value: &str) {
     if !value.is_empty() {
         line.push('\t');
@@ -175,14 +176,15 @@ fn acl_text(set: &SetAcl<'_>) -> String {
     out
 }
 impl Authenticator {
-    /// Enables the audit log and sets the timestamp of the following lines. `user` is the user of this process.
+    /// Enables the audit log and sets the timestamp for subsequent audit lines. `user` is the user that this process
+    /// runs as.
     pub fn set_audit_time(&mut self, time: &str, user: &str) {
         let audit = self.audit.get_or_insert_default();
         audit.time = time.into();
         audit.user = user.into();
     }
 
-    /// Returns the lines since the last call, each ending in a newline.
+    /// Takes the audit lines logged since the last call, each ending in a newline.
     pub fn take_audit_lines(&mut self) -> String {
         self.audit.as_mut().map(|audit| core::mem::take(&mut audit.lines)).unwrap_or_default()
     }

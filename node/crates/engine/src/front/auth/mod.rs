@@ -1,4 +1,4 @@
-//! The identities of connections: from their address, TLS certificate, auth packets and SASL.
+//! Client authentication. A connection gets its identities from its IP address, TLS certificate, auth packets and SASL.
 
 pub mod audit;
 pub mod digest;
@@ -63,7 +63,8 @@ impl Authenticator {
                 && ids.iter().all(|id| matches!(&*id.scheme, "ip" | "super")))
     }
 
-    /// Adds the subject of a verified client certificate as an `x509` identity. Returns false if it is too long.
+    /// Adds the subject of a verified client certificate as an `x509` identity. Returns false if the subject is too
+    /// long.
     pub fn add_certificate(
         &mut self,
         connection: &mut Connection,
@@ -83,7 +84,8 @@ impl Authenticator {
         true
     }
 
-    /// Adds the identities that an auth packet proves. Returns false if authentication fails.
+    /// Verifies an auth packet and adds the resulting identities to the connection. Returns false if authentication
+    /// fails.
     pub fn add_credentials(
         &mut self,
         connection: &mut Connection,

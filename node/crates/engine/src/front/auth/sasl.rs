@@ -32,8 +32,8 @@ pub enum SaslStep {
     Failed,
 }
 
-/// SASL exchanges in progress. A token stays here until the server is ready to verify it, so that closing its
-/// connection frees it.
+/// The SASL exchanges in progress. A client's token is kept here until the Python server is ready to verify it, so that
+/// the token is freed if the connection closes first.
 #[derive(Debug, Default)]
 pub struct SaslExchanges {
     /// The SASL exchanges in progress by connection, each with the token that is waiting to be verified.
@@ -49,7 +49,7 @@ impl Authenticator {
         self.exchanges.changed.insert(id);
     }
 
-    /// Ends the exchange of a connection that is closing, if it has one.
+    /// Aborts any SASL exchange in progress on a connection that is closing.
     pub fn abort_sasl(&mut self, id: u64) {
         if self.exchanges.open.remove(&id).is_some() {
             self.exchanges.changed.insert(id);
@@ -61,8 +61,8 @@ impl Authenticator {
         !self.exchanges.changed.is_empty()
     }
 
-    /// Returns (connection, remote address) for each new token, and (connection, `None`) for each connection that
-    /// closed during its exchange.
+    /// Returns (connection, remote address) for each new SASL token, and (connection, `None`) for each connection that
+    /// closed during its SASL exchange.
     pub fn take_sasl_events(&mut self, connections: &Connections) -> Vec<(u64, Option<String>)> {
         let changed = core::mem::take(&mut self.exchanges.changed);
         let address = |id| {
@@ -72,7 +72,8 @@ impl Authenticator {
         changed.into_iter().map(|id| (id, address(id))).collect()
     }
 
-    /// Takes a connection's waiting token. Returns `None` if the connection has closed.
+    /// Takes a connection's pending SASL token. Returns `None` if there is none, for example because the connection has
+    /// closed.
     pub fn take_sasl_token(&mut self, id: u64) -> Option<Box<[u8]>> {
         self.exchanges.open.get_mut(&id)?.take()
     }
@@ -108,7 +109,8 @@ impl Authenticator {
         }
     }
 
-    /// Adds a `sasl` identity. Returns false if the connection would have too many.
+    /// Adds a `sasl` identity to a connection. Returns false if its identities would exceed the limit on their number
+    /// or total size.
     fn add_sasl_id(
         &mut self,
         connection: &mut Connection,

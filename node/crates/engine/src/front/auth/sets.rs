@@ -13,7 +13,7 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthSetId(u32);
 
-/// The empty list, used for requests that do not come from a client.
+/// The empty identity list, used for requests that do not come from a client.
 pub const NO_IDENTITIES: AuthSetId = AuthSetId(0);
 
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl AuthSets {
         &self.sets[set.0 as usize].ids
     }
 
-    /// Interns a list and returns a handle. Each call must be matched by a call to `release`.
+    /// Interns an identity list and returns a handle to it. Each call must be matched by a call to `release`.
     pub fn acquire(&mut self, ids: Vec<AuthId>) -> AuthSetId {
         if let Some(&number) = self.by_ids.get(&ids) {
             self.sets[number as usize].references += 1;
@@ -70,7 +70,7 @@ impl AuthSets {
         self.sets[set.0 as usize].bytes
     }
 
-    /// Adds a reference to a list, to be dropped with `release`.
+    /// Increments the reference count of an identity list. Each call must be matched by a call to `release`.
     pub fn retain(&mut self, set: AuthSetId) {
         self.sets[set.0 as usize].references += u32::from(set != NO_IDENTITIES);
     }
@@ -138,7 +138,7 @@ pub fn is_within_size_limit(ids: &[AuthId]) -> bool {
     ids.iter().map(|id| id.scheme.len() + id.id.len()).sum::<usize>() <= AUTH_IDS_BYTES_MAX
 }
 
-/// Decodes an auth packet into its scheme and credentials. Null credentials are `None`, unlike empty ones.
+/// Decodes an auth packet into its scheme and credentials. The credentials are `None` if they are null on the wire.
 pub fn decode_auth(packet: &[u8]) -> Result<(&str, Option<&[u8]>), Malformed> {
     let mut reader = Reader::new(packet);
     let _type = reader.i32()?;

@@ -28,7 +28,7 @@ use crate::machine::Machine;
 /// What has to happen before the next request of a connection is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitReason {
-    /// Earlier requests have to complete.
+    /// Earlier requests have to complete, which usually means being committed to the log and applied.
     Log,
     /// The client has to read its responses, or the work limit of the current engine call is reached.
     Feed,
@@ -49,7 +49,7 @@ pub struct Admission<'a> {
 
 impl Admission<'_> {
     /// Returns why `frame` has to wait, or `None` if it can be accepted now. A frame that arrives in parts is checked
-    /// twice: before the rest is read, and when it is complete.
+    /// twice: when its header has arrived, and again when it is complete.
     pub fn wait_reason(&self, connection: &Connection, frame: &Frame<'_>) -> Option<WaitReason> {
         match connection.state {
             _ if connection.pause != Pause::None => Some(WaitReason::Feed),
@@ -158,7 +158,8 @@ impl Admission<'_> {
         })
     }
 
-    /// Returns the first connection that waits for memory, if memory is available or its deadline has passed.
+    /// Returns the first connection in the queue of memory waiters, provided that memory is now available or the
+    /// connection's deadline has passed.
     pub fn next_due_waiter(&self) -> Option<u64> {
         let &(id, deadline_us) = self.budget.waiters.front()?;
         let is_oversized =

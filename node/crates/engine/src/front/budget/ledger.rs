@@ -52,8 +52,9 @@ impl Ledger {
         self.ranking.largest()
     }
 
-    /// Returns whether a connection is among the largest consumers: its address uses at least half as much as the
-    /// largest address, and the connection at least half as much as the largest one from its address.
+    /// Returns whether a connection is among the largest consumers. This is the case if its client address uses at
+    /// least half as much as the top address, and the connection uses at least half as much as the top connection from
+    /// the same address.
     pub fn is_among_largest(&mut self, conn: u64) -> bool {
         self.rank();
         self.accounts.get(conn as u32 as usize).is_none_or(|own| {

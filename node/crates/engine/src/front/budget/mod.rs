@@ -48,16 +48,17 @@ pub struct Usage {
     pub partial: usize,
     /// Input and queued reads that are blocked by backpressure.
     pub blocked: usize,
-    /// Bytes of queued requests that wait to be committed, or to be processed outside the engine.
+    /// Bytes of queued requests that are waiting to be committed or to be processed by the Python server.
     pub queued: usize,
-    /// Identities and TLS state.
+    /// Bytes used by the client's identities and TLS state.
     pub overhead: usize,
     /// The bytes of `in_transfer` that belong to clients that have stopped reading or sending.
     pub stalled: usize,
 }
 
 impl Usage {
-    /// Returns the bytes that are freed only if the client reads or sends.
+    /// Returns the bytes of unsent responses and partial requests, which are freed only when the client reads or sends
+    /// more data.
     pub const fn in_transfer(&self) -> usize {
         self.responses + self.partial
     }
@@ -79,8 +80,8 @@ impl Usage {
 /// An I/O thread's report on the buffers of one socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SocketReport {
-    /// Bytes of output that the I/O thread has received since its last report, and that `charge_in_transit` had counted
-    /// against the memory budget.
+    /// Bytes of output that have reached the I/O thread since its last report. Until now they were counted as in
+    /// transit (see `charge_in_transit`).
     pub arrived_bytes: usize,
     /// Bytes that are buffered for sending.
     pub unsent_bytes: usize,
@@ -97,7 +98,7 @@ pub struct Charge {
     stalled_periods: usize,
     /// Time since the current transfer began or last freed memory, in units of `STALL_PERIOD_US`.
     transfer_periods: usize,
-    /// The received length of the partial frame when progress was last recorded.
+    /// How many bytes of the current partial frame had arrived when the client's progress was last recorded.
     received_bytes: usize,
     has_progressed: bool,
     /// Bytes reserved for a watch event that is about to be written.
@@ -148,7 +149,7 @@ pub struct Budget {
     progress_us: i64,
     /// (connection, deadline) of the connections that wait for memory, in the order of resumption.
     waiters: VecDeque<(u64, i64)>,
-    /// The connection that is being resumed even though memory is still short.
+    /// A connection that is temporarily allowed to proceed even though memory is still short.
     exempt: Option<u64>,
     /// Whether large responses have to wait until the next `feed` call for their connection.
     defers_large: bool,
@@ -258,7 +259,8 @@ impl Budget {
         }
     }
 
-    /// Adds the time since the last tick to the stall time of every connection that is waiting for its client.
+    /// Adds the time since the last tick to the stall time of every connection that has unsent responses or a partially
+    /// received request.
     pub fn age_transfers(
         &mut self,
         connections: &mut Connections,
@@ -315,7 +317,7 @@ impl Budget {
         self.waiters.pop_front();
     }
 
-    /// Moves the waiters that are past their deadline to the front.
+    /// Moves the connections that have waited for memory past their deadline to the front of the queue.
     pub fn prioritize_overdue(&mut self, now_us: i64) {
         self.waiters.make_contiguous().sort_by_key(|&(_, deadline_us)| deadline_us > now_us);
     }

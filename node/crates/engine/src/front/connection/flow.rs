@@ -1,10 +1,12 @@
 //! Flow control: decides when to stop and resume reading from a connection.
 //!
 //! A connection with too many outstanding requests resumes when enough of them complete. A connection is *paused* if
-//! its responses are large or took long to produce. The driver is then asked once to feed it again, and does so as soon
-//! as the socket can take more output. In both cases the client is waiting for this node, so it does not count as idle.
+//! its responses are large or took long to produce. Its I/O thread is then notified once, and calls `feed` again as
+//! soon as the socket can take more output. In both cases the client is waiting for this node, so it does not count as
+//! idle.
 //!
-//! Functions take `full` to mean that the node-wide limit on outstanding requests is reached.
+//! The `full` parameter of these functions is true if the node-wide limit on outstanding requests or batches is
+//! reached.
 
 use super::{Actions, Connection, Connections, Pause, State, find_mut};
 use crate::front::Action;
@@ -49,8 +51,8 @@ impl Connections {
         if connection.state == State::Closed || connection.stopped {
             return;
         }
-        // Even at the node-wide limit, keep reading from connections with no outstanding requests, as ZooKeeper does,
-        // so that pings do not wait for a slow disk.
+        // Even at the node-wide limit on outstanding requests, keep reading from connections that have none, as
+        // ZooKeeper does. Otherwise their pings would have to wait for a slow disk.
         let adds_to_overload = full && connection.outstanding() > 0;
         if adds_to_overload || is_busy(connection, config) || has_backlog(connection) {
             self.stop(id);

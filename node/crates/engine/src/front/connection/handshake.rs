@@ -17,7 +17,8 @@ pub struct ConnectRequest<'a> {
     /// The session to resume, or 0 for a new session.
     pub session: i64,
     pub password: &'a [u8],
-    /// Whether the request has the readOnly field (ZooKeeper 3.4 and later), in which case the response must too.
+    /// Whether the request has the readOnly field (ZooKeeper 3.4 and later). If so, the response must include the field
+    /// too.
     pub has_read_only: bool,
     /// Whether the client accepts a read-only server.
     pub read_only: bool,

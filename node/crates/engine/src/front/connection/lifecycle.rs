@@ -9,7 +9,8 @@ use crate::front::Action;
 use crate::front::limits::MOVABLE_SESSION_TIMEOUT_MS_MIN;
 
 impl Connection {
-    /// Returns true if the connection is idle and can be closed now. Otherwise, it is closed after its last response.
+    /// Returns true if the connection is idle and can be closed now. Otherwise, marks the connection to be closed after
+    /// its last response.
     pub fn begin_closing(&mut self) -> bool {
         let is_idle = self.queue.is_empty() && self.suspended.is_empty();
         if !is_idle {
@@ -73,7 +74,7 @@ impl Connections {
         true
     }
 
-    /// Aborts a connection if it is closed but still waits for its client to read the remaining responses.
+    /// Aborts a connection that is already in state `Closed` but whose client has not yet read the remaining responses.
     pub fn abort_if_closed(&mut self, id: u64, reason: &'static str) {
         if let Some(connection) = self.get_mut(id).filter(|c| c.state == State::Closed) {
             connection.out = Vec::new();

@@ -50,8 +50,9 @@ pub enum Pause {
     None,
     /// Buffered input is deferred.
     Input,
-    /// Queued requests and buffered input are deferred. These requests do not wait for the log, so they do not count as
-    /// outstanding. None is a write, because requests ahead of a write are never deferred.
+    /// Queued requests and buffered input are deferred. The queued requests are not waiting for the log, so they do not
+    /// count as outstanding. They never include a write, because a connection is not paused this way while it has a
+    /// write queued.
     Responses,
 }
 
@@ -85,7 +86,7 @@ impl PendingRequest {
     }
 }
 
-/// A request that this node serves without the log.
+/// A request that this node serves locally, without writing to the Raft log.
 #[derive(Debug)]
 pub struct LocalRequest {
     pub body: Box<[u8]>,
@@ -143,7 +144,7 @@ pub struct Connection {
     pub state: State,
     /// Input that is not handled yet: a partial frame, or frames that have to wait.
     pub input: Vec<u8>,
-    /// Whether `input` is blocked by this node, as opposed to waiting for more bytes.
+    /// Whether this node is holding back the data in `input`, as opposed to waiting for the rest of a frame.
     pub is_blocked: bool,
     /// The full size of the first frame in `input` if it is complete or being received, otherwise 0.
     pub receiving_bytes: usize,
@@ -156,8 +157,8 @@ pub struct Connection {
     /// Whether the I/O thread has been asked to stop reading from the socket.
     pub stopped: bool,
     pub pause: Pause,
-    /// Reads that are still producing their responses. The output in `out` is sent after those responses, and the
-    /// connection is paused while there are any.
+    /// Large reads that are still producing their responses. While there are any, the connection is paused and `out` is
+    /// held back, so that responses stay in order.
     pub suspended: Suspended,
     /// Whether the client's handshake had the readOnly field.
     pub has_read_only: bool,
@@ -261,7 +262,7 @@ impl Connection {
         self
     }
 
-    /// Returns the number of requests that count toward the node-wide limit.
+    /// Returns how many of this connection's requests count toward the node-wide limit on outstanding requests.
     pub fn outstanding(&self) -> usize {
         if self.pause == Pause::Responses { 0 } else { self.queue.len() }
     }
@@ -293,7 +294,7 @@ pub struct Connections {
     stopped: Vec<u64>,
     /// Output buffers for reuse.
     buffers: Vec<Vec<u8>>,
-    /// (deadline, connection) of handshakes, earliest first.
+    /// (deadline, connection) for each pending handshake, earliest deadline first.
     handshakes: VecDeque<(i64, u64)>,
     draining: bool,
 }

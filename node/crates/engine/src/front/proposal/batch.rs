@@ -32,18 +32,19 @@ impl QueuedWrite {
     }
 }
 
-/// Writes that are not in a numbered batch yet. The writes of each connection stay in order.
+/// Client writes that are still being collected into batches. The writes of each connection stay in order.
 #[derive(Debug)]
 pub struct Batches {
-    /// Writes that did not fit into the batch being filled. Each holds a reference to its auth list.
+    /// Writes that did not fit into the batch being filled. Each holds a reference to its client's identity list.
     backlog: FairQueue<u64, QueuedWrite>,
     filling: BatchBuilder,
-    /// Identifies the batch being filled, so that each auth list can cache its index in it. Never 0.
+    /// The number of the batch being filled, never 0. Each identity list caches its index in the batch under this
+    /// number.
     epoch: u64,
     bytes_max: usize,
     backlog_bytes: usize,
     pub clients: PromptClients,
-    /// Whether to add the marker identity `AuthId::sasl_marker` to each auth list.
+    /// Whether to add `AuthId::sasl_marker`, which records that SASL is enabled on this node, to each identity list.
     sasl_marker: bool,
 }
 
@@ -84,7 +85,8 @@ impl Batches {
         self.backlog = backlog;
     }
 
-    /// Adds a write to the next batch. Returns false if the batch cannot take another auth list.
+    /// Adds a write to the next batch. Returns false if the write needs a new identity list and the batch has no space
+    /// for one.
     fn append(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) -> bool {
         let Some(auth) = self.auth_index(sets, header.auth) else { return false };
         let WriteHeader { conn, session, xid, op, .. } = header;
@@ -139,7 +141,7 @@ impl Batches {
         self.filling.finish(id, out);
     }
 
-    /// Discards all collected writes, calling `each` with the connection ID of every one.
+    /// Discards all collected writes, calling `each` with the connection ID of every discarded write.
     pub fn discard(&mut self, sets: &mut AuthSets, mut each: impl FnMut(u64)) {
         core::mem::take(&mut self.filling).conns().for_each(&mut each);
         self.epoch += 1;

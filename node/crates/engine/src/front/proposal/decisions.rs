@@ -30,8 +30,8 @@ pub fn bootstrap_entry(
 }
 
 impl Proposals {
-    /// Adds one of the leader's own requests to its next entry. Such a request has no batch number, so it is never
-    /// resent after a leader change.
+    /// Adds an internal request, such as a session expiry, to the leader's next entry. Unlike client writes, internal
+    /// requests are not resent after a leader change.
     pub fn decide(&mut self, op: i32, body: &[u8]) {
         // Requests that the leader generates have no client, so they all share one empty list of identities.
         if self.decisions.is_empty() {
@@ -72,12 +72,14 @@ impl Proposals {
         true
     }
 
-    /// Records that one of this node's `COLLECT` requests was applied.
+    /// Records that one of this node's `COLLECT` requests, which remove an empty container or expired TTL znode, was
+    /// applied.
     pub const fn note_collected(&mut self) {
         self.collecting = self.collecting.saturating_sub(1);
     }
 
-    /// Returns whether writes are accepted and the next entry has space for another of the leader's own requests.
+    /// Returns whether writes are accepted and the next entry has space for another internal request, such as a session
+    /// expiry.
     pub const fn can_decide(&self) -> bool {
         !self.rejects_writes() && self.decisions.bytes() < DECISIONS_BYTES_MAX
     }

@@ -28,8 +28,8 @@ pub struct EntryTime {
     last_ms: i64,
     /// The monotonic clock when `last_ms` was returned.
     at_us: i64,
-    /// The `newest_ms` argument of the previous call. The argument is only considered when it changes, so that a
-    /// timestamp that was rejected once is not adopted later.
+    /// The `newest_ms` argument of the previous call to `now`. Each value is considered only once, so that a timestamp
+    /// rejected as too far ahead is not adopted later.
     newest_ms: i64,
 }
 

@@ -1,9 +1,9 @@
-//! Numbers this node's batches and tracks them until they are applied.
+//! Numbers this node's batches of writes and tracks them until they are applied.
 //!
-//! The driver resends every pending batch to each new leader, and `machine/applied_batches.rs` explains why it is still
-//! applied only once. A batch is therefore lost only if it cannot be delivered, or if another process has taken over
-//! this member ID. In that case every connection with a write in flight is closed. Otherwise its client would wait
-//! indefinitely, or a later write would be applied without the earlier one.
+//! The Python server resends every pending batch to each new leader, and the state machine skips duplicates
+//! (`machine/applied_batches.rs`). A batch is therefore lost only if it cannot be delivered, or if another process has
+//! taken over this member ID. In that case every connection with a write in flight is closed. Otherwise its client
+//! would wait indefinitely, or a later write would be applied without the earlier one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct Numbering {
     latest_run: u32,
 }
 
-/// Encoded requests of this node's clients.
+/// An encoded batch of write requests from one member's clients.
 pub type BatchBytes = Arc<[u8]>;
 
 /// This node's batches that are neither applied nor abandoned, with their numbers, oldest first.
@@ -40,7 +40,7 @@ pub struct PendingBatches {
 }
 
 impl Proposals {
-    /// Returns whether any batch has been created since batch numbering last restarted.
+    /// Returns whether any batch has been created since startup, or since the pending batches were last abandoned.
     pub const fn has_started_run(&self) -> bool {
         self.numbering.run != 0
     }
@@ -102,9 +102,9 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Start a new batch sequence, with a `run` number higher than any known for this member. If the log turns
-            // out to hold an even higher `run` number, the state machine skips these batches and the node starts
-            // another sequence.
+            // Start a new batch sequence, identified by a `run` number higher than any known for this member. If the
+            // log turns out to hold an even higher `run` number, the state machine skips these batches and the node
+            // starts another sequence.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;
@@ -115,12 +115,12 @@ impl Proposals {
         self.batches.finish(id, out);
     }
 
-    /// Returns whether this process created the batch after it last restarted its batch numbering.
+    /// Returns whether the batch belongs to this process's current batch sequence, and so has not been abandoned.
     pub fn is_current(&self, id: BatchId, config: &Config) -> bool {
         (id.member, id.run, id.origin) == (config.member, self.numbering.run, config.origin)
     }
 
-    /// Abandons the pending batches, and restarts batch numbering with the next batch.
+    /// Abandons the pending batches. The next batch starts a new batch sequence.
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);

@@ -33,7 +33,7 @@ pub struct Proposals {
     numbering: Numbering,
     pending: PendingBatches,
     queue: ProposalQueue,
-    /// The leader's own requests for its next entry, such as session expiries.
+    /// Internal requests, such as session expiries, that the leader adds to its next entry.
     decisions: BatchBuilder,
     /// The number of `COLLECT` requests that are not applied yet. No new scan for empty containers and expired TTL
     /// znodes starts until there are none.
@@ -136,7 +136,8 @@ impl Proposals {
         self.large_write_bytes_max = bytes_max;
     }
 
-    /// Returns the length up to which a request for `op` may exceed `frame_bytes_max`.
+    /// Returns the size limit for a request of type `op` that is larger than `frame_bytes_max`. Returns 0 if `op` does
+    /// not allow such large requests.
     pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
         match op {
             ops::MULTI_READ => config.clickhouse_frame_bytes_max(),

@@ -13,7 +13,8 @@
 
 use crate::front::limits::PROMPT_US;
 
-/// Each write has a weight of 2^-n in the moving average, so roughly the last hundred writes count.
+/// Each new write has a weight of `2^-WEIGHT_BITS` in the moving average, so the average reflects roughly the last
+/// hundred writes.
 const WEIGHT_BITS: u32 = 6;
 const ALL: i32 = 1 << 16;
 
@@ -35,7 +36,8 @@ impl PromptClients {
         Self { round: 1, responded: 0, returned: 0, prompt: 0 }
     }
 
-    /// Records a write response. `response_round` is per-connection state that starts at 0.
+    /// Records that a connection got a response to a write. `response_round` is the connection's field of that name,
+    /// which ensures that the connection is counted once per batch.
     pub const fn note_response(&mut self, response_round: &mut u32) {
         if *response_round != self.round {
             *response_round = self.round;
@@ -46,8 +48,8 @@ impl PromptClients {
     /// Records a write that was sent `pause_us` after the connection's last response. `latency_us` is the latency of
     /// that response.
     ///
-    /// High latency means that CPUs are busy, which also delays clients. So the longest pause that still counts as an
-    /// immediate follow-up grows with the latency.
+    /// The write counts as an immediate follow-up if the pause is at most `PROMPT_US` or at most the latency. High
+    /// latency suggests busy CPUs, which delay clients too.
     pub const fn note_write(&mut self, response_round: &mut u32, pause_us: i64, latency_us: i64) {
         let prompt = if pause_us <= PROMPT_US || pause_us <= latency_us { ALL } else { 0 };
         self.prompt += (prompt - self.prompt) >> WEIGHT_BITS;
@@ -115,7 +117,8 @@ mod tests {
         clients.note_write(&mut connections[1], 100, 0);
         assert!(!clients.have_returned());
         clients.next_round();
-        clients.note_write(&mut connections[0], 100, 0); // this write is too late to count as a prompt return
+        // the batch that this client was expected in has already been sent
+        clients.note_write(&mut connections[0], 100, 0);
         assert_eq!(clients.returned, 0);
     }
 

@@ -13,7 +13,8 @@ use crate::fairness::FairQueue;
 use crate::front::config::Config;
 use crate::machine::Machine;
 
-/// The reason why a follower's batch was rejected. A healthy member never causes this, so its link should be closed.
+/// The reason why the leader rejected a follower's batch. A healthy follower never causes this, so its peer connection
+/// should be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchError {
     Malformed,
@@ -21,7 +22,7 @@ pub enum BatchError {
     Gap,
 }
 
-/// The payload of an entry, and the followers whose clients wait for it.
+/// The payload of a log entry, and the followers that forwarded the writes in it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Proposal {
     pub payload: Vec<u8>,
@@ -42,13 +43,13 @@ pub struct ProposalQueue {
     batches: FairQueue<u32, Queued>,
     /// The next batch number expected from each follower.
     expected: BTreeMap<u32, u64>,
-    /// Members whose clients are expected to write again immediately after the last entry, and that have not sent
-    /// another batch yet.
+    /// The members that the next entry waits for: they had prompt clients in the last entry and have not sent another
+    /// batch yet.
     awaited: Vec<u32>,
     /// Whether the last entry held writes from clients that write again as soon as they get a response (see
     /// `prompt_clients.rs`).
     was_prompt: bool,
-    /// Whether the leader's own requests, such as session expiries, did not fit into the last entry.
+    /// Whether the leader's internal requests, such as session expiries, did not fit into the last entry.
     deferred_decisions: bool,
 }
 
@@ -77,7 +78,7 @@ impl ProposalQueue {
 }
 
 impl Proposals {
-    /// Queues a follower's batch, ignoring duplicates from the same link.
+    /// Queues a follower's batch, unless it has already arrived over the same peer connection.
     pub fn queue_batch(
         &mut self,
         member: u32,
@@ -90,7 +91,7 @@ impl Proposals {
         if number != *expected {
             return if number < *expected { Ok(()) } else { Err(BatchError::Gap) };
         }
-        // Sequence number 0 is reserved for the leader's own requests.
+        // Reject sequence number 0, which is reserved for the leader's internal requests, such as session expiries.
         if !Batch::check(bytes).is_ok_and(|id| id.sequence != 0) {
             return Err(BatchError::Malformed);
         }
@@ -100,7 +101,7 @@ impl Proposals {
         Ok(())
     }
 
-    /// Discards a follower's queued batches after its link has closed.
+    /// Discards a follower's queued batches after its peer connection has closed.
     pub fn discard_queued_batches(&mut self, member: u32) {
         let queue = &mut self.queue;
         queue.expected.remove(&member);
@@ -108,12 +109,13 @@ impl Proposals {
         queue.batches.retain(|queued| queued.member != member);
     }
 
-    /// Queues a batch of the leader's own clients.
+    /// Queues a batch of writes from the clients that are connected to the leader itself.
     pub fn queue_own_batch(&mut self, member: u32, bytes: BatchBytes, is_prompt: bool) {
         self.queue.push(Queued { member, bytes, is_prompt });
     }
 
-    /// Builds the next entry from the leader's own requests, such as session expiries, and the queued batches.
+    /// Builds the next log entry from internal requests, such as session expiries, and the queued batches of client
+    /// writes.
     pub fn next_entry(
         &mut self,
         config: &Config,
@@ -121,8 +123,8 @@ impl Proposals {
         wall_ms: i64,
         now_us: i64,
     ) -> Option<Proposal> {
-        // If the leader's own requests did not fit in the previous log entry, reserve this entry for them. Otherwise a
-        // stream of full batches could delay the memory alarm or session expiry indefinitely.
+        // If internal requests such as session expiries did not fit in the previous log entry, reserve this entry for
+        // them. Otherwise a stream of full client batches could delay them indefinitely.
         let taken = if self.queue.deferred_decisions && !self.decisions.is_empty() {
             Vec::new()
         } else {
@@ -146,7 +148,8 @@ impl Proposals {
     ) -> Option<Vec<u8>> {
         let bytes = batches.iter().map(|batch| batch.len()).sum::<usize>()
             + self.decisions.finished_bytes();
-        // Log entries have a size limit, so the leader's own requests wait for the next entry if they do not fit.
+        // Log entries have a size limit, so internal requests such as session expiries wait for the next entry if they
+        // do not fit.
         let fits = batches.is_empty() || bytes <= config.batch_bytes_max;
         let decides = fits && !self.decisions.is_empty();
         if batches.is_empty() && !decides {
@@ -168,8 +171,8 @@ impl Proposals {
         !(self.batches.is_empty() && self.decisions.is_empty() && self.queue.batches.is_empty())
     }
 
-    /// Like `wants_batch`, but true only if the writes come from prompt clients, which send their next write as soon as
-    /// they get a response.
+    /// Like `wants_batch`, but true only if recent writes came from "prompt" clients: clients that send their next
+    /// write as soon as they get a response.
     pub fn wants_prompt_batch(&self) -> bool {
         let clients = &self.batches.clients;
         self.wants_batch()

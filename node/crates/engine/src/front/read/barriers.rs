@@ -1,14 +1,15 @@
 //! Read barriers for requests that must see all earlier writes: `sync`, and reads with `linearizable_reads`.
 //!
-//! Requests that arrive close together share one barrier. The driver takes its token and asks Raft for a read index.
-//! Once that index is applied, the requests are served in their connection's order.
+//! Requests that arrive close together share one barrier, identified by a token. The Python server takes the token and
+//! asks Raft for a read index. Once that index is applied, each connection's requests are served in order.
 //!
 //! A request is served early if a later write of its connection is about to be applied. That write was proposed after
 //! the request arrived, so everything the request must see has been applied.
 
 use std::collections::VecDeque;
 
-/// The barriers in progress and their waiters. Bounded by the number of outstanding requests.
+/// The read barriers in progress and the connections that wait for them. Memory use is bounded by the number of
+/// outstanding requests.
 #[derive(Debug, Default)]
 pub struct Barriers {
     /// The token of the last barrier for which a read index was requested. New requests wait for the next barrier.
@@ -46,7 +47,8 @@ impl Barriers {
         Some(self.taken)
     }
 
-    /// Sets the read index of `token`. It also covers earlier tokens, because the commit index never decreases.
+    /// Sets the read index of the barrier `token`. The index is also valid for earlier barriers, because the commit
+    /// index never decreases.
     pub fn grant(&mut self, token: u64, index: u64) {
         let newest = self.granted.back().map_or(self.passed, |(token, _)| *token);
         if token > newest && token <= self.taken {

@@ -114,7 +114,7 @@ impl Config {
 }
 
 impl ReadContext<'_> {
-    /// Serves a read of a virtual `/keeper` znode. Returns false if the path is not one.
+    /// Serves a read of a virtual `/keeper` znode. Returns false if the request is not such a read.
     pub fn read_keeper_znode(&mut self, request: ReadRequest<'_>) -> bool {
         let Some(below) = request.path.strip_prefix(ROOT) else { return false };
         let (data, children) = match below.strip_prefix('/') {

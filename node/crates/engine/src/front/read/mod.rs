@@ -33,7 +33,7 @@ pub struct Header {
     pub start_us: i64,
 }
 
-/// The state that is available to a request served without the log.
+/// The state needed to serve a read or watch operation locally.
 pub struct ReadContext<'a> {
     pub machine: &'a Machine,
     pub watches: &'a mut Watches,

@@ -20,7 +20,8 @@ use crate::jute::patch_i32;
 pub enum Delivery {
     /// The response is sent once it is complete.
     Buffered,
-    /// The first pass, which only measures the response. It keeps just the header and the bytes that may still change.
+    /// The first pass, which only measures the response's length. Output is discarded, except for the header and the
+    /// bytes that may still change.
     Measuring { discarded_bytes: usize },
     /// The second pass, which sends the response. The header is already sent, so an error can only close the
     /// connection.
@@ -60,7 +61,8 @@ impl ReadExecutor<'_> {
         Ok(())
     }
 
-    /// Counts and discards the output that can no longer change, and starts the second pass when the first is finished.
+    /// Runs the length-measuring pass of a streamed response: counts and discards the output that can no longer change.
+    /// When the read is finished, starts the second pass, which sends the response.
     fn measure(
         &mut self,
         read: &mut SuspendedRead,
@@ -96,8 +98,8 @@ impl ReadExecutor<'_> {
     }
 }
 
-/// Makes the finalized part of the output available for sending. Fails if this pass produces a different length than
-/// the measuring pass, which is possible because the data of /zookeeper/config is not versioned.
+/// Makes the finalized part of a streamed response available for sending. Fails if the response's length differs from
+/// the length measured in the first pass, which is possible because the data of `/zookeeper/config` is not versioned.
 fn stream(
     read: &mut SuspendedRead,
     final_bytes: usize,

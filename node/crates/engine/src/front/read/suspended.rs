@@ -42,8 +42,8 @@ pub struct SuspendedRead {
     pub(super) version: Option<Version>,
     error: ErrorCode,
     pub(super) delivery: Delivery,
-    /// Output that must be sent before the rest of this response: whatever followed the previous suspended response,
-    /// and the finalized part of a streamed response.
+    /// Output that must be sent before `response`: earlier responses and watch events, and the already finalized part
+    /// of this response if it is streamed.
     pub(super) before: Vec<u8>,
     pub(super) response: Vec<u8>,
 }
@@ -107,13 +107,14 @@ impl Suspended {
         core::mem::take(&mut first.before)
     }
 
-    /// Returns the size of the output that precedes the first suspended response, or `None` if there is no read.
+    /// Returns the size of the output that precedes the first suspended read's response, or `None` if no read is
+    /// suspended.
     pub fn sendable_bytes(&self) -> Option<usize> {
         self.reads.front().map(|first| first.before.len())
     }
 
-    /// Returns the index of the read that retains `version` of the state, unless it has already blocked writes for
-    /// `steps_max` units of work.
+    /// Returns the index of the read that retains `version` of the state. Returns `None` if there is no such read, or
+    /// if this connection's reads have already blocked writes for `steps_max` units of work.
     pub fn find_pinning(&self, version: Version, steps_max: u64) -> Option<usize> {
         self.reads
             .iter()
@@ -176,7 +177,7 @@ impl Connection {
         self.suspended.insert(self.suspended.reads.len(), read);
     }
 
-    /// Discards the suspended reads of a closing connection, and the output behind them.
+    /// Discards the suspended reads of a closing connection, and any output that was queued after their responses.
     pub fn cancel_suspended(&mut self, machine: &mut Machine) {
         self.out = self.suspended.take_sendable(&mut self.out);
         for read in core::mem::take(&mut self.suspended).reads {
@@ -186,7 +187,8 @@ impl Connection {
         }
     }
 
-    /// Makes the first suspended response sendable, with the output that follows it. Returns its header and status.
+    /// Completes the first suspended read, so that its response and the output that follows it can be sent. Returns the
+    /// read's request header and error code.
     pub fn complete_first_suspended(&mut self) -> Option<(Header, ErrorCode)> {
         let mut read = self.suspended.remove(0)?;
         if matches!(read.delivery, Delivery::Streaming { .. }) {

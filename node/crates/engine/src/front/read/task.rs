@@ -18,7 +18,7 @@ use crate::machine::{
 };
 use crate::ops;
 
-/// The zxid in the header of an event that reports a missed change.
+/// The zxid in the header of a catch-up event: a watch event for a change that happened before the watch was set.
 const CATCH_UP_ZXID: i64 = -1;
 
 #[derive(Debug, Default)]
@@ -51,8 +51,8 @@ struct SubRead {
     /// The unfinished part of the sub-request, or `None` if its result is already written.
     read: Result<Option<Read>, ErrorCode>,
     result_op: i32,
-    /// The size of this sub-request's result so far, including its header. An error would replace these bytes at the
-    /// end of the output.
+    /// The size of this sub-request's result so far, including its header. If the sub-request fails, this many bytes at
+    /// the end of the output are replaced with an error.
     written: usize,
     /// If the sub-request asks for a watch: the offset of its path in the request, and the kind of read.
     watch: Option<(u32, Query)>,
@@ -173,7 +173,7 @@ impl ReadContext<'_> {
         task.work = Some(Work::Multi { offset: 0, current: None });
     }
 
-    /// Restarts a task that has produced its result, so that it produces the same bytes again.
+    /// Restarts a finished read for the second pass of a streamed response, in which it produces the same bytes again.
     pub fn repeat(&self, op: i32, body: &[u8], task: &mut Task) -> Result<(), ErrorCode> {
         task.is_repeated = true;
         task.work = Some(if op == ops::MULTI_READ {
@@ -185,7 +185,8 @@ impl ReadContext<'_> {
         Ok(())
     }
 
-    /// Decodes a setWatches completely, so that a malformed one has no effect.
+    /// Decodes a whole setWatches request into `task` before any watch is set, so that a malformed request has no
+    /// effect.
     pub fn begin_set_watches(
         &self,
         op: i32,

@@ -1,8 +1,9 @@
 //! Counts sessions by client address, so that the last free sessions can be reserved for addresses that have few.
 //!
 //! A session outlives its connection, so connection limits do not stop a client that reconnects in a loop from using up
-//! all sessions. The address is taken from the log entry, because the connection may be gone by the time it is applied.
-//! The counts are not replicated and are reset by a restore: they only decide whether a request is proposed.
+//! all sessions. The address is taken from the log entry, because the connection may be gone by the time the entry is
+//! applied. The counts only decide whether this node proposes a new session, so they are not replicated, and restoring
+//! a snapshot resets them.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use crate::auth::AuthId;
 use crate::front::config::Config;
 use crate::machine::Effects;
 
-/// The creator of each session and the session count of each creator, by address hash.
+/// Tracks which client address created each session, and how many sessions each address has. Addresses are stored as
+/// hashes.
 #[derive(Debug, Default)]
 pub struct SessionCreators {
     addresses: BTreeMap<i64, u64>,

@@ -35,8 +35,8 @@ pub struct MemberLease {
     renewed_us: i64,
     /// How long a member of a healthy ensemble may go without a lease renewal, for example during an election.
     grace_us: i64,
-    /// Scheduled lease checks, as (time, connection). A renewal does not move a check; a check that turns out to be
-    /// early is rescheduled.
+    /// Scheduled lease checks, as (time, connection). Renewing a lease does not reschedule its check. Instead, a check
+    /// that finds the lease still valid schedules the next one.
     checks: BTreeSet<(i64, u64)>,
 }
 
@@ -100,8 +100,8 @@ impl Sessions {
         }
         self.lease.renewed_us = now_us;
         if required {
-            // This member was the leader until now, so treat all client activity seen so far as acknowledged by the
-            // leader.
+            // Leases were not required until now, so this member was the only member and therefore the leader. Treat
+            // all client activity seen so far as acknowledged.
             for Connection { lease, session, .. } in connections.iter_mut() {
                 if !self.touches.expiring.contains_key(session) {
                     lease.acknowledged_us = lease.acknowledged_us.and(Some(lease.active_us));
@@ -111,14 +111,16 @@ impl Sessions {
         self.check_all_leases(connections);
     }
 
-    /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes their connections.
+    /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes the connections that have a
+    /// session.
     pub fn suspend_leases(&mut self, suspended: bool, connections: &mut Connections) {
         if core::mem::replace(&mut self.lease.suspended, suspended) != suspended {
             self.check_all_leases(connections);
         }
     }
 
-    /// Returns whether this member rejects new sessions because it has no lease.
+    /// Returns whether this member has lost its lease from the leader, and so accepts only read-only sessions or none
+    /// at all.
     pub fn read_only(&self, config: &Config, now_us: i64) -> bool {
         self.lease.required && now_us >= self.admission_deadline_us(config)
     }
@@ -171,8 +173,8 @@ impl Sessions {
             .unwrap_or_else(|| self.admission_deadline_us(config));
         let is_silent = connection.lease.acknowledged_us >= Some(connection.lease.active_us);
         if deadline_us <= now_us && is_silent {
-            // As in ZooKeeper, an idle client stays connected until its session expires. The client receives nothing in
-            // the meantime.
+            // The lease has run out only because the client is idle. As in ZooKeeper, keep the client connected until
+            // its session expires. This is safe because it receives no responses in the meantime.
             deadline_us = self.lease.availability_deadline_us(connection.timeout_ms);
         }
         if deadline_us <= now_us {
@@ -186,7 +188,8 @@ impl Sessions {
         self.lease.availability_deadline_us(config.min_session_timeout_ms)
     }
 
-    /// Makes every connection due for a check. This takes linear time, so it is only for rare state changes.
+    /// Schedules an immediate lease check for every connection. This takes linear time, so use it only for rare state
+    /// changes.
     fn check_all_leases(&mut self, connections: &mut Connections) {
         let due_now = |connection: &mut Connection| {
             connection.lease.check_us = i64::MIN;

@@ -1,6 +1,6 @@
-//! Sessions as this node sees them: their deadlines, their leases and the activity reports that renew both.
+//! This node's local view of sessions: their deadlines, their leases and the activity reports that renew both.
 //!
-//! Which sessions exist is replicated state, and belongs to the state machine.
+//! The set of existing sessions is replicated, and is stored in the state machine instead.
 
 pub mod creators;
 pub mod lease;
@@ -117,7 +117,7 @@ impl Sessions {
 
     /// Finds sessions that have timed out. On the leader, returns the body of the request that expires them.
     ///
-    /// Followers must call this too, or their deadlines would accumulate.
+    /// Followers must call this too, or stale entries would accumulate in their timer wheel.
     pub fn expire(
         &mut self,
         connections: &Connections,

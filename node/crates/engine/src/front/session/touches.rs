@@ -77,14 +77,14 @@ impl Sessions {
         self.report_unattached(session, now_us, leading);
     }
 
-    /// Queues activity of a session that has no open connection here for the next report.
+    /// Adds a session that has no open connection to this member to the next activity report.
     pub fn report_unattached(&mut self, session: i64, active_us: i64, leading: bool) {
         if !leading && session != 0 && self.touches.unattached.len() < UNATTACHED_TOUCHES_MAX {
             self.touches.unattached.push((session, active_us));
         }
     }
 
-    /// Returns whether a lease is running out, so that the next report should not wait for its interval.
+    /// Returns whether a session lease is running out, so that the next activity report should be sent early.
     pub fn has_urgent_touches(&self, now_us: i64) -> bool {
         self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
     }
@@ -182,8 +182,8 @@ impl Sessions {
         Ok(true)
     }
 
-    /// Returns whether a lease of `timeout_ms` is safe, which requires that this leader will not expire the session
-    /// within that time of its reported activity.
+    /// Returns whether the leader can safely grant a lease of `timeout_ms`. It can if it will not expire the session
+    /// sooner than `timeout_ms` after the reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
         // A follower may apply a session's creation before the leader does. Renewing such a session is safe, because
         // the leader starts the session's timeout only when it applies the creation.

@@ -16,13 +16,15 @@ use crate::front::limits::{
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     lifetime_us: i64,
-    /// The time of the last known activity. A local connection may have a more recent one.
+    /// The time of the session's last known activity. If the session has a local connection, that connection may have
+    /// recorded later activity.
     touched_us: i64,
     conn: Option<u64>,
     bucket: i64,
     /// When the session was created or last reconnected.
     opened_us: i64,
-    /// The longest timeout under which an earlier connection may still hold a lease at another member.
+    /// The longest timeout that this session had on an earlier connection to another member (0 if none). That member
+    /// may still hold a lease of this duration.
     former_lifetime_us: i64,
 }
 
@@ -163,8 +165,8 @@ impl SessionTracker {
         self.now_us = self.now_us.max(session_us);
     }
 
-    /// Advances the session clock between ticks. Otherwise activity would get a stale timestamp and expire up to a tick
-    /// early.
+    /// Advances the session clock between ticks. Otherwise client activity would get a stale timestamp, and sessions
+    /// could expire up to one tick early.
     pub fn observe(&mut self, now_us: i64) {
         self.now_us = self.now_us.max(self.session_time_us(now_us));
     }
@@ -177,8 +179,9 @@ impl SessionTracker {
 
     /// Appends timed-out sessions to `out`, up to the per-tick limits on sessions and ephemeral znodes.
     ///
-    /// `touched` returns a connection's last activity, and `znodes` the number of a session's ephemeral znodes. A
-    /// timed-out session is tracked with a new deadline until `close`, so it is found again if its expiry is lost.
+    /// `touched` returns the time of a connection's last activity, and `znodes` returns the number of a session's
+    /// ephemeral znodes. A timed-out session stays tracked with a new deadline until `close`, so it is reported again
+    /// if the proposal to expire it is lost.
     pub fn expired(
         &mut self,
         touched: impl Fn(u64) -> Option<i64>,

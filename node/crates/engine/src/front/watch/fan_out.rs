@@ -1,8 +1,9 @@
 //! Sends watch events, and limits how many one write may send.
 //!
-//! Reads wait while a write is in progress, and its events multiply: deleting a subtree of 100,000 znodes with 300
-//! recursive watchers sends 30 million events, which takes seconds. The write cannot be rejected, because watches are
-//! local to a member. So the connections that cause the work are closed, and their clients reconnect.
+//! Reads wait while a write sends its events, and there can be very many: deleting a subtree of 100,000 znodes with 300
+//! recursive watchers sends 30 million events, which takes seconds. The write cannot be rejected, because other members
+//! do not know about this member's watches. So the connections that receive many events are closed, and their clients
+//! reconnect.
 
 use super::Watches;
 use crate::front::connection::Connections;
@@ -19,7 +20,7 @@ pub struct EventCount {
 }
 
 impl EventCount {
-    /// Adds events of the write `zxid`, and returns their total so far.
+    /// Adds `events` to the count for the write with this `zxid`, and returns that write's total so far.
     pub const fn add(&mut self, zxid: i64, events: usize) -> usize {
         let count = if self.zxid == zxid { self.count + events } else { events };
         *self = Self { zxid, count };
@@ -51,7 +52,7 @@ impl Watches {
         self.write_events.add(zxid, events) > WRITE_EVENTS_MAX
     }
 
-    /// Writes an event to every recipient that is still open, and returns their number.
+    /// Writes a watch event to every recipient whose connection is still open. Returns the number of events written.
     pub fn send(
         &self,
         kind: EventKind,

@@ -11,13 +11,13 @@ struct Link {
     next: u32,
 }
 
-/// A hash set of path numbers, which are small and dense. It stores only their hashes; the caller owns the paths and
-/// compares them.
+/// A hash set of the IDs of watched paths. The IDs are small, dense integers. The set stores only the hash of each
+/// path, so the caller must compare the paths themselves.
 #[derive(Debug)]
 pub struct WatchIndex {
-    /// The first path number in each bucket's chain. There is always at least one bucket.
+    /// The ID of the first path in each bucket's chain. There is always at least one bucket.
     heads: Vec<u32>,
-    /// The hash chain links, indexed by path number.
+    /// The hash chain links, indexed by path ID.
     links: Vec<Link>,
     len: usize,
 }

@@ -29,7 +29,7 @@ pub const CHILD: u8 = 2;
 pub const PERSISTENT: u8 = 4;
 /// A persistent recursive watch, which fires for its path and all descendants, but never with child events.
 pub const RECURSIVE: u8 = 8;
-/// The kinds that ZooKeeper keeps in its data table, which is what `wchs`, `wchc` and `wchp` show.
+/// The kinds of watches that ZooKeeper keeps in its data watch table, which is what `wchs`, `wchc` and `wchp` show.
 pub const DATA_TABLE: u8 = DATA | PERSISTENT | RECURSIVE;
 const CHILD_TABLE: u8 = CHILD | PERSISTENT;
 
@@ -54,7 +54,7 @@ struct WatchedPath {
     path: Box<str>,
     /// The watchers of this path, sorted by connection so that lookups stay cheap when there are thousands.
     watchers: Vec<Watcher>,
-    /// The number of watchers with a kind in `DATA_TABLE`.
+    /// The number of connections that have a data watch on this path, including persistent and recursive ones.
     in_data_table: u32,
 }
 
@@ -63,7 +63,7 @@ struct WatchedPath {
 struct ConnectionWatches {
     /// The IDs of the paths that this connection watches, sorted so that a listing can resume.
     paths: BTreeSet<u32>,
-    /// The number of paths with a kind in `DATA_TABLE`.
+    /// The number of paths on which this connection has a data watch, including persistent and recursive ones.
     in_data_table: u32,
     /// The memory of this connection's watches, counted as if it shared no path with other connections.
     bytes: usize,
@@ -97,7 +97,7 @@ pub struct Watches {
     /// Connections whose watches were evicted to free memory for other clients. They must be closed so that their
     /// clients notice.
     evicted: Vec<u64>,
-    /// The connections that the event being published is sent to.
+    /// The connections that receive the watch event that is currently being sent.
     recipients: Vec<u64>,
     write_events: EventCount,
 }
@@ -222,7 +222,8 @@ impl Watches {
     /// Collects the distinct recipients of an event, and removes the one-shot watches that it fires. A connection
     /// without read permission keeps its watch, because removing it would reveal the event.
     ///
-    /// Returns the work of the search, which is not bounded by the path length or the number of recipients.
+    /// Returns the amount of work that the search took, which the caller cannot infer from the path length or the
+    /// number of recipients.
     pub fn fire(
         &mut self,
         event: EventKind,
@@ -305,8 +306,8 @@ impl Watches {
         }
     }
 
-    /// Removes a bounded number of a connection's watches, and leaves the rest to `sweep`. Until then `fire` may still
-    /// return its ID, which is harmless because IDs are never reused.
+    /// Removes a bounded number of a closed connection's watches, and leaves the rest to `sweep`. Until they are swept,
+    /// `fire` may still return the connection's ID, which is harmless because IDs are never reused.
     pub fn disconnect(&mut self, conn: u64) {
         self.ledger.set(conn, 0);
         if let Some(watching) = self.by_conn.remove(&conn) {
@@ -316,7 +317,7 @@ impl Watches {
         }
     }
 
-    /// Removes more watches of closed connections.
+    /// Removes up to `WATCHES_SWEPT_MAX` of the watches that closed connections have left behind.
     pub fn sweep(&mut self) {
         self.sweep_some(WATCHES_SWEPT_MAX);
     }
@@ -451,8 +452,9 @@ impl Watches {
         (self.data_conns, self.data_paths, self.data_table_count)
     }
 
-    /// Scans up to `count` of a connection's watched paths, starting at path number `from`. Returns those with data
-    /// watches, and the number to resume from if there are more. Long paths end the scan early.
+    /// Scans up to `count` of a connection's watched paths, starting at the path ID `from`. Returns the paths that have
+    /// data watches, and the ID to resume from if there are more. Stops early after `LISTED_BYTES_PER_ROW` bytes of
+    /// paths.
     pub fn paths_of_connection(
         &self,
         conn: u64,
@@ -474,7 +476,8 @@ impl Watches {
         (names, None)
     }
 
-    /// Returns the path with this number and its data watchers, or `None` past the last path.
+    /// Returns the watched path with the ID `number` and the connections that have data watches on it. Returns `None`
+    /// if `number` is past the last path.
     pub fn at(&self, number: u32) -> Option<(&str, impl Iterator<Item = u64>)> {
         let path = self.paths.get(number as usize)?;
         let watchers = path.watchers.iter().filter(|watcher| watcher.kinds & DATA_TABLE != 0);

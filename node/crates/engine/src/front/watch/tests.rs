@@ -136,7 +136,7 @@ fn large_watch_set_is_removed_incrementally() {
     assert_eq!((watches.watch_count(), watches.by_path.is_empty()), (0, true));
 }
 
-/// The client reconnects and sets its watches faster than ticks could sweep them.
+/// Simulates a client that reconnects and sets its watches faster than the periodic `sweep` could remove the old ones.
 #[test]
 fn watches_of_closed_connections_do_not_accumulate() {
     let mut watches = watches();
