@@ -273,7 +273,7 @@ def change_stateful_set(state: ObservedState, name: str, **changes: Any) -> Obse
 
 
 def without_budget(state: ObservedState) -> ObservedState:
-    """Disable the PodDisruptionBudget, so that no rule acts on it."""
+    """Disable the PodDisruptionBudget, so that the operator plans no action for it."""
     return replace(want(state, pod_disruption_budget=False), budget=None)
 
 

@@ -226,7 +226,7 @@ class FakeApi:
     async def _send_changes(
         self, request: web.Request, response: web.StreamResponse, after: int
     ) -> int:
-        """Send a watch all changes after a resource version, and return the last version sent."""
+        """Send one watch request the changes after a resource version, and return the last version examined."""
         plural, namespace, _, _ = _parse(request.path)
         selector = request.query.get("labelSelector", "")
         for change in [c for c in self.objects.history if c.version > after]:

@@ -208,7 +208,7 @@ class Controllers:
             self.api.objects.touch(("pods", SPACE, name))
 
     def _members(self) -> dict[str, Object]:
-        """Return the pods that the kubelets run. Tests set the status of other pods themselves."""
+        """Return the member pods, which are the only pods that the fake kubelets run."""
         return {
             name: pod
             for name, pod in self.of("pods").items()

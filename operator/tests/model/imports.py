@@ -1,5 +1,6 @@
-"""An extension of the operator's model with an import: a source, Jobs, the import record and the client Service.
+"""An extension of the operator's test model that covers an import from ZooKeeper.
 
+It adds the source ensemble, the import Jobs, the replicated import record and the client Service.
 The importer is modeled as the node implements it: only the pod that the import record names can
 write, and a completed import is final. All other safety properties are the operator's
 responsibility, and are checked here.
@@ -43,7 +44,7 @@ class Importer:
 
 
 class ImportWorld(World):
-    """A model of a cluster that imports from a live ensemble, or from the volumes of `members` source members."""
+    """A model of a cluster that imports from ZooKeeper: from `members` volumes, or from a live ensemble if 0."""
 
     def __init__(self, desired: DesiredState, members: int) -> None:
         super().__init__(replace(desired, import_request=ImportRequest(members=members)))
@@ -76,7 +77,7 @@ class ImportWorld(World):
 
     def tick(self) -> None:
         super().tick()
-        if self.source_running:  # one member always lags
+        if self.source_running:  # with several source members, one of them always lags
             lagging = self.now_ms // 10_000 % 3 if self.members > 1 else -1
             newest = max(self.positions) + 1
             self.positions = [p if at == lagging else newest for at, p in enumerate(self.positions)]

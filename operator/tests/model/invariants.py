@@ -125,7 +125,7 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
 
 
 def is_corrupt(world: "World", claim: ModelClaim) -> bool:
-    """Return whether the data and log volumes of the claim's pod do not match each other."""
+    """Return whether a volume of the claim's pod is missing, or its data and log volumes do not match."""
     slot = claim.name.partition("-")[2]
     data, log = world.kube.claims.get(f"data-{slot}"), world.kube.claims.get(f"log-{slot}")
     return (

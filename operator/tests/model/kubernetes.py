@@ -226,7 +226,7 @@ class ModelKubernetes:
         return frozenset(oversized if good and good not in oversized else ())
 
     def why_unschedulable(self, pod: ModelPod) -> str:
-        """Return why the pod is unschedulable ('' if it is not).
+        """Return why the pod is unschedulable, or '' if it can be scheduled.
 
         A scheduled pod keeps its node while its zone is up.
         """

@@ -31,7 +31,7 @@ BUDGET_REJECTED, STATEFUL_SET_REJECTED, MONITOR_REJECTED = REJECTED = (
 """Key prefixes of the actions that the API server may reject persistently."""
 
 STATES_KEPT = 6
-"""Number of past observed states that a paused operator may act on. Together they span about one Lease duration."""
+"""The number of past observed states that a paused operator may act on. They span about one Lease duration."""
 
 CONVERGENCE_STEPS_MAX = 600
 """Maximum number of reconciles for the cluster to converge. Moving nine members to other zones takes about 300."""
@@ -246,7 +246,9 @@ class Run:
         intact = self._count_intact()
         if claim is None or world.ensemble.before is not None or intact - 1 <= len(voters) // 2:
             return
-        if self._is_recovering():  # the survivor may hold the only remaining copy of the data
+        if (
+            self._is_recovering()
+        ):  # the recovery's survivor may hold the only remaining copy of the data
             return
         claim.terminating = True
         world.kube.stop(world.kube.pods[name])
@@ -277,9 +279,10 @@ class Run:
             world.drifted = (DriftedObject("ServiceMonitor", "x"),)
 
     def _lose_majority(self, number: int) -> None:
-        """Delete the claims and pods of a majority, leaving at least one voter.
+        """Delete the claims and pods of a majority of the voters, unless no voter would remain.
 
-        This is skipped during a recovery, and before the operator has observed the ensemble.
+        This is skipped during a recovery or a membership change, if a voter's disk is already lost,
+        and before the operator has observed the ensemble.
         """
         world = self.world
         voters = [m for m in world.ensemble.members if m.votes]
@@ -359,7 +362,8 @@ class Run:
                 and world.majority_is_gone()
             ):
                 self.force()
-            if plan.reason == "RolledBack":  # the earlier faults caused a rollback
+            # the earlier faults made the operator roll back the revision
+            if plan.reason == "RolledBack":
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             if steps % 50 == 49 and not quiet and not self.can_start(world.desired.revision):
                 # Replace a revision that cannot start, even if the plan reports a different

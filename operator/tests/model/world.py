@@ -90,8 +90,7 @@ class World:
         self.lose_change = False
         self.deleting = False
         self.unreachable_ticks = 0
-        """The number of ticks for which the operator cannot reach any member, as after the admin token is regenerated.
-        """
+        """The remaining ticks in which the operator can reach no member, as after the admin token is regenerated."""
         self.rejected_actions: set[str] = set()
         """Backoff key prefixes that identify the actions that the modeled API server rejects."""
         self.drifted: tuple[DriftedObject, ...] = ()
@@ -194,7 +193,7 @@ class World:
                 disk.term, disk.last_index = self.ensemble.term, self.ensemble.last_index
 
     def member_of(self, pod: ModelPod) -> int:
-        """Return the pod's member ID in the current ensemble, or 0 if it is not a member."""
+        """Return the pod's member ID in the current ensemble, or 0 if it is not running or not a member."""
         disk = self.claim_of(pod).disk if pod.running else None
         mine = disk is not None and disk.cluster_id == self.ensemble.cluster_id
         return disk.member_id if disk is not None and mine else 0
@@ -282,7 +281,7 @@ class World:
         return self.desired.observer_zones if stateful_set == OBSERVER_SET else ()
 
     def allowed(self) -> int:
-        """Return the number of evictions that the PodDisruptionBudget allows, counting ready pods labeled as voters."""
+        """Return how many evictions the PodDisruptionBudget allows, or 1 if there is no budget."""
         pods = self.kube.pods.values()
         ready = sum(pod.counted and bool(pod.ready_since_ms) for pod in pods)
         return 1 if self.kube.budget is None else max(0, ready - self.kube.budget)
@@ -451,7 +450,7 @@ class World:
             self._check_others(pod, {m.pod for m in voters.values()} - {pod.name})
 
     def _check_others(self, pod: ModelPod, others: set[str]) -> None:
-        """Check that all other members are ready and stable before a healthy pod is stopped."""
+        """Check that all other voters are ready and stable before a healthy pod is stopped."""
         healthy_ms = self.now_ms - self.desired.min_healthy_ms
         for name in sorted(others):
             other = self.kube.pods.get(name)

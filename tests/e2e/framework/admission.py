@@ -69,7 +69,7 @@ def _policy(api: Api, namespace: str, kind: str, spec: Object, binding: Object) 
 
 
 def _admit(api: Api, namespace: str) -> Object:
-    """Return the spec with which a sample pod would be admitted, or a dict that holds the policy's rejection message."""
+    """Return the spec with which a sample pod would be admitted, or a dict with the policy's rejection."""
     pod = program_pod("sample", ["true"])
     pod["spec"]["securityContext"]["runAsUser"] = 1
     try:

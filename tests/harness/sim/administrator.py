@@ -139,7 +139,7 @@ class Administrator:
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Start each empty machine, first giving it a member ID if a committed membership lists its disk's incarnation."""
+        """Start each empty machine under the member ID that a committed membership assigns to its disk."""
         for machine in self._world.machines:
             if machine.member:
                 continue
