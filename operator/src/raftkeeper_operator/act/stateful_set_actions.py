@@ -189,7 +189,7 @@ async def _change(
 
 
 async def _ensure_template_recorded(context: ActionContext, revision: str) -> Object:
-    """Return a revision's pod template from the revisions ConfigMap, storing the desired revision's if it is missing."""
+    """Return a revision's pod template. If the desired revision is not in the revisions ConfigMap, store it first."""
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]

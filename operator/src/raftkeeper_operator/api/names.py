@@ -14,9 +14,9 @@ HTTP_PORT = 8080
 ADMIN_PORT = 8081
 
 DEFAULT_ZONE = "default"
-"""Value of the zone label in a cluster without zones, because a selector needs a value."""
+"""Value of the zone label in a cluster without zones, where the StatefulSet's selector still needs a value."""
 OBSERVERS = "observer"
-"""The placeholder zone name that is used in the name and the zone label of the observers' StatefulSet."""
+"""The name used in place of a zone in the name and the zone label of the observers' StatefulSet."""
 DATA_CLAIM = "data"
 """Name of the data volume claim template, and therefore the prefix of its claims."""
 LOG_CLAIM = "log"
@@ -168,7 +168,7 @@ def zone_of_label(value: str) -> str | None:
 
 
 MEMBER_COMPONENT = "member"
-"""Component label value that distinguishes member pods from backup pods."""
+"""Value of the component label that distinguishes member pods from the pods of Jobs."""
 
 
 def selector(cluster: str) -> dict[str, str]:

@@ -9,7 +9,7 @@ from raftkeeper_operator.api.placement import Zones
 from raftkeeper_operator.api.scalars import RawObject, StringMap
 
 OBSERVERS_MAX = 15
-"""Upper limit on observers. The leader sends every entry to each of them."""
+"""Maximum number of observers. The limit exists because the leader sends every log entry to each observer."""
 
 
 class ObserverPlacement(ApiModel):

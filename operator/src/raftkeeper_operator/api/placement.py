@@ -9,7 +9,7 @@ from raftkeeper_operator.api.scalars import LabelKey, Zone
 
 DEFAULT_TOPOLOGY_KEY = "topology.kubernetes.io/zone"
 ZONES_MAX = 9
-"""Maximum number of zones, equal to the maximum number of members."""
+"""Maximum number of zones, equal to the maximum number of voters."""
 
 Zones = Annotated[
     tuple[Zone, ...],
@@ -18,7 +18,10 @@ Zones = Annotated[
 
 
 def members_per_zone(replicas: int, zones: tuple[str, ...]) -> dict[str, int]:
-    """Spread members evenly, giving any remainder to the first zones. Without zones, the only key is ''."""
+    """Return the number of voters in each zone, spreading them evenly and giving any remainder to the first zones.
+
+    Without zones, the only key is ''.
+    """
     share, rest = divmod(replicas, len(zones) or 1)
     return {zone: share + (position < rest) for position, zone in enumerate(zones or ("",))}
 

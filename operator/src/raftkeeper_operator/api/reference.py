@@ -27,7 +27,7 @@ PATTERN_TYPES = {
     DURATION_OR_NEVER_PATTERN: "duration or `Never`",
     QUANTITY_PATTERN: "size",
 }
-"""Type names to show for string fields, keyed by pattern."""
+"""Map from a string field's validation pattern to the type name shown for the field in the reference page."""
 
 Schema = dict[str, Any]
 

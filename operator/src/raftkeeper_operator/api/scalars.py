@@ -14,7 +14,7 @@ DURATION_OR_NEVER_PATTERN: Final = r"^(Never|([0-9]+(ms|s|m|h))+)$"
 _DURATION_PARTS = re.compile(r"([0-9]+)(ms|s|m|h)")
 _UNIT_MS: Final = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000}
 DURATION_CHARACTERS_MAX: Final = 16
-"""Maximum length of a duration string. Bounds the estimated cost of CEL rules."""
+"""Maximum length of a duration string. The API server needs a limit to estimate the cost of CEL validation rules."""
 
 NEVER: Final = "Never"
 

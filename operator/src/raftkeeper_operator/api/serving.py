@@ -69,7 +69,7 @@ class ServiceSpec(ApiModel):
 
 
 POD_PLACEHOLDER = "{pod}"
-"""Stands for a member's pod name in advertised addresses and in the annotations of member Services."""
+"""Placeholder for a member's pod name in advertised addresses and in the annotations of member Services."""
 
 
 class AdvertiseSpec(ApiModel):

@@ -30,7 +30,7 @@ _COPIED_KEYWORDS = (
 
 
 def structural_schema(model: type[ApiModel], *, defaults: bool = True) -> Schema:
-    """Return the `openAPIV3Schema` of a model. Pass `defaults=False` for a status."""
+    """Return the `openAPIV3Schema` of a model. With `defaults=False`, omit default values, as a status requires."""
     document = model.model_json_schema(by_alias=True, mode="validation")
     models = {found.__name__: found for found in _nested_models(model)}
     converter = _Converter(document.get("$defs", {}), models, defaults=defaults)

@@ -1,6 +1,7 @@
-"""Reconciliation of a cluster's backups, which runs independently of the cluster's own reconciliation.
+"""Reconciliation of a cluster's backups, which runs after the cluster's own action in each reconcile.
 
-Errors are logged and retried in the next reconcile, and never block the cluster itself.
+API server errors are logged and retried in the next reconcile, so they never block work on the
+cluster itself.
 """
 
 import time

@@ -22,10 +22,10 @@ from raftkeeper_operator.observe.observed_state import Backoff
 log = structlog.get_logger(__name__)
 
 FREE_REPEATS = 3
-"""Consecutive repeats of an action allowed without delay, so that conflicts are retried immediately."""
+"""Number of times that an action may run in a row without delay, so that conflicts are retried immediately."""
 REPEAT_FIRST_S = 1.0
 REPEAT_MAX_S = 30.0
-"""Upper bound of the exponential delay between further repeats."""
+"""Upper bound of the exponential delay between runs of an action that has exceeded `FREE_REPEATS`."""
 
 ATTEMPTS_MAX = 5
 """Number of failures before an action enters backoff, enough to outlast a conflict or a busy member."""
@@ -33,9 +33,9 @@ REVERTS_MAX = 8
 """If an action succeeds this many times in a row, the operator assumes that another controller is undoing it."""
 BACKOFF_FIRST_S = 30.0
 BACKOFF_MAX_S = 120.0
-"""Upper bound of the exponential backoff. Kept short, because the cause may clear without an event."""
+"""Upper bound of an action's exponential backoff. Kept short, because no event signals that the cause is fixed."""
 FORGET_S = 600.0
-"""Age after which a failure is no longer counted."""
+"""Time after an action's last failure at which its failure count is reset."""
 FAILURES_MAX = 32
 """Maximum number of failing actions tracked per cluster. The oldest is evicted first."""
 
@@ -56,7 +56,7 @@ class _Cluster:
     generation: int = -1
     last: str = ""
     in_a_row: int = 0
-    """Number of consecutive reconciles that chose this action."""
+    """Number of consecutive reconciles that chose the action named in `last`."""
     done_in_a_row: int = 0
     failures: dict[str, _Failures] = field(default_factory=dict)
 

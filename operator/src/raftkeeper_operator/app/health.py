@@ -1,8 +1,8 @@
 """Liveness checks and the HTTP server for probes and metrics, which runs in its own thread.
 
-The operator is unhealthy if its event loop stalls, a reconcile hangs, or a cluster has no task,
-which can happen when a watch silently stops delivering events. An unreachable API server does not
-count: a restart would not help, and the operator loses its Lease anyway.
+The operator is unhealthy if its event loop stalls, a reconcile hangs, or a cluster has no reconcile
+task, which can happen when a watch silently stops delivering events. An unreachable API server does
+not make the operator unhealthy: a restart would not help, and the operator loses its Lease anyway.
 """
 
 import errno

@@ -112,6 +112,6 @@ def _configure(settings: kopf.OperatorSettings) -> None:
     settings.watching.connect_timeout = 10
     settings.networking.request_timeout = 30
     settings.networking.connect_timeout = 10
-    # kopf stops retrying once these delays are used up. The liveness probe then fails because of
-    # the missing task, and Kubernetes restarts the operator.
+    # kopf stops retrying once these delays are used up. The liveness probe then fails because a
+    # cluster has no reconcile task, and Kubernetes restarts the operator.
     settings.queueing.error_delays = (1, 2, 4, 8, 15, 30)

@@ -54,7 +54,7 @@ class _Outcome(Enum):
     TAKEN = auto()
     """Another replica holds the Lease."""
     UNKNOWN = auto()
-    """The request failed or lost a race."""
+    """The API request failed, or another replica modified the Lease concurrently."""
 
 
 class Lease:

@@ -104,7 +104,7 @@ class Metrics:
         self.request_seconds.labels(method).observe(seconds)
 
     def forget(self, namespace: str, name: str) -> None:
-        """Remove the series of a deleted cluster."""
+        """Remove a cluster's time series from the per-cluster gauges."""
         for gauge in (self.ready, self.hibernated, self.voters, self.desired_voters):
             gauge.remove_by_labels({"namespace": namespace, "cluster": name})
         self.blocked_seconds.remove_by_labels({"namespace": namespace, "cluster": name})

@@ -22,7 +22,7 @@ log = structlog.get_logger(__name__)
 IMMEDIATE_S = 0.0
 """Delay before the next reconcile after a successful action. It is zero because more work usually follows."""
 BLOCKED_S = 2.0
-"""Polling interval while blocked, since member state changes produce no Kubernetes events."""
+"""Polling interval while a plan is blocked, since changes in a member's state produce no Kubernetes events."""
 REJECTED_S = 3.0
 FAILED_S = 5.0
 IDLE_S = 30.0

@@ -1,7 +1,8 @@
 """The Jobs that run `raftkeeper import`. The operator, not the Job controller, decides when to retry one.
 
-Source volumes are usually bound to different zones, so each member is inspected by its own Job. The claims are marked
-read-only, which also keeps the kubelet from changing their ownership to the pod's fsGroup.
+Source volumes are usually bound to different zones, so each source member is inspected by a
+separate Job. The source claims are mounted read-only, which also keeps the kubelet from changing
+their ownership to the pod's fsGroup.
 """
 
 from dataclasses import dataclass, field
@@ -69,7 +70,11 @@ def source_claims(member: SourceMember) -> list[str]:
 
 
 def import_digest(cluster: ClusterContext, template: Object) -> str:
-    """Return a digest of the inputs of the import Jobs, ignoring the cut-over request and which pods they write to."""
+    """Return a digest of the settings that import Jobs are built from, used to detect outdated Jobs.
+
+    The cut-over request and the list of target pods are excluded, because changing them does not
+    make a Job outdated.
+    """
     command = _Command([])
     _add_target(command, cluster, ())
     source = _spec(cluster).model_dump(mode="json", exclude={"cut_over"})
@@ -135,7 +140,8 @@ def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command
 def _read_ensemble(source: SourceEnsemble) -> _Command:
     command = _Command(["import", "ensemble", ",".join(source.servers)])
     command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
-    # The kubelet refreshes this file as soon as the pod's annotation changes.
+    # Expose the cut-over annotation as a file, which the kubelet refreshes when the annotation
+    # changes.
     request = {"fieldPath": f"metadata.annotations['{labels.CUT_OVER}']"}
     items = [{"path": CUT_OVER_FILE, "fieldRef": request}]
     command.mount("request", REQUEST_DIR, {"downwardAPI": {"items": items}})
@@ -152,7 +158,11 @@ def _read_ensemble(source: SourceEnsemble) -> _Command:
 
 
 def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...]) -> None:
-    """Add the target members' own addresses to the command, because the client Service has no endpoints yet."""
+    """Add the arguments and volumes that the importer needs to write to this cluster.
+
+    The members are addressed by pod name, because the client Service has no endpoints during an
+    import.
+    """
     port = CLIENT_PORT if cluster.serves_plain else CLIENT_TLS_PORT
     command.arguments += [
         f"--into={','.join(f'{cluster.names.pod_host(pod)}:{port}' for pod in pods)}",

@@ -31,7 +31,7 @@ INHERITED_POD_FIELDS: Final = (
     "serviceAccountName",
     "tolerations",
 )
-"""Fields copied from the member pods. Node affinity is copied too, but pod affinity is not."""
+"""Pod spec fields that Jobs copy from the member pods. Node affinity is also copied, but pod affinity is not."""
 
 
 def build_job_pod(
@@ -57,7 +57,7 @@ def build_job_pod(
 
 
 def ignored_job_overrides(cluster: ClusterContext, template: Object) -> tuple[str, ...]:
-    """Return the paths in spec.jobPodTemplate that are ignored in every Job."""
+    """Return the paths of the spec.jobPodTemplate fields that are ignored because the operator manages them."""
     pod = _inherit(cluster, template, {"name": NODE_CONTAINER}, ())
     return _override(pod, cluster.spec.job_pod_template, NODE_CONTAINER)[1]
 
@@ -116,7 +116,7 @@ def _inherit(
 
 
 def _override(pod: Object, overlay: PodTemplateSpec, name: str) -> tuple[Object, tuple[str, ...]]:
-    """Apply an overlay in which `raftkeeper` stands for the main container, whatever its name."""
+    """Apply spec.jobPodTemplate to a Job's pod. Overrides for the container `raftkeeper` apply to container `name`."""
     containers = [
         item | {"name": name} if item["name"] == NODE_CONTAINER else item
         for item in overlay.spec.get("containers", ())

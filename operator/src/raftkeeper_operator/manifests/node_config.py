@@ -27,7 +27,11 @@ CONFIG_FILE: Final = "raftkeeper.toml"
 TOKEN_DIR: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a path, not a password
 TOKEN_FILE: Final = "token"  # noqa: S105
 MEMBERS_SECRET_FILE: Final = "members-secret"  # noqa: S105
-"""The Secret key that holds the peer secret. TLS alone cannot identify members, because a CA may be shared."""
+"""The Secret key that holds the secret with which members authenticate each other.
+
+TLS alone cannot identify members, because other applications may have certificates from the same
+CA.
+"""
 PEER_TLS_DIR: Final = "/etc/raftkeeper/peer-tls"
 CLIENT_TLS_DIR: Final = "/etc/raftkeeper/client-tls"
 
@@ -55,7 +59,7 @@ def node_settings(cluster: ClusterContext) -> dict[str, Section]:
 
 
 def overridden_settings(cluster: ClusterContext) -> tuple[str, ...]:
-    """Return the `keeper.extra` keys that conflict with a non-default spec field."""
+    """Return the `keeper.extra` keys that override a spec field which the user has set to a different value."""
     from_spec, defaults = (
         _own_settings(cluster),
         _own_settings(replace(cluster, spec=ClusterSpec())),

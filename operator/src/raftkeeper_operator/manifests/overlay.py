@@ -107,12 +107,12 @@ def _allowed_container(
 
 
 def _is_setting(variable: Any) -> bool:
-    """Return whether the variable is a node setting, which belongs in the validated `keeper.extra`."""
+    """Return whether an environment variable is a node setting. Users must set those in `keeper.extra` instead."""
     return isinstance(variable, dict) and str(variable.get("name", "")).startswith("RAFTKEEPER__")
 
 
 def _drop_items(own: Object, allowed: Object, kind: str, path: str, ignored: list[str]) -> None:
-    """Drop overrides of list items that the operator already defines."""
+    """Remove the user's list items (such as volumes) that clash with generated ones, and record them in `ignored`."""
     if kind not in allowed:
         return
     if not isinstance(allowed[kind], list):

@@ -30,7 +30,10 @@ def container_security() -> Object:
 
 
 def make_secrets_readable(spec: Object) -> None:
-    """Make a pod's Secret files world-readable if it has no fsGroup, since the files then belong to root."""
+    """Make a pod's Secret files world-readable if the pod has no fsGroup.
+
+    Without an fsGroup the files belong to root, so the non-root container could not read them.
+    """
     if "fsGroup" in (spec.get("securityContext") or {}):
         return
     for volume in spec["volumes"]:

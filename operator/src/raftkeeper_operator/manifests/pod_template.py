@@ -54,7 +54,7 @@ TERMINATION_SECONDS: Final = 60
 TEMPORARY_BYTES: Final = "64Mi"
 ZONE_VARIABLE: Final = "RAFTKEEPER__ENSEMBLE__ZONE"
 CLIENT_PORT_NAMES: Final = {CLIENT_PORT: "client", CLIENT_TLS_PORT: "client-tls"}
-"""Container port names that the client Service targets. It sends no traffic to a pod that lacks the port."""
+"""Name of each client container port. Services target these names, so they skip pods that lack the port."""
 
 STARTUP_SECONDS_MAX: Final = 600
 """Time allowed by the startup probe. The health port opens before log replay, so only slow volumes need this long."""
@@ -147,7 +147,7 @@ def _pod_spec(cluster: ClusterContext) -> Object:
 
 
 def _service_account(cluster: ClusterContext) -> Object:
-    """Return the pod's ServiceAccount settings, adding pull secrets if the user supplies the account."""
+    """Return the pod spec's ServiceAccount name, plus the image pull secrets if the user supplies the account."""
     spec = cluster.spec
     fields: Object = {
         "serviceAccountName": spec.service_account.name or cluster.names.service_account

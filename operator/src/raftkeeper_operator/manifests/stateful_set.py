@@ -19,10 +19,11 @@ def build_stateful_set(
     data_bytes: int | None = None,
     log_bytes: int | None = None,
 ) -> Object:
-    """Build the StatefulSet for a zone, or the only one if `zone` is None.
+    """Build the StatefulSet for a zone, or the cluster's only voter StatefulSet if `zone` is None.
 
-    `template` and `revision` may be the desired ones or a recorded pair. `data_bytes` and
-    `log_bytes` override the volume sizes in the spec.
+    `template` and `revision` are either the desired pod template and its revision, or an earlier
+    pair from the revisions ConfigMap. `data_bytes` and `log_bytes` override the volume sizes in the
+    spec.
     """
     retention = cluster.spec.storage.retention
     stateful_set: Object = {
@@ -59,12 +60,13 @@ def build_stateful_set(
 
 
 def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str:
-    """Return a digest of the mutable fields, other than the replica count and the shared template."""
+    """Return a digest of a StatefulSet's mutable fields, other than the replica count and the shared pod template."""
     spec = stateful_set["spec"]
     restore = None
     if cluster.restore is not None:
-        # Include the workload identity annotations in the digest, because the identity is injected
-        # at pod creation and a correction takes effect only in a new pod.
+        # Include the ServiceAccount's workload identity annotations in the digest. The identity is
+        # injected at pod creation, so a restore that fails because of a wrong annotation needs a
+        # new pod once the annotation is corrected.
         identity = cluster.spec.service_account.annotations
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement

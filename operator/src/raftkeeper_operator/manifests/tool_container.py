@@ -13,7 +13,7 @@ INHERITED_FIELDS: Final = ("image", "imagePullPolicy", "resources", "securityCon
 Resources are included because the commands load the whole znode tree into memory.
 """
 CLAIM_SOURCES: Final = frozenset({"persistentVolumeClaim", "ephemeral"})
-"""Volume types that CLI containers do not inherit from the members, since they may attach to only one node."""
+"""Volume types that CLI containers do not inherit, because such volumes may attach to only one Kubernetes node."""
 
 
 def build_tool_container(

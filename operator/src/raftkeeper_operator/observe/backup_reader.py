@@ -93,8 +93,8 @@ async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies)
     phase = str(get_field(body, "status", "phase") or "")
     job = _owned_job(jobs.get(job_name(name)), uid)
     removal = _owned_job(jobs.get(removal_name(name)), uid)
-    # A finished backup has its result in its own status, so ignore its Job unless the Job is still
-    # running.
+    # A finished backup has its result in its own status, so ignore the backup's Job once both have
+    # finished.
     if job is not None and phase != "Running" and terminal_condition(job):
         job = None
     return ObservedBackup(

@@ -87,7 +87,7 @@ class InvalidSpec(Exception):
 
 @dataclass(frozen=True)
 class Observation:
-    """The observed state together with the raw objects, which actions and reports need."""
+    """The observed state of a cluster, plus the raw Kubernetes objects that action handlers and reporting need."""
 
     state: ObservedState
     body: Object
@@ -105,19 +105,23 @@ class Observation:
     referenced_secrets: ReferencedSecrets = field(default_factory=ReferencedSecrets)
     """Problems with Secrets that the spec references."""
     last_good: Object | None = None
-    """The last pod template on which all pods were healthy. None if there has been none."""
+    """The last pod template on which all voters were healthy, or None if none is recorded."""
 
     without_zones: bool = False
     """Whether no Kubernetes node has the topology label."""
 
     @property
     def working_template(self) -> Object:
-        """The pod template whose image is most likely to be pullable, for use by Jobs."""
+        """The pod template that Jobs inherit from: the last healthy one if there is one, otherwise the desired one."""
         return self.last_good or self.template.template
 
 
 class Observer:
-    """Reads the state of clusters. It remembers only when each leader was elected and when volumes were lost."""
+    """Reads the state of clusters from Kubernetes and from the members' admin API.
+
+    Between reconciles, it remembers when each leader and each lost volume was first seen, and
+    caches the upgrade queue.
+    """
 
     def __init__(
         self,
@@ -330,7 +334,10 @@ class Observer:
         )
 
     def _leader_since(self, uid: str, term: int, leader_id: int, body: Object) -> int:
-        """Return when this leader was first seen, falling back to the status after an operator restart."""
+        """Return when this leader was first seen.
+
+        After an operator restart, the time is read from the cluster status.
+        """
         known = self._leaders.get(uid)
         if known is not None and known[:2] == (term, leader_id):
             return known[2]
@@ -343,14 +350,14 @@ class Observer:
 
 
 def read_desired_of(cluster: ClusterContext, revision: str) -> Any:
-    """Normalize a cluster's spec for the rules."""
+    """Convert a cluster's spec to the `DesiredState` that the reconciliation rules use."""
     return read_desired(
         cluster.spec, cluster.names, revision=revision, version=cluster.target_version or ""
     )
 
 
 def members_of(objects: Objects) -> dict[str, Object]:
-    """Return the member pods, excluding backup pods, which also have the cluster label."""
+    """Return the member pods by name, excluding the pods of Jobs, which also have the cluster label."""
     return {
         name: pod
         for name, pod in sorted(objects.of(PODS).items())

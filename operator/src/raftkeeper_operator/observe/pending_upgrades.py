@@ -1,8 +1,8 @@
-"""Reading of the clusters that have not rolled out the changes of an operator upgrade yet.
+"""Detection of the clusters that have not yet rolled out the changes of an operator upgrade.
 
-`status.operatorRevision` identifies the operator whose changes a cluster has rolled out. While it
-differs from the running operator's, the cluster is pending. `decide/upgrade_queue.py` orders the
-pending clusters.
+`status.operatorRevision` identifies the operator version and settings that a cluster has rolled
+out. A cluster is pending while this field differs from the running operator's revision.
+`decide/upgrade_queue.py` orders the pending clusters.
 """
 
 import asyncio
@@ -71,7 +71,7 @@ class PendingUpgrades:
 
 
 def is_pending(body: Object, operator_revision: str) -> bool:
-    """Return whether the operator has changed since the cluster's last rollout, while its spec has not."""
+    """Return whether the operator has changed since the cluster's last rollout, and no spec change is outstanding."""
     status = get_field(body, "status") or {}
     return (
         bool(status.get("clusterId"))
@@ -81,7 +81,10 @@ def is_pending(body: Object, operator_revision: str) -> bool:
 
 
 def can_roll_out(body: Object) -> bool:
-    """Return whether the operator can restart the cluster's pods. Other clusters must not block the upgrade queue."""
+    """Return whether the operator can restart the cluster's pods.
+
+    If not, the cluster is left out of the upgrade queue.
+    """
     spec = get_field(body, "spec") or {}
     return (
         not (is_deleting(body) or spec.get("paused") or spec.get("hibernate"))

@@ -10,8 +10,7 @@ from typing import Any
 from raftkeeper_operator.observe.fields import condition, get_field, milliseconds
 
 MESSAGE_LENGTH_MAX = 300
-"""Maximum length kept of the scheduler's message, which can be long because it lists each reason for rejecting nodes.
-"""
+"""Length to which the scheduler's message is truncated. The message lists every reason for rejecting a node."""
 SANDBOX_READY = "PodReadyToStartContainers"
 """Pod condition that indicates mounted volumes and a ready network. Older kubelets do not set it."""
 

@@ -60,8 +60,8 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
         good=good,
         rejected=str(data.get(REJECTED) or ""),
         known=tuple(sorted(recorded)),
-        # The revisions whose scheduling requirements differ from those of the last known-good
-        # revision. The set is empty until a revision is known to be good.
+        # Collect the revisions whose scheduling requirements differ from those of the last healthy
+        # revision. The set is empty until a healthy revision has been recorded.
         other_requirements=frozenset(
             revision
             for revision, required in requirements.items()
@@ -99,7 +99,7 @@ def target_template(wanted: PodTemplate, revisions: Revisions, recorded: Object 
 
 
 def last_good_template(revisions: Revisions, recorded: Object | None) -> Object | None:
-    """Return the last pod template on which all pods were healthy, or None if none is recorded."""
+    """Return the last pod template on which all voters were healthy, or None if none is recorded."""
     return templates_of(recorded).get(revisions.good)
 
 

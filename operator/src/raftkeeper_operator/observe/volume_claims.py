@@ -25,7 +25,7 @@ from raftkeeper_operator.observe.observed_state import Volume
 
 HOST_LABEL = "kubernetes.io/hostname"
 DEPRECATED_LABELS = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
-"""Current names of deprecated topology labels."""
+"""Map from each deprecated topology label to the label that replaces it."""
 VOLUME_RESIZE_FAILED = ("NodeResizeFailed", "ControllerResizeFailed", "NodeExpansionFailed")
 
 
@@ -81,9 +81,10 @@ def is_member_claim(body: Mapping[str, Any]) -> bool:
 
 
 def is_lost(body: Mapping[str, Any], storage: Storage) -> bool:
-    """Return whether the claim is Lost or all its nodes have been deleted.
+    """Return whether the claim's phase is Lost, or every Kubernetes node that can mount its volume was deleted.
 
-    A node that exists in any state, or that cannot be listed, does not count as deleted.
+    A node that is merely unready does not count as deleted. If the operator cannot list nodes, none
+    counts as deleted.
     """
     hosts = _topology(body, storage).hosts
     unreachable = bool(hosts) and storage.hosts is not None and not hosts & storage.hosts
@@ -104,7 +105,7 @@ def read_volume(
     *,
     lost_since_ms: int = 0,
 ) -> Volume:
-    """Parse a claim. `topology_key` must be the key used for nodes, so that zones are comparable."""
+    """Parse a PersistentVolumeClaim into a `Volume`. `topology_key` is the node label that identifies zones."""
     name = name_of(body)
     kind, _, pod = name.partition("-")
     retired_at = annotation(body, labels.RETIRED_AT)

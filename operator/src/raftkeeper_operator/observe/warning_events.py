@@ -23,7 +23,10 @@ _PREAMBLE = re.compile(
 async def creation_error(
     kube: Kube, owner: Mapping[str, Any], pods: Sequence[Mapping[str, Any]]
 ) -> str:
-    """Return why a StatefulSet or Job cannot create a pod ('' if no error). Errors older than `pods` are ignored."""
+    """Return why a StatefulSet or Job cannot create a pod, or '' if there is no such error.
+
+    Errors from before the newest of `pods` was created are ignored.
+    """
     created = (milliseconds(get_field(pod, "metadata", "creationTimestamp")) for pod in pods)
     return await latest_warning(kube, owner, ("FailedCreate",), max(created, default=0))
 

@@ -131,9 +131,10 @@ def _last_crash(body: Mapping[str, Any]) -> Crash | None:
 
 
 def revision_of(pod: Mapping[str, Any], stateful_set: Mapping[str, Any]) -> str:
-    """Return a pod's revision, marked as outdated if it mounts claims that its StatefulSet has dropped.
+    """Return a pod's revision, with `BOOTSTRAP_SUFFIX` appended if the pod still mounts bootstrap-only claims.
 
-    The rollout then restarts the pod, which releases the claims.
+    The suffix is added once the StatefulSet's template no longer has these claims. It makes the pod
+    look outdated, so the rollout restarts the pod, which releases the claims.
     """
     revision = annotation(pod, labels.REVISION)
     template = get_field(stateful_set, "spec", "template")

@@ -1,7 +1,7 @@
 """The SpecAccepted condition, which reports ignored fields and name conflicts.
 
-It is separate from `cluster_conditions` because it needs the full observation, not only the
-observed state.
+This module is separate from `cluster_conditions` because the condition needs the raw Kubernetes
+objects, not only the `ObservedState`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -94,7 +94,7 @@ def _ignored(observation: Observation) -> Iterator[str]:
 
 
 def ignored_fields(cluster: ClusterContext) -> Iterator[str]:
-    """Yield a message for each field that is ineffective because of another field.
+    """Yield a message for each spec field that has no effect because of another field's value.
 
     The API server accepts these combinations, so the status is the only place to report them.
     """

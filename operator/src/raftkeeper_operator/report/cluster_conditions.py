@@ -42,7 +42,7 @@ from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, 
 C, R = ConditionType, Reason
 
 LEARNER_STALLED_MS = 30 * 60_000
-"""Time after which a learner is reported as stalled. It allows for transferring a multi-gigabyte snapshot."""
+"""Age of a learner's pod after which the learner is reported as stalled. Long enough to transfer a large snapshot."""
 OUT_OF_MEMORY_MS = 60 * 60_000
 """Time for which an OOM kill is reported, unless the pod is replaced sooner."""
 
@@ -138,9 +138,9 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
 
 
 def _memory_healthy(facts: Facts) -> Verdict:
-    """Report the replicated memory alarm as seen by the leader.
+    """Compute the MemoryHealthy condition from the leader's memory usage level and from recent OOM kills.
 
-    The alarm must not block a rollout, because a rollout is how the memory limit is raised.
+    A memory alarm must not block a rollout, because raising the memory limit requires one.
     """
     ensemble = facts.state.ensemble
     nodes = {pod.node.member_id: pod.node for pod in facts.state.pods if pod.node is not None}

@@ -271,7 +271,7 @@ def _is_ready(state: ObservedState, member: Member) -> bool:
 
 
 def _pod_of(state: ObservedState, member: Member) -> Pod | None:
-    """Return the pod that runs this member, ignoring a pod of the same name with different data."""
+    """Return the pod that runs this member, or None if the pod of that name does not report the member's ID."""
     pod = state.pod(member.pod)
     if pod is None or pod.node is None or pod.node.member_id != member.id:
         return None

@@ -32,7 +32,7 @@ CACHED_RESULTS_MAX = 256
 """Maximum number of events remembered per cluster for deduplication."""
 
 QUIET = frozenset({"Reconciled", "Hibernated", "Paused"})
-"""Reasons of idle plans, for which no event is recorded."""
+"""Plan reasons for which no Kubernetes Event is recorded, because they describe a steady state."""
 WARNINGS = frozenset(
     {
         "ActionBackOff",
@@ -53,12 +53,12 @@ WARNINGS = frozenset(
         "VolumeNotExpandable",
     }
 )
-"""Reasons that are recorded as Warning events."""
+"""Plan reasons that are recorded as Kubernetes Events of type Warning."""
 
 
 @dataclass
 class _RateLimit:
-    """Deduplication and token bucket state of one cluster."""
+    """The state used to deduplicate and rate-limit one cluster's Kubernetes Events."""
 
     at: dict[str, float] = field(default_factory=dict)
     tokens: float = BURST

@@ -21,7 +21,7 @@ log = structlog.get_logger(__name__)
 
 
 async def label_members(kube: Kube, observation: Observation) -> None:
-    """Patch the labels that have changed. Failed patches are retried in the next reconcile."""
+    """Update the member ID and role labels of pods and volume claims. Failures are retried in the next reconcile."""
     ensemble = observation.state.ensemble
     changes = []
     for pod in observation.state.pods:

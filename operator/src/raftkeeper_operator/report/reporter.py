@@ -31,9 +31,9 @@ from raftkeeper_operator.report.verdict import merge_conditions
 log = structlog.get_logger(__name__)
 
 NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUT_OVER, COPYING})
-"""Reasons of waiting plans that may last for hours by design, and must not raise an alert.
+"""Reasons for which a plan may normally wait for hours. They are left out of the blocked-plan metric and its alert.
 
-If the upgrade queue is stuck, the cluster whose rollout is blocking it raises the alert.
+If the upgrade queue is stuck, the alert fires for the cluster whose rollout is blocking the queue.
 """
 VOLATILE_S = 30.0
 """Minimum interval between status writes that change only fast-changing member fields, such as lag."""
@@ -150,7 +150,7 @@ class Reporter:
         return True
 
     def _update_metrics_for_invalid_spec(self, body: Object) -> None:
-        """Remove the gauges of a cluster whose spec is invalid, because they are stale, and report it as blocked."""
+        """Report a cluster with an invalid spec as blocked, and remove its other gauges, which are now stale."""
         cluster = (str(get_field(body, "metadata", "namespace")), name_of(body))
         self._metrics.forget(*cluster)
         self._metrics.blocked_seconds.labels(*cluster, "SpecInvalid").set(
@@ -192,7 +192,11 @@ class Reporter:
 
 
 def _event_subject(observation: Observation, plan: Plan) -> Object | None:
-    """Return an Event's subject: the StatefulSet for `kubectl rollout restart`, or None to use the cluster."""
+    """Return the object that a plan's Event should be attached to, or None to attach it to the cluster.
+
+    The warning about `kubectl rollout restart` is attached to the StatefulSet on which the user ran
+    the command.
+    """
     stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None

@@ -48,7 +48,7 @@ def _has_reported(facts: Facts, slot: Slot) -> bool:
 
 
 def _voters(facts: Facts) -> tuple[Member, ...]:
-    """Return the voters reported by the current leader, or by the last known one."""
+    """Return the voters reported by the current leader or, without a leader, those recorded in the cluster status."""
     ensemble = facts.state.ensemble
     members = ensemble.members if ensemble is not None else facts.state.previous.members
     return tuple(member for member in members if member.votes and facts.is_ours(member))
@@ -95,7 +95,7 @@ def _pending(facts: Facts) -> Iterator[str]:
 
 
 def _sizes(facts: Facts) -> Verdict | None:
-    """Return the condition for volumes that are smaller than the spec, or None if there are none."""
+    """Return the StorageHealthy condition if a volume is being expanded or cannot be expanded, otherwise None."""
     for volume in facts.state.volumes:
         if volume.resize_error:
             return no(KIND, R.VOLUME_RESIZE_FAILED, f"{volume.name}: {volume.resize_error}")

@@ -44,10 +44,10 @@ CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
 NEXT_CERTIFICATE, NEXT_KEY, NEXT_SINCE = "next.crt", "next.key", "next-since-ms"
 PREVIOUS_CERTIFICATE = "previous.crt"
 TRUSTED_SINCE = "trusted-since-ms"
-"""Key in the members' Secret that records when the newest CA was added. Absent until the CA bundle first changes."""
+"""Key in the members' Secret that records when the newest CA was added to the CA bundle. Absent at first."""
 
 PREVIOUS_MAX = 4
-"""Maximum number of CAs that remain trusted after their key was lost. Each deletion of the CA Secret adds one."""
+"""Maximum number of old CAs that stay in the trusted bundle when the CA Secret is lost and has to be recreated."""
 
 Data = Mapping[str, str]
 """The decoded data of a Secret."""
@@ -108,10 +108,10 @@ def trusted(authority: Data) -> str:
 
 
 def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
-    """Return the time at which the members' Secret is due for renewal.
+    """Return the renewal and expiry times of the Secret that holds the members' certificate.
 
-    It is due immediately if the CA bundle has changed. A certificate from a new CA is issued only
-    once the members trust that CA.
+    The Secret is due for an update immediately if the CA bundle has changed. A certificate from a
+    new CA is issued only once the members trust that CA.
     """
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
@@ -131,7 +131,7 @@ def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
 
 
 def renew_leaf(data: Data, authority: Data, names: Sequence[str], now_ms: int) -> dict[str, str]:
-    """Return the renewed members' Secret, keeping the certificate if only the bundle has changed."""
+    """Return the new data for the members' certificate Secret. If only the CA bundle changed, keep the certificate."""
     trust_data = {BUNDLE: trusted(authority)}
     since = 0
     if _is_usable(data):
@@ -148,7 +148,7 @@ def renew_leaf(data: Data, authority: Data, names: Sequence[str], now_ms: int) -
 def _can_keep(
     data: Data, authority: Data, names: Sequence[str], now_ms: int, since_ms: int
 ) -> bool:
-    """Return whether to keep the certificate, because it is current or not all members trust the new CA yet."""
+    """Return whether to keep the members' certificate: it needs no renewal, or the new CA may not be trusted yet."""
     if not _is_usable(data):
         return False
     info = read_certificate_info(data[CERTIFICATE])
