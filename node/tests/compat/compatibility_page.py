@@ -27,7 +27,7 @@ COLUMNS = "| Software | Version | Coverage | Tests | Result |\n| --- | --- | ---
 
 
 def read_version(pinned: str | list[str]) -> str:
-    """Return a literal version, or the version that follows a marker in a (file, marker) pair."""
+    """Return the pinned version. `pinned` is either the version itself or a (file, marker) pair that locates it."""
     if isinstance(pinned, str):
         return pinned
     file, marker = pinned
@@ -50,7 +50,7 @@ def list_rows() -> list[tuple[str, str, str]]:
 
 
 def make_page(results: Mapping[str, str]) -> str:
-    """Render the page. `results` maps each row to its result column."""
+    """Render the compatibility page. `results` maps each table row to the text of its result column."""
     page, current_group = HEAD, ""
     for group, _, row in list_rows():
         page += f"\n## {TITLES[group]}\n\n{COLUMNS}" if group != current_group else ""
@@ -67,7 +67,7 @@ def read_results() -> dict[str, str]:
 
 
 def write_page(by_file: Mapping[str, Mapping[str, int]]) -> None:
-    """Update the page from the counts of outcomes for each test file that ran."""
+    """Update the compatibility page. `by_file` maps each test file that ran to its count of each outcome."""
     results = read_results()
     for _, tests, row in list_rows():
         outcomes = by_file.get(tests, {})

@@ -108,7 +108,7 @@ ALERTS = """\
 znode_count num_alive_connections approximate_data_size watch_count election_time_count open_file_descriptor_count
 fsynctime_sum snapshottime_sum avg_latency
 """.split()
-"""The metrics that ZooKeeper's documented alerts query, except `up` and JVM memory."""
+"""The metrics that ZooKeeper's documented alerts query, except for `up` and the JVM memory metrics."""
 
 
 def panels() -> dict[str, set[str]]:

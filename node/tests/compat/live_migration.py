@@ -38,7 +38,7 @@ DEADLINE_S = 3600.0
 
 
 async def fill(server: Server, znodes: int) -> None:
-    """Create about `znodes` znodes, in groups of 1,000 under one parent."""
+    """Create about `znodes` znodes, as parents with 1,000 children each."""
     parents = iter(range(-(-znodes // (PER_PARENT + 1))))
     znode = wire.Znode(DATA, wire.OPEN_ACL)
 

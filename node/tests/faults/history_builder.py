@@ -23,7 +23,7 @@ BLANK = Record(
 
 @dataclass(slots=True)
 class HistoryBuilder:
-    """A correct service with one register, one latch and a queue, which records each operation.
+    """A model of a correct service with a register, a latch and a queue, which records each operation on it.
 
     By default, each operation starts after all previous ones have completed. Keyword arguments
     override record fields.
@@ -65,7 +65,7 @@ class HistoryBuilder:
         return self.add(kind=Kind.SET, **{"value": value, **observed, **fields})
 
     def lose(self, *, done: bool, **fields: int) -> Record:
-        """Record a set that gets no response. `done` determines whether it is applied."""
+        """Record a write to the register that gets no response. `done` determines whether the write takes effect."""
         value = self.new_value()
         if done:
             self.zxid += 1

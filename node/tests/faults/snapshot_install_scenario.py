@@ -35,14 +35,14 @@ from raftkeeper.storage import SnapshotMeta, SnapshotStore
 MEMBERS = Membership.of([1, 2, 3])
 """The ensemble's membership. The follower under test is member 1."""
 UNCOMMITTED = (11, 14)
-"""The index range of the first leader's uncommitted entries, which its successor overwrites."""
+"""The half-open index range of the first leader's uncommitted entries, which the next leader replaces."""
 INSTALLED = (30, 60)
 """The log indexes of the two snapshots that the follower installs."""
 LAST = 75
 
 
 def term_of(index: int) -> int:
-    """Return the term of the entry at `index`. Each new term starts a few entries before that leader's snapshot."""
+    """Return the term of the committed entry at `index`. A new term starts before each of the two snapshots."""
     return 3 + (index > UNCOMMITTED[0]) + (index > INSTALLED[1] - 5)
 
 
@@ -116,7 +116,7 @@ class InstallingRun(MemberRun):
         self.process_ready()
 
     def install(self, index: int) -> None:
-        """Receive a snapshot offer from one leader, then install the snapshot of its successor."""
+        """Receive a snapshot offer from one leader, then install the snapshot that the next leader sends."""
         self.core.step(SnapshotOffer(2 + self.core.term % 2, 1, self.core.term, index))
         self.process_ready()
         meta, content = snapshot_file(index)

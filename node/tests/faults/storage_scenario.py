@@ -151,7 +151,7 @@ class MemberRun:
         self.core.compact(first - 1)
 
     def run(self, proposals: int) -> None:
-        """Propose entries, taking a snapshot after every seventh entry, and then shut down."""
+        """Propose entries, taking a snapshot after every seventh proposal, and then shut down."""
         for count in range(1, proposals + 1):
             assert self.propose()
             if count % 7 == 0:

@@ -56,7 +56,7 @@ def run_worker(name: str, output: Path) -> bool:
 
 
 def fuzz(name: str, options: argparse.Namespace) -> None:
-    """Load the instrumented code, write the seeds and hand the process to libFuzzer."""
+    """Load the instrumented code, write the seed corpus and run libFuzzer on one target."""
     spec = importlib.util.spec_from_file_location("raftkeeper._engine", options.engine)
     assert spec is not None
     assert spec.loader is not None

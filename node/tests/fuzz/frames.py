@@ -29,7 +29,7 @@ SEPARATOR = b"\xfe|\xfe"
 
 NOW_US = 2000
 RAW, BEFORE_HANDSHAKE, CLICKHOUSE, PIPELINED = 1, 2, 4, 8
-"""Flags in the first byte of a client input."""
+"""Bit flags in the first byte of a fuzzer input, which select how `run_client` sends the remaining bytes."""
 
 OPCODES = (wire.CLOSE_SESSION, *range(1, 23), *range(100, 108), *range(500, 508))
 MULTI_READ = 22
@@ -92,7 +92,7 @@ def client_seeds() -> Iterator[bytes]:
 
 
 def run_sasl(data: bytes) -> None:
-    """Respond to a DIGEST-MD5 challenge with the input."""
+    """Use the fuzzer's input as the client's response to a DIGEST-MD5 challenge."""
     exchange = PasswordExchange(USERS.get, "nonce")
     exchange.step(b"")
     exchange.step(data)
@@ -104,7 +104,7 @@ def sasl_seeds() -> Iterator[bytes]:
 
 
 def run_handshake(data: bytes) -> None:
-    """Decode the input as each frame that an unauthenticated peer can send."""
+    """Decode the fuzzer's input as each kind of frame that an unauthenticated peer can send."""
     with suppress(codec.CodecError):
         Transcript((b"secret",)).is_proven(data, Role.DIALER)
         return
@@ -121,7 +121,7 @@ def handshake_seeds() -> Iterator[bytes]:
 
 
 def run_peer(data: bytes) -> None:
-    """Decode a peer message and check that it round-trips. If the leader accepts a batch, applying it must succeed."""
+    """Check that decoded peer messages round-trip, and that the engine can apply any batch that it accepts."""
     with suppress(ValueError):
         read(data)
     for message in read(frame_body(data)):
@@ -146,8 +146,8 @@ def peer_seeds() -> Iterator[bytes]:
     batch = follower.engine.next_batch(1 << 20)
     assert batch is not None
     config = Entry(1, 1, EntryKind.CONFIG, Membership.of(voters=[1, 2]).encode())
-    # Skip these two message types, because their sample payloads are placeholders that the engine
-    # would reject.
+    # Leave out the sample `ForwardedBatch` and `Touches` messages, whose placeholder payloads the
+    # engine would reject. Valid ones are added below.
     messages = [
         one for one, _ in ON_THE_WIRE if not isinstance(one, ForwardedBatch | codec.Touches)
     ]

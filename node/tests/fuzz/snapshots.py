@@ -116,7 +116,7 @@ def zookeeper_seeds() -> Iterator[bytes]:
 
 
 def import_records(records: Iterator[Record]) -> None:
-    """Build a state from the records, as `raftkeeper data convert` does."""
+    """Build a state machine from snapshot records, as `raftkeeper data convert` does."""
     state = StateImport("keeper", seed=1, verify_digest=False)
     with _translated():
         Replay(state).apply_snapshot(records)

@@ -13,13 +13,13 @@ from raftkeeper.storage import StorageError
 
 
 class Target(NamedTuple):
-    """A parser under test."""
+    """A fuzz target: the parser under test, its seed inputs and the errors that it may raise."""
 
     run: Callable[[bytes], None]
     seeds: Callable[[], Iterator[bytes]]
     """A function that generates valid inputs for the fuzzer's initial corpus."""
     rejections: tuple[type[Exception], ...] = ()
-    """The errors that the parser's callers handle. Any other exception is a finding."""
+    """The exceptions that the parser's callers handle. Any other exception fails the fuzz run."""
 
 
 TARGETS = {

@@ -167,7 +167,10 @@ async def linked_pair() -> AsyncIterator[tuple[PeerNode, PeerNode]]:
 
 
 def on_uvloop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    """Run a test on uvloop, as real nodes run. uvloop differs from asyncio in write batching, TLS and socket errors."""
+    """Run an async test on uvloop, the event loop that real nodes use.
+
+    uvloop differs from asyncio in write batching, TLS and socket errors.
+    """
 
     @functools.wraps(test)
     def run(*arguments: Any, **named: Any) -> None:

@@ -264,7 +264,10 @@ class Clients:
         return {}
 
     def _set_watches(self, client: Client, values: Mapping[str, Any]) -> Any:
-        """Re-register a client's watches. Fire those whose znode changed during the disconnect, if it is readable."""
+        """Re-register a reconnected client's watches, and fire those whose znode changed while it was disconnected.
+
+        Except for deletions, a watch fires only if the client may read the znode.
+        """
         nodes, since = self.keeper.nodes, values["zxid"]
 
         def readable(path: str) -> bool:

@@ -165,7 +165,7 @@ def in_multi(name: str, values: Mapping[str, Any]) -> tuple[str, Mapping[str, An
 
 
 class KeeperModel:
-    """The tree and the sessions. `write` and `read` take a request's fields by name."""
+    """A model of the znode tree and the sessions. `write` and `read` take a request's fields by name."""
 
     def __init__(self) -> None:
         self.zxid = 0

@@ -3,8 +3,8 @@
 The engine is driven through the same calls as in a real node, with a list standing in for the log.
 
 Fair queuing leaves two choices to the engine, and the model follows both: when a pipelined request
-is accepted, and how the writes of different connections are interleaved in the log. Each
-connection's own order is checked.
+is accepted, and how the writes of different connections are interleaved in the log. The order of
+requests within each connection is still checked.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ def writers(payload: bytes) -> Iterator[int]:
 
 
 def normalize_field(name: str, value: Any) -> Any:
-    """Sort the value if the field is an unordered list."""
+    """Return a response field's value, sorted if the field is a list whose order is unspecified."""
     return sorted(value) if name in ("children", "ephemerals", "ids") else value
 
 
@@ -307,7 +307,7 @@ class Pair:
         return fields(decode_reply(name, reader))
 
     def _in_order(self, frames: Sequence[Frame]) -> list[Frame]:
-        """Normalize unordered lists, and sort the events of each session close, so that frames can be compared."""
+        """Sort unordered lists and the watch events caused by ending a session, so that frames can be compared."""
         out: list[Frame] = []
         for frame in frames:
             out.append(

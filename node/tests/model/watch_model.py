@@ -38,9 +38,9 @@ class WatchModel:
             self.child.add((conn, path, mode))
 
     def fire(self, event: Event, allowed: set[int]) -> set[int]:
-        """Return the watching connections in `allowed`, which are to be notified.
+        """Fire the watches that match `event`, and return the connections to notify.
 
-        Other connections keep their watches.
+        Connections that are not in `allowed` are not notified and keep their watches.
         """
         if event.kind == "NodeChildrenChanged":
             return self._fire(self.child, event.path, allowed)

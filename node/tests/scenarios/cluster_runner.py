@@ -6,7 +6,7 @@ only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is a
     nodes 3 learners=4            create a bootstrapped ensemble
     limits name=1                 set RaftConfig fields for members created later
     new 5                         create a member with an empty disk
-    elect M                       run `forget` on every other non-leader, let M campaign, and settle
+    elect M                       run `forget` on others with no leader, let M campaign, and settle
     forget M                      let an election timeout pass on M without campaigning
     campaign M / tick M 3         start an election / advance by three ticks
     timeout M 7                   set the election timeout
@@ -67,7 +67,7 @@ SETTLE_ROUNDS_MAX = 100
 
 
 class Node:
-    """One member's disk and Raft core, and the work that the core has requested but that is not done yet."""
+    """One member's disk and Raft core, and the pending work that the core has requested."""
 
     def __init__(self, member_id: int, limits: dict[str, int]) -> None:
         self.id = member_id

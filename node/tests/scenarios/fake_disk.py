@@ -25,7 +25,7 @@ class Disk:
         return max(self.log, default=self.snapshot.index)
 
     def write(self, ready: Ready) -> None:
-        """Persist a Ready's hard state and entries."""
+        """Persist a Ready's hard state and entries, first discarding the log if the Ready installs a snapshot."""
         if ready.snapshot is not None:
             self.log.clear()
         self.hard_state = ready.hard_state or self.hard_state

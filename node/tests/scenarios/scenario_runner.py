@@ -199,7 +199,7 @@ def _options(words: list[str]) -> dict[str, str]:
 
 
 def replay(path: Path) -> tuple[str, str]:
-    """Run a scenario file, and return both its recorded text and the same text with the actual output."""
+    """Run a scenario file. Return the file's text, and the same text with the actual output of each command."""
     text = path.read_text()
     # Only scenarios with several members have a `nodes` command.
     is_cluster = any(line.startswith("nodes ") for line in text.splitlines())

@@ -37,7 +37,7 @@ class Catch(NamedTuple):
 
 
 def catch(name: str, seed: int, checker: str) -> Catch | None:
-    """Return a Catch if `checker` fails on this seed with the bug injected, and the seed passes without it."""
+    """Return a `Catch` if `checker` fails on this seed with the bug injected, but the run passes without the bug."""
     level = MUTATIONS[name].level
     failure = run_seed(seed, level=level, mutation=name).failure
     if failure is None or failure.checker != checker or run_seed(seed, level=level).failure:

@@ -1,4 +1,4 @@
-"""Runs HBase or Kafka in one JVM, controlled by the commands in its `Commands.java`."""
+"""Runs HBase or Kafka in one JVM, which accepts the commands defined in that application's `Commands.java`."""
 
 from __future__ import annotations
 
@@ -41,5 +41,5 @@ class JavaApplication(InteractiveProcess):
             raise self.error(f"exited with code {self.process.returncode}")
 
     def run(self, command: str) -> list[str]:
-        """Execute a command and return the words of its result."""
+        """Send a command to the application and return its response, split at whitespace."""
         return self.exchange(command).split()

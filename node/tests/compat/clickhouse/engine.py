@@ -41,7 +41,7 @@ class Engine(InteractiveProcess):
 
     @staticmethod
     def runs_here() -> bool:
-        """Return whether this is Linux on x86-64, the only platform that the chDB patch supports."""
+        """Return whether this is Linux on x86-64, the only platform on which engine_process.py can patch chDB."""
         return sys.platform == "linux" and platform.machine() == "x86_64"
 
     def command(self) -> Sequence[str]:

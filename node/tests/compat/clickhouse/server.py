@@ -21,7 +21,7 @@ MISSING = "clickhouse-server not found. Install it with: apt-get install -y clic
 
 QUERY_DEADLINE_S = 30.0
 RETRY_DEADLINE_S = 90.0
-"""The retry deadline. After a server restart, tables stay read-only until ClickHouse's old session expires."""
+"""How long to retry a query. After a Keeper restart, tables stay read-only until ClickHouse's old session expires."""
 
 KEEPER_SESSION_TIMEOUT_MS = 15_000
 

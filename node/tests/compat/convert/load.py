@@ -23,7 +23,7 @@ SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 CREATE_CONTAINER, CREATE_TTL = 19, 21
 TTL_MS = 3_600_000
 RECURSIVE = 0.1
-"""The fraction of deletes of a parent znode that are recursive."""
+"""The probability that the workload deletes a parent znode recursively."""
 OPEN_ACL = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
 
 JOIN_S = 5
@@ -112,7 +112,7 @@ def _multi(client: KazooClient, parent: str, rng: random.Random) -> None:
 
 @contextmanager
 def clients_writing(server: Server | Ensemble, seed: int, *, extended: bool) -> Iterator[None]:
-    """Run four writing clients for the duration of the block. They reconnect if they lose the server."""
+    """Run four clients that send random writes for the duration of the block, reconnecting when disconnected."""
     stop = threading.Event()
     first = connect(server)
     first.ensure_path("/load/a")
@@ -141,7 +141,7 @@ def clients_writing(server: Server | Ensemble, seed: int, *, extended: bool) -> 
 
 
 def read_tree(client: KazooClient, top: str = "/") -> Tree:
-    """Return the data, Stat and ACL of every znode below `top`."""
+    """Return the data, Stat and ACL of `top` and of all its descendants, by path."""
     tree, open_paths = {}, [top]
     while open_paths:
         path = open_paths.pop()

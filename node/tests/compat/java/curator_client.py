@@ -39,7 +39,7 @@ def compile_program(directory: Path) -> None:
 
 
 def run(server: Server | Ensemble, classes: Path) -> Outcome:
-    """Run all checks against a server."""
+    """Run the Curator test program against a server, restarting the server whenever the program requests it."""
     process = subprocess.Popen(
         [
             *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"),

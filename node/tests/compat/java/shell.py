@@ -1,8 +1,8 @@
 """Runs a script in ZooKeeper's shell and normalizes the output for comparison.
 
 Timestamps are masked. Zxids and session IDs are numbered in order of appearance, which preserves
-equality within a run. A separate thread prints watch events between the results, so they are
-extracted and compared as their own sequence.
+equality within a run. The shell prints watch events from a separate thread, interleaved with the
+command results, so the events are extracted and compared separately.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ COMMANDS = Path(__file__).with_name("shell_session.txt")
 SESSION_DEADLINE_S = 180.0
 
 MARK = "/no-such-znode-behind-command-"
-"""A nonexistent path, whose failing `get` marks the end of each command's output.
+"""The prefix of a nonexistent path. A failing `get` of this path marks the end of each command's output.
 
 A marker is needed because the shell prints no prompt to a pipe.
 """
@@ -76,7 +76,7 @@ def run(address: str, commands: Sequence[str]) -> Transcript:
 
 
 def parse(printed: str, commands: Sequence[str]) -> Transcript:
-    """Split the shell's output at the markers. Raises ValueError if one is missing."""
+    """Split the shell's output by command. Raises ValueError if a command's end marker is missing."""
     outputs: list[CommandOutput] = []
     events: list[str] = []
     lines: list[str] = []

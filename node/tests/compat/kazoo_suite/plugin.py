@@ -45,7 +45,7 @@ class ManagedServer:
         return self._server.address
 
     def run(self) -> None:
-        """Start the server, or restart it with its previous port and data."""
+        """Start the server unless it is running. A restarted server keeps its port and data."""
         if not self._server.running:
             self._server.start()
 
@@ -100,7 +100,7 @@ class Cluster:
 
 
 def pytest_configure() -> None:
-    """Install the replacement module before kazoo is imported."""
+    """Replace `kazoo.testing.common` before kazoo is imported, so that kazoo's tests use `Cluster`."""
     common = ModuleType("kazoo.testing.common")
     common.ZookeeperCluster = Cluster  # type: ignore[attr-defined]
     sys.modules["kazoo.testing.common"] = common

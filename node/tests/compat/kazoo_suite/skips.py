@@ -9,7 +9,7 @@ SKIPS = Path(__file__).with_name("skips.toml")
 
 
 def load_skips(nodes: int = 1) -> dict[str, str]:
-    """Return the skip reasons by test, class or file, for a cluster of this size."""
+    """Return the skip reasons that apply to a cluster of `nodes` servers, keyed by test, class or file."""
     where = "alone" if nodes == 1 else "ensemble"
     return {
         entry["test"]: entry["reason"]

@@ -44,7 +44,7 @@ kdc_tcp_listen = 127.0.0.1:{port}
 
 
 class Kdc(Process):
-    """An MIT Kerberos KDC process. Programs that run with its `environment` use it."""
+    """An MIT Kerberos KDC process. To make a program use this KDC, run it with the variables in `environment`."""
 
     kind = "krb5kdc"
 
@@ -102,7 +102,7 @@ class Kdc(Process):
 
 
 def missing_requirement() -> str:
-    """Return a message that names the missing Kerberos program, or "" if all are installed."""
+    """Return a message that names the first missing Kerberos program, or "" if all are installed."""
     missing = [name for name in PROGRAMS if not _path(name)]
     packages = "krb5-kdc krb5-admin-server krb5-user libkrb5-dev"
     return f"{missing[0]} not found. Install it with: apt-get install {packages}" if missing else ""

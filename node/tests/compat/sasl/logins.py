@@ -33,7 +33,10 @@ class Logins:
         )
 
     def jaas(self, section: str, module: str) -> str:
-        """Return the Java properties that select a JAAS module. FIPS mode is off, because it disables DIGEST-MD5."""
+        """Write a JAAS file for `module` and return the JVM options that select it.
+
+        The options also turn off FIPS mode, which would disable DIGEST-MD5.
+        """
         file = self.directory / f"{section}-{abs(hash(module))}.jaas"
         file.write_text(f"{section} {{ {module} }};\n", encoding="utf-8")
         return (

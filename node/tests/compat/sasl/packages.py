@@ -14,7 +14,7 @@ REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 
 
 def packages() -> Path:
-    """Return the package directory, installing it atomically on first use."""
+    """Return the directory that holds the SASL packages, installing them atomically on first use."""
     version = hashlib.sha256(REQUIREMENTS.read_bytes()).hexdigest()[:12]
     directory = cache_directory() / f"sasl-{version}"
     if not directory.exists():

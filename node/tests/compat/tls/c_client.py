@@ -40,7 +40,7 @@ CONFIG = """
 
 
 def missing_requirement() -> str:
-    """Return the missing build requirement, or an empty string if there is none."""
+    """Return a message that names a missing build requirement, or an empty string if all are installed."""
     if missing := [name for name in REQUIRED_TOOLS if not shutil.which(name)]:
         return f"{missing[0]} is not installed; it is needed to build the C client from Debian's source package"
     if not Path("/usr/include/openssl/ssl.h").exists():

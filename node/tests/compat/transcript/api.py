@@ -11,7 +11,7 @@ from .operations import SubRequest
 PERSISTENT, EPHEMERAL, SEQUENTIAL, EPHEMERAL_SEQUENTIAL, CONTAINER, TTL, SEQUENTIAL_TTL = range(7)
 
 CHILDREN, DATA, ANY, PERSISTENT_WATCH, RECURSIVE_WATCH = 1, 2, 3, 4, 5
-"""Watcher types of checkWatches and removeWatches."""
+"""The watcher types that checkWatches and removeWatches accept."""
 
 WATCH_MODE_PERSISTENT, WATCH_MODE_RECURSIVE = 0, 1
 
@@ -19,7 +19,7 @@ Path = str | bytes | None
 
 
 class ApiClient(Client):
-    """The client that scenarios use."""
+    """A recording client with one method per ZooKeeper opcode, for use in scenarios."""
 
     def create(
         self,

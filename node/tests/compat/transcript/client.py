@@ -125,7 +125,7 @@ class Client:
         )
 
     def request(self, name: str, *, xid: int | None = None, **values: Any) -> None:
-        """Send a request and record all frames up to its response."""
+        """Send a request and, unless the client is pipelined, record all frames up to its response."""
         self.send(name, xid=xid, **values)
         self._drain_unless_pipelined()
 
@@ -234,7 +234,7 @@ class Client:
         return self._xid
 
     def _check_sent(self, complete: bool) -> None:
-        """Record a failed send as a disconnect, so that the transcript does not depend on when the server closed."""
+        """Record a failed send as a disconnect, so that the transcript does not depend on the disconnect's timing."""
         if not complete and not self._closed:
             self._record_disconnect()
 

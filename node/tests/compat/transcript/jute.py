@@ -13,7 +13,7 @@ from typing import Any
 from raftkeeper.client.wire import STAT
 
 Acl = tuple[int, str | None, str | None]
-"""(permission bits, scheme, id)"""
+"""An ACL entry: (permission bits, scheme, ID)."""
 
 STAT_FIELDS = (
     *("czxid", "mzxid", "ctime", "mtime", "version", "cversion", "aversion"),

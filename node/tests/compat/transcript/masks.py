@@ -21,10 +21,10 @@ CLOCK_SLACK_MS = 3_600_000
 """A timestamp further than this from the current time is printed unmasked."""
 
 ITEMS_SHOWN = 60
-"""Longer lists are printed as a count and a digest."""
+"""The maximum number of list items to print. Longer lists are printed as a count and a digest."""
 
 DATA_SHOWN_BYTES = 64
-"""Longer values are printed as a prefix and a length."""
+"""The maximum data length to print in full. Longer values are printed as a prefix and a length."""
 
 
 class Masks:
@@ -47,7 +47,7 @@ class Masks:
         self._names_by_password.setdefault(password, name)
 
     def header_zxid(self, zxid: int, position: str) -> str:
-        """Mask a header's zxid as `new` if it is the highest so far, or else as its first transcript position."""
+        """Mask a response header's zxid: `new` if it is the highest so far, otherwise as in a response body."""
         if zxid > 0 and (not self._zxids or zxid > self._zxids[-1]):
             self._zxids.append(zxid)
             self._positions_by_zxid[zxid] = position

@@ -1,7 +1,7 @@
-"""The code, request fields and response fields of every client operation.
+"""The opcode, request fields and response fields of every client operation.
 
-A field is written as `name:type`, where the type is a method of jute.Writer and jute.Reader. multi
-and multiRead wrap other operations and have their own functions.
+A field is written as `name:type`, where the type is a method of jute.Writer or jute.Reader. The
+multi and multiRead operations wrap other operations, so separate functions encode and decode them.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ class Run:
         self._server = server
         self._clients: list[ApiClient] = []
         self._opened_zxid = 0
-        """The zxid at which the most recent session was created, which the connect response does not include."""
+        """The server's zxid just after the latest handshake. It is kept here because connect responses have no zxid."""
 
     def client(self, name: str, **handshake: Any) -> ApiClient:
         """Connect and open a session, or resume one if `session` and `password` are given."""

@@ -20,7 +20,7 @@ TOKEN = "a token of some length"
 
 
 class FakeSnapshotter:
-    """Writes a dummy snapshot file."""
+    """A fake snapshotter that writes dummy snapshot files."""
 
     def __init__(self, data: Path) -> None:
         self.running = False

@@ -23,7 +23,7 @@ CLUSTER = bytes(range(16))
 
 
 def incarnation(number: int) -> bytes:
-    """Return a deterministic incarnation for a member ID."""
+    """Return a deterministic incarnation ID (the ID of a data directory) for a member."""
     return number.to_bytes(16, "big")
 
 
@@ -57,12 +57,12 @@ class FakeEnsemble:
     """Whether the last drain request also asked for a leadership transfer."""
     busy: bool = False
     foreign: set[int] = field(default_factory=set)
-    """Nodes that belong to another ensemble."""
+    """The IDs of the nodes that belong to another ensemble."""
     outdated: set[int] = field(default_factory=set)
-    """Nodes that support only the current feature level. The others run a simulated next release."""
+    """The IDs of the nodes that support only the current feature level. Other nodes also support the next level."""
     zones: dict[int, str] = field(default_factory=dict)
     priorities: dict[int, int] = field(default_factory=dict)
-    """The priorities that nodes report to discovery."""
+    """The leader priority that each node reports when it is discovered, by node ID."""
     ineligible: dict[int, str] = field(default_factory=dict)
     """For each member that is ineligible to lead, the reason."""
     removed: set[int] = field(default_factory=set)

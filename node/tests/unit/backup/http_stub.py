@@ -19,7 +19,7 @@ class Request:
 def http_stub(
     respond: Callable[[Request], tuple[int, bytes]], tls: ssl.SSLContext | None = None
 ) -> Iterator[tuple[str, list[Request]]]:
-    """Serve `respond(request)`, and yield the server's URL and the requests received."""
+    """Run an HTTP server that responds with `respond(request)`. Yield its URL and the list of received requests."""
     requests: list[Request] = []
 
     class Handler(BaseHTTPRequestHandler):

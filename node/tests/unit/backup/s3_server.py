@@ -36,7 +36,7 @@ class S3Server:
 
 
 def set_environment(monkeypatch: pytest.MonkeyPatch, variables: dict[str, str]) -> None:
-    """Replace all cloud provider variables with `variables`."""
+    """Remove all AWS, Azure and Google variables from the environment, then set `variables`."""
     for name in list(os.environ):
         if name.startswith(("AWS_", "AZURE_", "GOOGLE_")):
             monkeypatch.delenv(name)

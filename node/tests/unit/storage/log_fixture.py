@@ -17,7 +17,7 @@ SEGMENT_BYTES = 4096
 
 
 def end_of(wal: Wal) -> LogEnd:
-    """Return the position at which the last block ends."""
+    """Return the log position (segment and offset) at which the last written block ends."""
     wal.follow()
     segment = wal._segments[-1]
     return LogEnd(segment.sequence, segment.end)
@@ -27,11 +27,11 @@ class BareWriter(LogWriter):
     """A log writer without the thread that creates segments."""
 
     def _on_segment_needed(self) -> None:
-        """Do nothing: the fixture creates the segment before the next block."""
+        """Do nothing, because `LogFixture.append` creates the segment before it writes the next block."""
 
 
 class LogFixture:
-    """Writes blocks directly to the fake disk and scans them."""
+    """A test fixture that writes log blocks directly to a fake disk and scans them as recovery does."""
 
     def __init__(self) -> None:
         self.files = FaultyFiles()

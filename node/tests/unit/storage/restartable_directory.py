@@ -16,14 +16,14 @@ OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, snapshots_ke
 
 
 class RestartableDirectory:
-    """One member's directory on a fault-free fake disk."""
+    """One member's data directory on a fault-free fake disk, which tests can reopen to simulate a restart."""
 
     def __init__(self, member_id: int) -> None:
         self.files = FaultyFiles()
         self.open().create(Identity(CLUSTER, member_id, b"i" * 16))
 
     def open(self) -> DataDirectory:
-        """Open the directory as a new process, dropping the previous one's locks and descriptors."""
+        """Open the directory as a restarted process would, dropping the old process's locks and file descriptors."""
         self.files = self.files.copy()
         return DataDirectory.open(
             ROOT, OPTIONS, files=self.files, random_bytes=lambda count: b"s" * count

@@ -10,7 +10,7 @@ from raftkeeper.cli.main import main
 
 
 class Translated:
-    """The output of a translation: values by `section.key`, and the leading comment."""
+    """The output of `raftkeeper config translate`: the settings by `section.key`, and the leading comment."""
 
     def __init__(self, text: str) -> None:
         self.text = text

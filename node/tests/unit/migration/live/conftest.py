@@ -1,4 +1,4 @@
-"""Fixtures for an in-process source and target."""
+"""Fixtures that provide in-process source and target servers for live migration tests."""
 
 from collections.abc import AsyncIterator
 

@@ -29,14 +29,14 @@ def bootstrapped_engine() -> Engine:
 
 
 def superuser(engine: Engine) -> EngineClient:
-    """Return a client that is allowed to import."""
+    """Return a client that is authenticated as the superuser, which import requests require."""
     client = EngineClient(engine)
     assert client.call(wire.auth_request("token", TOKEN)).error == wire.OK
     return client
 
 
 def create_typed(client: EngineClient, path: str, *, ttl_ms: int = 0) -> None:
-    """Create a TTL znode, or a container."""
+    """Create a TTL znode if `ttl_ms` is nonzero, and otherwise a container znode."""
     body = wire.create_request(path, Znode(b"", OPEN_ACL))[4:-4]
     operation, mode = (21, struct.pack(">iq", 5, ttl_ms)) if ttl_ms else (19, struct.pack(">i", 4))
     assert client.call(wire.request(operation, body + mode)).error == wire.OK
@@ -77,7 +77,7 @@ def read(client: EngineClient, path: str) -> bytes:
 
 
 class FakeServer:
-    """Serves an engine over TCP. Like ZooKeeper 3.4, it closes the connection on addWatch by default."""
+    """A TCP server backed by an engine. By default it closes the connection on addWatch, as ZooKeeper 3.4 does."""
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine

@@ -126,7 +126,7 @@ def zstd(body: bytes) -> bytes:
 
 
 def request(entry: LogRequest, *, release: int = 3) -> bytes:
-    """Encode a request as it is logged. Higher values of `release` append the fields that later releases added."""
+    """Encode a request as ClickHouse Keeper logs it. A higher `release` appends fields added by later releases."""
     wire = struct.pack(">ii", entry.xid, entry.op) + entry.body
     out = struct.pack("<q", entry.session) + struct.pack(">i", len(wire)) + wire
     if release >= 1:

@@ -76,7 +76,7 @@ def varint(value: int) -> bytes:
 
 
 def protobuf(kind: int, elements: Sequence[bytes]) -> bytes:
-    """Encode the message {1: kind, 2: repeated {1: bytes}}. A zero kind is omitted."""
+    """Encode the protobuf message {1: kind, 2: repeated {1: bytes}}. Field 1 is omitted if `kind` is zero."""
     out = b"\x08" + varint(kind) if kind else b""
     for element in elements:
         item = b"\x0a" + varint(len(element)) + element

@@ -120,7 +120,7 @@ def log(transactions: Iterable[bytes], zeros: int = 64) -> bytes:
 
 @dataclass(slots=True)
 class Server:
-    """A model of ZooKeeper that executes and logs transactions. Conversions are compared with it."""
+    """A model of ZooKeeper that executes and logs transactions. Tests compare converted data with its tree."""
 
     tree: Tree = field(default_factory=fresh_tree)
     sessions: dict[int, int] = field(default_factory=dict)

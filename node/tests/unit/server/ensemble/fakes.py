@@ -94,7 +94,7 @@ class BatchEngine:
 
 
 class FakeCore:
-    """A minimal fake core whose attributes the tests set directly."""
+    """A minimal fake of `RaftCore` whose attributes the tests set directly."""
 
     def __init__(self, me: int = 1, voters: Sequence[int] = (1, 2, 3)) -> None:
         self.config = type(
@@ -150,7 +150,7 @@ class FakeCore:
         self.last_index = self.persisted_index = self.config_index = self.commit_index + 1
 
     def truncate_change(self) -> None:
-        """Truncate the last membership entry."""
+        """Undo the last membership change, as if its log entry had been truncated."""
         self.membership = self.before
         self.config_index = 1
 
@@ -297,7 +297,7 @@ class FakeLogWriter:
 
 
 class ManualLoop:
-    """A fake event loop that runs callbacks only on request."""
+    """A fake event loop that runs its callbacks only when `run` is called."""
 
     def __init__(self) -> None:
         self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
