@@ -28,7 +28,7 @@ from raftkeeper.migration.offline import clickhouse_snapshot, raftkeeper_cpp_sna
 from raftkeeper.migration.offline.clickhouse_compression import PLAIN
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.keeper_replay import Replay
-from raftkeeper.migration.offline.keeper_source import _translated
+from raftkeeper.migration.offline.keeper_source import _translate_engine_errors
 from raftkeeper.migration.offline.records import Record
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import StorageError, snapshot_file
@@ -118,7 +118,7 @@ def zookeeper_seeds() -> Iterator[bytes]:
 def import_records(records: Iterator[Record]) -> None:
     """Build a state machine from snapshot records, as `raftkeeper data convert` does."""
     state = StateImport("keeper", seed=1, verify_digest=False)
-    with _translated():
+    with _translate_engine_errors():
         Replay(state).apply_snapshot(records)
         state.finish()
 

@@ -97,5 +97,5 @@ def test_recovery_setting_parses_epoch_and_survivor() -> None:
     "text", ["1", "@a:1", "1@", "1@a", "1@:2", "x@a:1", "0@a:1", "1@a:0", "1@a:70000", "-1@a:1"]
 )
 def test_malformed_recovery_setting_is_rejected(text: str) -> None:
-    with pytest.raises(ValueError, match=r"1@host:2888|between 1 and"):
+    with pytest.raises(ValueError, match=r"EPOCH@host:port|between 1 and"):
         parse_recovery(text)

@@ -75,7 +75,7 @@ def test_close_drains_queue_and_rejects_new_jobs(tmp_path: Path, notify_fd: int)
     thread.close()
     thread.close()
     assert thread.done() == (50, "", 0)
-    with pytest.raises(OSError, match="closed"):
+    with pytest.raises(OSError, match="has stopped"):
         thread.write_sync(fd, 0, b"y")
     os.close(fd)
 

@@ -22,7 +22,7 @@ def test_inconsistency_found_by_core_is_reported_as_corruption() -> None:
     writer.close()
     recovered = directory.open().recover()
     assert build_core(RaftConfig(1, nonce=0), recovered, ROOT).last_index == 2
-    with pytest.raises(StorageError, match="the hard state's term 2 is at least") as caught:
+    with pytest.raises(StorageError, match="the hard state's term 2 must be at least") as caught:
         build_core(RaftConfig(1, nonce=0), replace(recovered, term=2), Path("/data"))
     assert caught.value.is_corruption
     assert "restart the member with an empty one" in str(caught.value)

@@ -146,7 +146,7 @@ def test_fetched_snapshot_is_loaded_only_after_the_raft_core_emits_it_in_a_ready
 
 def test_installing_a_snapshot_that_was_not_fetched_is_fatal() -> None:
     fixture = Fixture()
-    with pytest.raises(RuntimeError, match="was not fetched"):
+    with pytest.raises(RuntimeError, match="none has been downloaded"):
         fixture.installer.install(CoreMeta(50, 1, fixture.core.membership, 1))
 
 
@@ -177,7 +177,7 @@ def test_diverged_member_stops_serving_and_fetches_from_leader() -> None:
     fixture.installer.on_mismatch(MAJORITY)
     fixture.installer.on_mismatch(MAJORITY)
     assert (len(fixture.suspended), fixture.links.fetches) == (1, [3])
-    assert "[2, 3]" in fixture.installer.diverged
+    assert "members 2, 3" in fixture.installer.diverged
 
 
 def test_repair_removes_local_snapshots_before_loading() -> None:
