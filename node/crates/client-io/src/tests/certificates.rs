@@ -16,7 +16,8 @@ pub fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// Returns whether the certificate `own`, sent with `chain`, is accepted by the trust store `trusted` at now + `later`.
+/// Returns whether the trust store `trusted` accepts the certificate `own`, sent with `chain`, at a time `later` from
+/// now.
 fn is_accepted(
     trusted: &[&TestCertificate],
     own: &TestCertificate,

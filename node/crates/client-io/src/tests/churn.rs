@@ -63,7 +63,7 @@ fn certificate(authority: &TestCertificate) -> TlsConfig {
     config.unwrap_or_else(|error| unreachable!("{error:?}"))
 }
 
-/// Returns a burst that alternates writes to `path` with watched reads of the shared znode.
+/// Returns a pipelined burst of requests that alternates writes to `path` with watched reads of the shared znode.
 fn requests(path: &str) -> Vec<u8> {
     let one = |xid: i32| match xid % 2 {
         0 => request(xid, GET_DATA, SHARED, b"", true),
@@ -86,7 +86,7 @@ fn read_responses(client: &mut Client, acknowledged: &mut i32) -> io::Result<()>
     Ok(())
 }
 
-/// Sends one burst, then either closes the session or disconnects with responses in flight.
+/// Sends one burst of requests, then either closes the session or disconnects with responses in flight.
 fn run_short_connection(endpoints: &Endpoints, is_tls: bool, is_orderly: bool) -> io::Result<()> {
     let mut client = endpoints.connect(is_tls)?;
     client.send(&requests(SHARED))?;

@@ -1,4 +1,4 @@
-//! A minimal node for tests: the real server, with a driver that applies writes immediately.
+//! A minimal node for tests: the real I/O threads and engine, with a fake event loop that applies writes immediately.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;

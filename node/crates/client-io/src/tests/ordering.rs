@@ -18,7 +18,7 @@ const IO_THREADS: usize = 3;
 const CLIENT_THREADS: usize = 4;
 const SESSIONS_PER_THREAD: usize = 10;
 const SHARED: [&str; 3] = ["/shared-0", "/shared-1", "/shared-2"];
-/// The number of rounds to run against the correct server, and the maximum number of rounds to detect an injected bug.
+/// The number of rounds to run against a server with no injected bug. `ROUNDS_MAX` applies when a bug is injected.
 const ROUNDS: usize = 150;
 const ROUNDS_MAX: usize = 20_000;
 const BUG_DEADLINE: Duration = Duration::from_mins(1);
@@ -147,7 +147,7 @@ fn run_sessions(
             session.send(round)?;
         }
         for session in &mut sessions {
-            // Leave the latest requests unanswered, so that they overlap with the next ones.
+            // Leave the responses to the latest requests unread, so that those requests overlap with the next round.
             session.read(6)?;
         }
         if is_over.load(Ordering::Relaxed) {

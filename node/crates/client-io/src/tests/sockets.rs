@@ -139,7 +139,7 @@ fn unread_responses_count_toward_the_memory_budget() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 << 20, ..settings() });
     let mut client = client(&node);
     let charged = || {
-        // The gauge is only updated by a request or a tick.
+        // The memory gauge is updated only by a request or a tick, so tick before reading it.
         node.with(|routed| routed.front.tick(1))?;
         let metrics = node.with(|routed| routed.front.metrics())?;
         metrics.into_iter().find_map(|metric| match metric {

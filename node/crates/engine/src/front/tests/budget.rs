@@ -35,7 +35,7 @@ impl Node {
         frames.take_while(|frame| self.call(client, frame).error != THROTTLED).count()
     }
 
-    /// Takes the pending actions and disconnects their connections.
+    /// Takes the pending socket actions, and disconnects the connections that they apply to.
     fn perform_actions(&mut self) -> Vec<(u64, Action)> {
         let actions = self.actions();
         for (conn, _) in &actions {

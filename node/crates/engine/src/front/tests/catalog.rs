@@ -57,7 +57,7 @@ fn import(Arguments { path, data, flags, perms, limit }: Arguments<'_>) -> Vec<u
     [1_u32.to_be_bytes().to_vec(), records].concat()
 }
 
-/// A node with one ClickHouse client.
+/// A test fixture: one node with one connected ClickHouse client.
 pub struct Bench {
     pub node: Node,
     pub client: Client,
@@ -148,7 +148,7 @@ impl Bench {
         (op, self.body(op, Arguments::at(path)))
     }
 
-    /// Creates znodes, in multis of moderate size.
+    /// Creates the znodes at `paths`, grouping the creates into multi requests of moderate size.
     pub fn fill(&mut self, paths: impl IntoIterator<Item = String>, arguments: Arguments<'_>) {
         let (mut paths, mut parts, mut bytes) = (paths.into_iter().peekable(), Vec::new(), 0);
         while let Some(path) = paths.next() {
@@ -173,7 +173,7 @@ impl Bench {
         self.fill((0..count).map(|number| format!("{parent}/{number}")), arguments);
     }
 
-    /// Runs a request to completion, and returns the client's output. Reconnects if it closed the connection.
+    /// Runs a request to completion, and returns the client's output. Reconnects if the request closed the connection.
     pub fn run(&mut self, op: i32, body: &[u8]) -> Vec<u8> {
         self.run_observed(op, body, |_| {})
     }

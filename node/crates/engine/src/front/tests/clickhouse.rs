@@ -58,7 +58,7 @@ fn keeper_znodes_are_virtual_and_read_only() {
     assert_eq!(node.front.digest().2, digest);
     assert_eq!(node.call(client, &set(2, "/keeper", b"x")).error, ErrorCode::NO_NODE.0);
 
-    // Clients can create real znodes at these paths, but the virtual flags take precedence.
+    // Clients can create real znodes at these paths, but reads still return the virtual feature flags znode.
     for path in ["/keeper", "/keeper/feature_flags", "/keeper/mine"] {
         assert_eq!(node.call(client, &create(3, path, b"own")).error, OK);
     }

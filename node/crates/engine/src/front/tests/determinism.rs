@@ -104,7 +104,7 @@ fn normalized(op: i32, mut output: Vec<u8>) -> Vec<u8> {
     output
 }
 
-/// Finishes a snapshot that has begun, and restores it.
+/// Finishes the snapshot in progress on `source`, and restores it into a new state machine.
 fn restored(source: &mut Machine) -> Machine {
     let mut machine = Machine::new(source.applied_index());
     machine.restore_begin();

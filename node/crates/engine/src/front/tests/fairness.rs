@@ -11,7 +11,7 @@ const BUDGET: usize = 20 * BIG;
 
 #[derive(Default)]
 struct Socket {
-    /// Bytes that the client reads in one round.
+    /// The number of bytes that the simulated client reads each time the simulation advances.
     speed: usize,
     input: VecDeque<u8>,
     output: Vec<u8>,
@@ -20,7 +20,7 @@ struct Socket {
     is_closed: bool,
 }
 
-/// A node with the znode `/big`, driven the same way as by the I/O threads.
+/// A node that holds the znode `/big`, with simulated sockets that call the engine as the I/O threads do.
 struct World {
     node: Node,
     sockets: BTreeMap<u64, Socket>,

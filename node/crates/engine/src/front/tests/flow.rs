@@ -26,7 +26,7 @@ fn xids(responses: &[Reply]) -> Vec<i32> {
     responses.iter().map(|response| response.xid).collect()
 }
 
-/// Feeds a paused connection until it resumes. Returns the responses and the number of feeds.
+/// Calls `feed` for a paused connection until it resumes. Returns the responses and the number of calls.
 fn resume(node: &mut Node, conn: u64) -> (Vec<Reply>, usize) {
     let (mut responses, mut feeds) = (Vec::new(), 0);
     while node.actions() == [(conn, Action::StopReading)] {
@@ -38,7 +38,7 @@ fn resume(node: &mut Node, conn: u64) -> (Vec<Reply>, usize) {
     (responses, feeds)
 }
 
-/// Commits and feeds until the connection has no more responses.
+/// Commits writes and calls `feed` until the connection has no more responses.
 fn drain(node: &mut Node, conn: u64) -> Vec<Reply> {
     let mut responses = Vec::new();
     loop {

@@ -317,7 +317,8 @@ fn member_id_cannot_change_after_the_first_batch() {
     assert_eq!(node.front.machine().progress(9).sequence, 2);
 }
 
-/// The abandoned batch has sequence number 1, so the log contains no earlier batch from the same numbering sequence.
+/// Covers the case where the abandoned batch has sequence number 1, so the state machine has seen no earlier batch of
+/// its sequence.
 #[test]
 fn abandoned_batch_that_commits_late_is_not_mistaken_for_the_next_batch() {
     let mut node = Node::new();

@@ -1,4 +1,4 @@
-//! Only an authenticated superuser can import.
+//! Tests that only an authenticated superuser can import znodes.
 
 use super::*;
 use crate::front::SuperuserToken;

@@ -1,4 +1,4 @@
-//! A member stops responding to a session before the leader can expire it.
+//! Tests for session leases: a member must stop responding to a session before the leader can expire it.
 
 use super::forwarding::copy_state;
 use super::touches::Pair;

@@ -1,4 +1,4 @@
-//! Tests of a complete `Front`, with a fake log that commits on demand.
+//! Tests of the engine's client-facing `Front` as a whole, with a fake log that commits on demand.
 
 mod audit;
 mod authentication;

@@ -68,7 +68,7 @@ fn batches_of_all_members_share_an_entry() {
     assert!(!trio.leader().wants_batch());
 }
 
-/// Duplicates occur because a follower resends its pending batches over the same link after a term change.
+/// Duplicates occur because a follower resends its pending batches over the same peer connection after a term change.
 #[test]
 fn resent_batch_is_queued_once() {
     let mut trio = Trio::new(10_000);
@@ -91,7 +91,7 @@ fn batches_after_a_gap_or_malformed_batch_are_rejected() {
     assert_eq!(trio.entry(), [(2, 2)]);
 }
 
-/// The follower resends from its first pending batch, so queued batches would only be duplicates.
+/// After reconnecting, the follower resends all of its pending batches, so any that stayed queued would be duplicates.
 #[test]
 fn closed_link_discards_its_queued_batches() {
     let mut trio = Trio::new(10_000);

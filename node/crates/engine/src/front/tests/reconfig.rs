@@ -124,7 +124,7 @@ fn config_watch_event_requires_read_permission() {
     assert_eq!(events.keys().collect::<Vec<_>>(), [&root.conn]);
 }
 
-/// A change of /zookeeper/config has no zxid, so the watch of a reconnecting client always fires in case it missed one.
+/// Changes to `/zookeeper/config` have no zxid, so the node cannot tell whether a reconnecting client missed one.
 #[test]
 fn config_watch_fires_after_a_reconnect() {
     let mut node = Node::new();

@@ -142,7 +142,7 @@ fn oversized_token_is_never_queued() {
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 
-/// The closure is reported by `take_sasl_events`, whichever side closes the connection.
+/// Also checks that `take_sasl_events` reports the closed connection, whichever side closes it.
 #[test]
 fn closing_a_connection_frees_its_queued_sasl_token() {
     let mut node = open();

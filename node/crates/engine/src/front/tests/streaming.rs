@@ -123,8 +123,8 @@ fn response_that_cannot_be_streamed_fails_without_evicting_clients() {
     assert_eq!(bench.node.front.metrics.connections_shed, 0);
 }
 
-/// Simulates ClickHouse replicas that restart together. Their requests total twice the budget, and every other one
-/// follows a write.
+/// Simulates ClickHouse replicas that restart together. Their reads total twice the memory budget, and every second
+/// read follows a write.
 #[test]
 fn concurrent_oversized_reads_all_complete_without_evicting_clients() {
     const MEMORY_BYTES: usize = 16 << 20;

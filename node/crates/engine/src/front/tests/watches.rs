@@ -149,7 +149,7 @@ fn persistent_and_recursive_watches_fire_repeatedly() {
     assert_eq!(events(&responses), expected);
 }
 
-/// Watchers without permission keep their watches, because losing one would reveal the event.
+/// A watcher without read permission keeps its watch, because removing the watch would reveal that the event occurred.
 #[test]
 fn event_requires_read_permission() {
     let mut node = Node::new();

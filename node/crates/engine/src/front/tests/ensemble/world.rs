@@ -114,7 +114,7 @@ impl World {
         self.log.extend(self.proposed.drain(..count));
     }
 
-    /// Elects the next node. It keeps a prefix of the proposed entries, and batches in flight are lost.
+    /// Makes the next node the leader. Only a prefix of the proposed entries survives, and batches in flight are lost.
     pub fn change_leader(&mut self, rng: &mut Rng) {
         self.commit_some(rng);
         self.proposed.clear();
@@ -140,8 +140,8 @@ impl World {
         }
     }
 
-    /// Completes the oldest read barrier. Sometimes drops it instead, so that a later barrier's read index has to cover
-    /// it.
+    /// Completes a node's oldest read barrier. Sometimes drops that barrier instead, to check that completing a later
+    /// barrier also releases its requests.
     pub fn grant(&mut self, at: usize) {
         if self.tokens[at].len() > 2 {
             self.tokens[at].pop_front();
