@@ -52,7 +52,7 @@ def test_bad_link_fails_the_build(tmp_path: Path, page: str, error: str) -> None
 
 
 def test_page_outside_the_navigation_fails_the_build(tmp_path: Path) -> None:
-    with pytest.raises(SCRIPT["DocumentationError"], match=r"navigation: docs/page\.md"):
+    with pytest.raises(SCRIPT["DocumentationError"], match=r"navigation \(docs/page\.md\)"):
         build(tmp_path, "", index="")
 
 

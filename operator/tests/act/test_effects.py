@@ -294,7 +294,10 @@ async def test_recovery_is_not_started_from_a_stale_observation(env: Harness) ->
     await lose_two(env)
     report = await env.act(recovery(env, healthy), healthy)
     assert report.result is STALE
-    assert "appeared after the cluster was last read (zoo-0, zoo-1)" in report.message
+    assert (
+        "appeared after the cluster was last read (data-zoo-0, data-zoo-1, zoo-0, zoo-1)"
+        in report.message
+    )
     observed = await env.observe()
     old = replace(recovery(env, observed), resource_version="1")
     assert (await env.act(old, observed)).result is STALE

@@ -260,7 +260,7 @@ async def test_restore_source_is_resolved_only_before_bootstrap(api: FakeApi, ku
     cluster = replace(make_cluster(), spec=spec)
     assert "does not exist" in (await find_restore(kube, cluster, Objects()))[1]
     body = put_backup(api)
-    assert "has not succeeded" in (await find_restore(kube, cluster, Objects()))[1]
+    assert "has not completed successfully" in (await find_restore(kube, cluster, Objects()))[1]
     api.put(body, status={"phase": "Succeeded", "file": "b.snap"})
     source, problem = await find_restore(kube, cluster, Objects())
     assert problem == ""

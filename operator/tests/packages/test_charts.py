@@ -212,9 +212,9 @@ def test_built_image_names_match_install_yaml_and_docs() -> None:
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     variables = {each["name"]: each.get("value") for each in container["env"]}
     node = f"{variables['RAFTKEEPER_OPERATOR_NODE_IMAGE']}:{raftkeeper_operator.__version__}"
-    assert built == {container["image"], node}
+    assert built == {container["image"], node, f"{node}-zookeeper", f"{node}-bitnami"}
     page = (ROOT / "docs/getting-started/kubernetes.md").read_text(encoding="utf-8")
-    assert all(f" {name}" in page for name in built)
+    assert all(f" {name}" in page for name in (container["image"], node))
 
 
 @needs_helm
