@@ -43,7 +43,7 @@ MONITOR_KEYS = {
     *("zk_avg_updatelatency", "zk_p99_updatelatency", "zk_auth_failed_count"),
     *("zk_bytes_received_count", "zk_commit_count", "zk_snap_count"),
 }
-"""The keys that ZooKeeper dashboards and alerts read from a standalone server."""
+"""The `mntr` keys that ZooKeeper dashboards and alerts read from a standalone server."""
 
 
 @pytest.fixture(scope="module")
@@ -94,7 +94,7 @@ def test_unknown_four_letter_command_closes_the_connection(
 
 
 def _lines(text: str) -> list[str]:
-    """Return the distinct masked lines, sorted, because the servers order and group sessions differently."""
+    """Mask the lines of a four-letter response, then deduplicate and sort them, because session order varies."""
     for pattern, mask in MASKS:
         text = pattern.sub(mask, text)
     return sorted(set(text.split("\n")))

@@ -19,7 +19,8 @@ from harness.faulty_files import Crashed, FaultyFiles, Survival
 from raftkeeper.storage import StorageError, StorageFailed, StorageFull
 
 PROPOSALS = 30
-"""Enough proposals for several segments, three snapshots, a snapshot deletion and a log purge."""
+"""The number of proposals per run: enough for several segments, three snapshots, a snapshot deletion and a log purge.
+"""
 
 
 @pytest.fixture(autouse=True)

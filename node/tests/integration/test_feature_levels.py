@@ -32,7 +32,7 @@ feature_level.LOWEST_LEVEL = {level} - 1
 """
 """The `sitecustomize` module that simulates another release."""
 ODD = 3
-"""The member that runs a different release."""
+"""The ID of the member that runs a different release from the other members."""
 
 
 def python_path_for_level(directory: Path, level: int) -> str:

@@ -92,7 +92,7 @@ def command(ensemble: AdminEnsemble, number: int, *more: object) -> list[object]
 
 
 def remove_disks(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
-    """Kill the members and move their data directories away. Returns the new paths."""
+    """Kill the members and move their data directories aside. Return the new path of each member's directory."""
     for number in numbers:
         ensemble.nodes[number].kill()
     kept = {}
@@ -121,7 +121,7 @@ def identity(ensemble: AdminEnsemble, number: int) -> dict[str, Any]:
 
 
 def check_load(load: Load, client: KazooClient, known_zxid: int) -> int:
-    """Assert that all writes up to `known_zxid` are present, and return their number."""
+    """Assert that all acknowledged writes up to `known_zxid` are present, and return how many there are."""
     expected = [path for path, zxid in load.acknowledged.items() if zxid <= known_zxid]
     present = set(client.get_children("/load"))
     assert {path.rpartition("/")[2] for path in expected} <= present

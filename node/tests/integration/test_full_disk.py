@@ -92,7 +92,7 @@ def test_writes_are_rejected_while_file_descriptors_are_exhausted(
 
 
 def fill(ballast: Path, disk: Path) -> None:
-    """Fill the disk until less than one segment is free."""
+    """Write the file `ballast` until the disk has less free space than one log segment needs."""
     with ballast.open("wb") as file:
         free = os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize
         file.write(b"\0" * max(0, free - 4 * MIB))

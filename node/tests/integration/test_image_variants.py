@@ -77,7 +77,7 @@ class Container(Server):
         wait_until(lambda: self.check_ready() or text in self.log_path.read_text(), text)
 
     def write_zookeeper_data(self, *paths: str) -> None:
-        """Write the files of a ZooKeeper that has created these znodes."""
+        """Write the data files of a ZooKeeper server that contains the znodes at `paths`."""
         model = zookeeper_files.Server()
         snapshot = zookeeper_files.snapshot(model.tree.items(), {}, model.acls)
         for path in paths:

@@ -73,7 +73,7 @@ def fingerprint(directory: Path) -> dict[str, tuple[str, int]]:
 
 
 def last_block(directory: Path) -> tuple[Path, int]:
-    """Return the current segment and the offset of its last block."""
+    """Return the last non-empty log segment and the offset of its last block."""
     used = [one for one in report(directory)["segments"] if one["last_index"]][-1]
     segment = directory / "log" / used["file"]
     return segment, used["used_bytes"] - SECTOR_BYTES

@@ -57,7 +57,7 @@ class Machines:
         return self.root / str(number)
 
     def run(self, block: str) -> None:
-        """Run a shell block on the first machine, or on all machines if its first line says so."""
+        """Run a shell block from the guide: on all machines if it starts with `# on each machine`, else on the first."""
         for number in MACHINES if block.startswith("# on each machine") else MACHINES[:1]:
             directory = self.directory(number)
             environment = {
@@ -94,7 +94,7 @@ class Machines:
 
 
 def zookeeper(machines: Machines, number: int) -> str:
-    """Write one server's data, and return its configuration."""
+    """Write the data directory of one ZooKeeper server, and return that server's configuration."""
     data = machines.directory(number) / "old"
     (data / "version-2").mkdir(parents=True)
     (data / "myid").write_text(f"{number}\n")

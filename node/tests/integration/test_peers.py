@@ -115,7 +115,7 @@ async def test_host_name_is_resolved_on_every_attempt(monkeypatch: pytest.Monkey
     lookups = []
 
     class Resolving:
-        """An event loop proxy with a fake resolver."""
+        """A wrapper around the event loop that fakes host name resolution."""
 
         def __getattr__(self, name: str) -> object:
             return getattr(loop, name)

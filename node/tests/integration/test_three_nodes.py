@@ -71,7 +71,7 @@ def test_first_start_logs_no_warnings(ensemble: Ensemble) -> None:
         for line in node.log_records()
         if line["level"] not in {"info", "debug"}
     }
-    # On a busy machine, the first election may take longer than one timeout.
+    # Allow the no-leader warning, because the first election can be slow on a busy machine.
     assert warned <= {"ensemble.no_leader"}
 
 

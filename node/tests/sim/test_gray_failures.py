@@ -161,7 +161,7 @@ def test_leader_with_hung_disk_is_replaced_by_slow_follower() -> None:
 
 
 def test_shared_storage_stall_causes_no_restarts_or_session_expiries() -> None:
-    """A client that cannot reconnect during the stall gets a full session timeout after it ends."""
+    """A client that cannot reconnect during the storage stall gets a full session timeout once the stall ends."""
     contest = LockContest("follower")
     for machine in contest.world.machines:
         contest.faults.hang_disk(machine, 10 * SECOND_US)

@@ -28,7 +28,7 @@ def core_of(machine: Machine) -> RaftCore:
 
 
 class Cluster(World):
-    """An ensemble that has a leader and one busy client."""
+    """A simulated ensemble that has an elected leader and one busy client."""
 
     def __init__(self, seed: int = 1, voters: int = 3) -> None:
         options = replace(

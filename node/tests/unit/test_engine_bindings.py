@@ -33,7 +33,7 @@ def create(xid: int, path: str, data: bytes, flags: int = PERSISTENT) -> bytes:
 
 
 class Node:
-    """An engine whose log commits immediately."""
+    """An engine without Raft, whose log entries are committed and applied by calling `commit`."""
 
     def __init__(self, **changes: int) -> None:
         limits = {

@@ -73,7 +73,7 @@ def check_alter(one: ClickHouse, two: ClickHouse) -> None:
 
 
 def check_merge(one: ClickHouse, two: ClickHouse) -> None:
-    """Check that a merge runs on both replicas and that both are active."""
+    """Check that a merge runs on both replicas, and that both replicas are active."""
     two.query_until_accepted("OPTIMIZE TABLE events FINAL")
     active = "SELECT count() FROM system.parts WHERE table = 'events' AND active"
     for server in (one, two):
@@ -87,7 +87,7 @@ def check_merge(one: ClickHouse, two: ClickHouse) -> None:
 
 
 def check_drop(keeper: Server, one: ClickHouse, two: ClickHouse) -> None:
-    """Check that dropping a replica removes its znodes, and dropping the last removes the table's."""
+    """Check that dropping a replica removes its znodes, and that dropping the last replica removes the table's znodes."""
     replicas = f"SELECT name FROM system.zookeeper WHERE path = '{TABLE_PATH}/replicas'"
     one.query("DROP TABLE events")
     two.wait_for_result(replicas, [["two"]])

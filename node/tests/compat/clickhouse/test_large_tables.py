@@ -189,7 +189,7 @@ def wait_for_cleanup(engine: Engine, node: Node, directory: str) -> None:
 
 
 def wait_without_errors(engine: Engine, condition: Callable[[], bool]) -> None:
-    """Wait until the condition holds. Fail early on a Keeper error."""
+    """Wait until `condition` holds, failing early if ClickHouse logs a Keeper error."""
 
     def check() -> bool:
         if condition():

@@ -67,7 +67,7 @@ def differences(tree: Tree, expected: Tree) -> dict[str, object]:
 def test_convert_and_export_preserve_every_znode(
     tmp_path: Path, release: str, compression: str, round_number: int
 ) -> None:
-    """ZooKeeper is killed under load, and the result is compared with what it serves after its own recovery."""
+    """ZooKeeper is killed under load. The converted tree must match the tree that ZooKeeper itself recovers."""
     seed = round_number * 1000 + CASES.index((release, compression))
     with OldZooKeeper(release, SETTINGS, compression=compression) as old:
         with clients_writing(old, seed, extended=release > "3.5.5"):

@@ -50,8 +50,8 @@ def test_curator_upstream_reconfiguration_test_passes(
 ) -> None:
     """Each test is retried, because Curator's tests race with the client's event thread.
 
-    They end by comparing the new configuration with the client's address list, without waiting for
-    the event thread to update it.
+    Curator's tests end by comparing the new configuration with the client's address list, without
+    waiting for the event thread to update that list.
     """
     suite = "org.apache.curator.framework.imps.TestReconfiguration"
     for _ in range(ATTEMPTS):

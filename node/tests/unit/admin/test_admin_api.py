@@ -95,7 +95,7 @@ async def test_status_is_available_before_the_node_joins(tmp_path: Path) -> None
 
 
 async def test_huge_integers_and_deep_nesting_return_400(node: AdminNode) -> None:
-    """Python's JSON parser raises unusual errors for such input, which must not become a 500."""
+    """Python's JSON parser raises unusual exceptions for these inputs, which must not result in HTTP 500."""
     many = "9" * 5000
     async with serving(node) as client:
         await done(client, "POST", "/v1/snapshot")

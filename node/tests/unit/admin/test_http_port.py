@@ -31,7 +31,7 @@ class Served:
         self.view: NodeView = build_view()
         self.may_respond = asyncio.Event()
         self.waiting: asyncio.Queue[None] = asyncio.Queue()
-        """Receives an item for each request that reaches the blocking route."""
+        """A queue that receives one item for each request that reaches the blocking route."""
         application = web.Application()
         application.add_routes([web.get("/", self._respond), web.get("/slow", self._wait)])
         self.port = HttpPort(self.view, application, "http", requires_auth=requires_auth)
@@ -210,7 +210,7 @@ async def test_loopback_listener_rejects_foreign_hosts_and_origins(
 
 
 async def test_wildcard_listener_accepts_any_host() -> None:
-    """Pods are reached through Service names that the node does not know."""
+    """A wildcard listener must accept any Host header, because clients reach pods through arbitrary Service names."""
     served, sock = Served(), socket.create_server(("", 0))
     served.sock.close()
     served.address = ("127.0.0.1", sock.getsockname()[1])

@@ -38,7 +38,7 @@ def token_file(tmp_path: Path) -> str:
 
 @pytest.fixture
 def tls(tmp_path: Path) -> ssl.SSLContext:
-    """Return a server context for 127.0.0.1, and write its files to ca.pem and server.pem."""
+    """Return a TLS server context for 127.0.0.1, and write the CA to ca.pem and the certificate to server.pem."""
     ca = trustme.CA()
     ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     ca.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "server.pem")
@@ -185,7 +185,7 @@ def test_access_token_of_the_pod_is_sent_to_the_store(
 def test_objects_round_trip_through_the_gcs_xml_api(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """The test uses the S3 server, because the XML API is S3-compatible and fake-gcs-server lacks its uploads."""
+    """The S3 server stands in for Google Cloud Storage, because fake-gcs-server does not support XML API uploads."""
     monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)
     port = free_port()
     (tmp_path / "gcs" / BUCKET).mkdir(parents=True)
@@ -210,7 +210,7 @@ def test_objects_round_trip_through_the_azure_emulator(
         variables = azure_variables(issuer, endpoint, token_file)
         set_environment(monkeypatch, variables | {"SSL_CERT_FILE": str(tmp_path / "ca.pem")})
         headers = {"Authorization": f"Bearer {ACCESS_TOKEN}", "x-ms-version": "2023-11-03"}
-        create = urllib.request.Request(  # the URL points to the local test server
+        create = urllib.request.Request(
             f"{endpoint}/{BUCKET}?restype=container", headers=headers, method="PUT"
         )
         context = ssl.create_default_context(cafile=tmp_path / "ca.pem")

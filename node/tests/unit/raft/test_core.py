@@ -98,7 +98,7 @@ def test_uncached_committed_entries_are_returned_as_a_range() -> None:
 
 
 def test_bootstrap_entry_always_has_term_1() -> None:
-    """With a higher term, the bootstrap entry would make its log look newer than a log with committed entries."""
+    """With a higher term, a log with only the bootstrap entry would look newer than a log with committed entries."""
     for hard_state in HardState(0, 0), HardState(1, 2), HardState(7, 1):
         core = RaftCore(RaftConfig(1, nonce=0), InitialState(hard_state=hard_state))
         core.bootstrap(Membership.of([1, 2, 3]))

@@ -59,7 +59,7 @@ def test_learners_and_non_members_never_campaign() -> None:
 
 
 def test_learner_without_leader_grants_pre_vote() -> None:
-    """The learner may already be a voter in a membership that it has not received yet."""
+    """A learner must grant pre-votes, because a membership that it has not received yet may make it a voter."""
     core = core_of(ensemble("nodes 3 learners=4"), 4)
     core.set_election_timeout(core.config.election_ticks)
     core.step(Heartbeat(1, 4, 2, 2, 1))

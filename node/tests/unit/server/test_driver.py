@@ -237,7 +237,7 @@ def test_delayed_batch_is_sent_by_timer(member: int) -> None:
     """The driver delays a batch in expectation of another write that never comes, so only the timer can flush it."""
     with running_nodes(3) as nodes:
         node = nodes.all[member - 1]
-        node.loop.later.clear()  # no more ticks
+        node.loop.later.clear()  # Cancel the pending timers, so that no further ticks run.
         conns = [node.connect(), node.connect()]
         for _ in range(200):
             nodes.settle()

@@ -60,7 +60,7 @@ def test_write_path_matches_the_architecture_document() -> None:
 def test_function_count_per_write_matches_the_architecture_document(
     row: str, client_at: int, member: int
 ) -> None:
-    """The CPU cost of a write depends mostly on the number of function calls, so changes to it must be documented."""
+    """A write's CPU cost depends mostly on the number of function calls, so ARCHITECTURE.md must track that number."""
     functions = {call for call in trace_create(client_at)[member] if "<locals>" not in call}
     files = {call.partition(":")[0] for call in functions}
     assert f"| {row} | {len(functions)} | {len(files)} |" in ARCHITECTURE.read_text().splitlines()

@@ -33,7 +33,7 @@ EXPIRED_MAX = 4096
 WRITE_BYTES, OVERHEAD_BYTES, SLACK_BYTES = 200, 22, 300
 """The size of each filler write, the entry's overhead per write, and the space left free in the batch."""
 LEADER_REQUESTS_BYTES = 64 * KIB
-"""The size at which the leader stops adding its own requests to an entry."""
+"""The entry size at which the leader stops adding internal requests, such as session expiries."""
 
 SMALLEST = Config(client=Client(frame_bytes_max=4 * KIB), storage=Storage(batch_bytes_max=4 * KIB))
 

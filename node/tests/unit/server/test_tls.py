@@ -65,7 +65,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
 
 
 def test_certificate_listed_in_ca_file_is_trusted(certificates: Certificates) -> None:
-    """This covers the peer and admin ports. The client port is tested in `node/crates/client-io`."""
+    """This test covers the peer and admin ports. The client port is tested in `node/crates/client-io`."""
     members = PeerTls(PeerTlsSettings(certificates.own, certificates.key, certificates.trusted))
     admin = AdminTls(str(certificates.own), str(certificates.key), str(certificates.trusted))
     for server in (members.server(), admin.context):

@@ -24,7 +24,7 @@ Records = list[tuple[int, int, int, bytes]]
 
 
 class Member(RestartableDirectory):
-    """A member that restarts before every operation."""
+    """A member's data directory that is reopened, as after a restart, before every operation."""
 
     def __init__(self) -> None:
         super().__init__(member_id=1)

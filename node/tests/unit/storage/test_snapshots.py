@@ -25,7 +25,7 @@ CHUNKS = [b"one", bytes(5000), b"", random.Random(1).randbytes(2000)]
 
 
 class HookedFiles(FaultyFiles):
-    """A fake file system that calls a hook before the first removal."""
+    """A fake file system that calls a hook before the first file is removed."""
 
     on_remove: Callable[[], None] | None = None
 

@@ -57,7 +57,7 @@ class WriterFixture:
 
 
 def test_write_is_durable_only_after_its_last_disk_job_completes() -> None:
-    """A write needs disk jobs for both hard state copies and the log block. The `LogMark` job is not awaited."""
+    """A write is durable once both hard state copies and the log block are written, even before the `LogMark`."""
     fixture = WriterFixture()
     fixture.writer.write(1, (2, 1), [(1, 1, 2, b"x")])
     assert len(fixture.disk.waiting) == 4

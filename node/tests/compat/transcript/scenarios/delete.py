@@ -25,7 +25,7 @@ def scenario(run: Run) -> None:
     a.delete("/delete/a", version=0)
     a.delete("/delete/a", version=1)
     a.exists("/delete")
-    # A recreated znode has a fresh Stat, but the parent's cversion keeps increasing.
+    # A recreated znode starts with a new Stat, but its parent's cversion keeps increasing.
     a.create2("/delete/a", b"again")
     a.exists("/delete")
     a.delete("/delete/a")

@@ -79,7 +79,7 @@ FAILURES: tuple[SubRequest, ...] = (
 
 
 def _failures(a: ApiClient) -> None:
-    """Run each failing operation alone, and between two operations that would succeed."""
+    """Run each failing operation in a multi by itself, and then between two operations that would succeed."""
     for failing in FAILURES:
         a.multi(failing)
         a.multi(create_op("/multi/never"), failing, delete_op("/multi/full/child"))

@@ -32,7 +32,7 @@ def scenario(run: Run) -> None:
 
 
 def _count(a: ApiClient) -> None:
-    """Test the znode count limit, which includes the quota's root."""
+    """Test the hard limit on the znode count, which includes the znode on which the quota is set."""
     _set_limits(a, "countHardLimit=3")
     a.create(f"{ROOT}/a", b"a")
     a.create(f"{ROOT}/a/b", b"b")

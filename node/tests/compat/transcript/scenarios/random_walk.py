@@ -58,7 +58,7 @@ def scenario(run: Run) -> None:
 
 
 def explore(run: Run, seed: int, steps: int) -> None:
-    """Run about `steps` steps in the seed's own subtree, alternating sequential and pipelined requests."""
+    """Send about `steps` random requests in a subtree for this seed, alternating sequential and pipelined ones."""
     walk = Walk(run, seed)
     for _ in range(steps // (2 * BURST_STEPS)):
         walk.run_steps(BURST_STEPS)
@@ -95,8 +95,9 @@ class Walk:
     def burst(self, steps: int) -> None:
         """Pipeline `steps` requests from one session, then wait for all responses.
 
-        Reconnects are excluded, as are auth packets, which ZooKeeper answers out of order, and
-        setACL, because ZooKeeper checks later writes against the old ACL while it is in flight.
+        Bursts contain no reconnects. They also omit auth packets, which ZooKeeper answers out of
+        order, and setACL, because ZooKeeper checks later writes against the old ACL while a setACL
+        is in flight.
         """
         actor = self._random.randrange(len(self._clients))
         client = self._clients[actor]

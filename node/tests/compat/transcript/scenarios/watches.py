@@ -69,7 +69,7 @@ def _children(run: Run) -> None:
 
 
 def _deletion(run: Run) -> None:
-    """A session with data and child watches receives one NodeDeleted, then the parent's event."""
+    """A session that watches a deleted znode's data and children gets one NodeDeleted, then the parent's event."""
     w, a = run.client("w3"), run.client("a3")
     a.create("/watch/gone", b"")
     w.get_data("/watch/gone", watch=True)
@@ -99,7 +99,7 @@ def _own_writes(run: Run) -> None:
 
 
 def _by_multi(run: Run) -> None:
-    """Events follow the order of the operations and share one zxid. A failed multi triggers none."""
+    """A multi's watch events follow the order of its operations and share one zxid. A failed multi fires none."""
     w, a = run.client("w5"), run.client("a5")
     a.create("/watch/m", b"")
     for path in ("/watch/m/a", "/watch/m/b", "/watch/m/c"):

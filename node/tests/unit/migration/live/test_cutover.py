@@ -27,7 +27,7 @@ from raftkeeper.migration.live.tree_copy import TreeCopy
 async def test_source_shutdown_after_cutover_does_not_suggest_resume(
     source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Resuming would delete what clients have written to the target since the cutover."""
+    """Resuming the migration would delete data that clients have written to the target since the cutover."""
     monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 0.1)
     messages = []
 
@@ -75,7 +75,7 @@ async def test_recursive_watches_are_considered_unsupported_after_two_connection
 
 
 class RacedClient(EngineClient):
-    """A client with a competing write injected before one of its requests."""
+    """An engine client that simulates a race by injecting a competing write before one of its requests."""
 
     at = -1
     """Number of requests to let through before the competing write."""

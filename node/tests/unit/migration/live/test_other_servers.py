@@ -48,7 +48,7 @@ async def test_empty_acl_is_copied_as_open_acl(source: FakeServer, target: FakeS
 async def test_deletion_without_pzxid_change_is_copied(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """ClickHouse Keeper does not update the parent's pzxid on deletion."""
+    """ClickHouse Keeper does not update a parent's pzxid when a child is deleted."""
     alter_get_acl(source, lambda acl, stat: acl + stat[:-8] + (1).to_bytes(8))
     create(source.client, "/a/b", b"")
     outcome = await migrate(source, target, lambda: source.client.call(wire.delete_request("/a/b")))

@@ -12,7 +12,7 @@ SYNC = wire.path_request(wire.SYNC, "/")
 
 
 class Echo:
-    """A session that echoes each request after a delay."""
+    """A fake session that echoes each request after a delay."""
 
     def __init__(self, delay_s: float, *, is_lost: bool = False) -> None:
         self.asked: list[bytes] = []

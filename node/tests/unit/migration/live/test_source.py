@@ -107,7 +107,7 @@ async def test_raftkeeper_source_member_that_may_have_clients_is_rejected(
     addresses: int,
     dry_run: bool,
 ) -> None:
-    """On RaftKeeper 2.x, a single getACL would put that member's zxid ahead of the other members."""
+    """On RaftKeeper 2.x, even one getACL would put the zxid of the member that serves it ahead of the other members."""
     imitate_raftkeeper(source, mode, clients)
     requests = record_requests(source)
     plan = Plan(
@@ -130,7 +130,7 @@ async def test_raftkeeper_source_host_name_must_resolve_to_one_member(
     second: str,
     is_one_host: bool,
 ) -> None:
-    """If the name resolved to several members, additional sessions could reach members that have clients."""
+    """If the source's host name resolved to several members, extra sessions could reach members that have clients."""
     imitate_raftkeeper(source, "follower", 0)
     ((host, port),), resolve = source.server.endpoints(), socket.getaddrinfo
     monkeypatch.setattr(

@@ -152,7 +152,7 @@ def test_invalid_invocation_fails_without_writing(
 def test_export_reports_the_required_jute_maxbuffer(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], size: int
 ) -> None:
-    """ZooKeeper cannot load a snapshot with a znode far above its default limit."""
+    """ZooKeeper cannot load a snapshot that contains a znode much larger than its default size limit."""
     server = Server(zxid=1)
     server.record(*server.create("/big", bytes(size)))
     (tmp_path / "log.1").write_bytes(log(server.transactions))

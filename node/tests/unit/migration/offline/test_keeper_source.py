@@ -93,7 +93,7 @@ def write_raftkeeper(directory: Path, *more: Znode, zxid: int = ZXID) -> None:
 
 
 def convert(directory: Path) -> tuple[Tree, dict[int, int]]:
-    """Convert a directory, export it as a ZooKeeper snapshot, and parse that."""
+    """Convert a data directory, export the result as a ZooKeeper snapshot, and return its tree and sessions."""
     loaded = detect_source(directory, directory).load(lambda _: None, verify_digest=True)
     loaded.state.snapshot_begin()
     engine = empty_engine()

@@ -142,7 +142,7 @@ def test_omitted_log_directory_is_an_error(
 
 
 def test_missing_log_of_a_long_running_member_is_an_error(tmp_path: Path) -> None:
-    """Only the age of the first snapshot distinguishes a member whose log is elsewhere from a new member."""
+    """Only the age of the first snapshot distinguishes a new member from one whose log is in another directory."""
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)
     (directory / "log.100000001").unlink()

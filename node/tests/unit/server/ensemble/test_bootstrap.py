@@ -49,7 +49,7 @@ class Network:
         self.probed.append(address)
         self._round.set()
         if len(self.probed) >= 4:
-            self.probed_twice.set()  # two rounds for each of the two peers
+            self.probed_twice.set()  # Each of the two peers has been probed twice.
         who = self.identities.get(address)
         if who is None:
             return None

@@ -67,7 +67,7 @@ def test_drained_leader_transfers_leadership() -> None:
 
 
 def test_ineligible_leader_keeps_leadership_if_no_follower_can_take_over() -> None:
-    """A transfer would make leadership flap, or block writes while a lagging target catches up."""
+    """A transfer would make leadership flap, or would block writes while a lagging follower catches up."""
     placement, core, scenario = make_leader()
     core.mark_ineligible(2, "no space")
     scenario.do("cut 3")

@@ -14,8 +14,6 @@ from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 
 
 class FakeDriver:
-    """A minimal fake driver."""
-
     def __init__(self) -> None:
         self.core: Any = FakeCore()
         self.waiters = ConditionWaiters()

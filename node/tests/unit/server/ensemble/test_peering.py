@@ -68,7 +68,7 @@ class Fixture:
         self._follow()
 
     def truncate_change(self) -> None:
-        """Truncate the last membership entry."""
+        """Undo the last membership change, as if its log entry had been truncated."""
         self.core.truncate_change()
         self._follow()
 
@@ -395,7 +395,7 @@ def test_link_stays_open_if_the_removal_entry_is_truncated(fixture: Fixture) -> 
 
 
 def test_new_member_is_dialed_only_after_its_addition_commits(fixture: Fixture) -> None:
-    """The handshake binds the new member's disk to its ID, and an uncommitted ID could still be reassigned."""
+    """The handshake binds a new member's disk to its member ID, which can be reassigned until the addition commits."""
     fixture.change(Membership.of(voters=[1, 2, 3], learners=[4]))
     fixture.peering.connect_new_members()
     assert set(fixture.links.members) == {2, 3}

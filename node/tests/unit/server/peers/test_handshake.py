@@ -209,7 +209,7 @@ def test_dial_from_a_higher_member_id_is_always_accepted() -> None:
     "state",
     [
         LinkState(),
-        # the peer opened the existing link and is reconnecting
+        # The peer opened the existing link and is now reconnecting.
         LinkState(linked=True, dialed_by_us=False, run=7),
         LinkState(linked=True, dialed_by_us=True, run=8),  # the peer restarted
         LinkState(linked=True, dialed_by_us=True, run=7, age_s=link_limits.CROSSING_S + 1),

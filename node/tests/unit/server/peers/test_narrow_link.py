@@ -147,7 +147,7 @@ def test_throughput_recovers_after_network_latency_increases() -> None:
 
 
 def test_both_peers_stay_connected_when_the_bandwidth_collapses() -> None:
-    """Heartbeats queue behind bulk data, so only message fragments and their acknowledgements show a peer is alive."""
+    """Heartbeats queue behind bulk data, so the only signs of a live peer are fragments and their acknowledgements."""
     path = Bottleneck(1_000)
     sender, receiver = path.connect()
     for number in range(12):

@@ -33,7 +33,6 @@ def client_response(exchange: PasswordExchange, user: str, password: str, **chan
 
 
 def exchange() -> PasswordExchange:
-    """Return a new server-side exchange."""
     return PasswordExchange(USERS.get, "once")
 
 

@@ -36,7 +36,7 @@ def test_names_are_shortened_only_in_default_realm(principal: str, ids: list[str
 def test_rules_match_zookeeper(rules: str, names: str) -> None:
     """The expected names come from ZooKeeper 3.9.4.
 
-    `-` marks a principal that it rejects and RaftKeeper keeps as is.
+    `-` marks a principal that ZooKeeper rejects and that RaftKeeper leaves unchanged.
     """
     found = NameRules(True, True, parse_rules(rules))
     principals = ("alice@HERE", "alice@OTHER", "hbase/w@HERE", "hbase/w@OTHER")

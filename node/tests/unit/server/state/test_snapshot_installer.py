@@ -425,7 +425,7 @@ def test_snapshot_load_stops_when_the_raft_core_accepts_a_newer_snapshot() -> No
 
 
 class Store:
-    """A fake snapshot store that records the calling thread."""
+    """A fake snapshot store that records which thread calls it."""
 
     def __init__(self, error: Exception | None = None) -> None:
         self.error = error

@@ -99,8 +99,6 @@ class Fixture:
 
 
 class FakeJob:
-    """A fake snapshot job."""
-
     def __init__(self, fixture: Fixture) -> None:
         self.fixture = fixture
         self.closed = self.canceled = self.published = False
