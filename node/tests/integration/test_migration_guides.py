@@ -57,7 +57,7 @@ class Machines:
         return self.root / str(number)
 
     def run(self, block: str) -> None:
-        """Run a shell block from the guide: on all machines if it starts with `# on each machine`, else on the first."""
+        """Run a shell block on all machines if it starts with `# on each machine`, otherwise on the first."""
         for number in MACHINES if block.startswith("# on each machine") else MACHINES[:1]:
             directory = self.directory(number)
             environment = {

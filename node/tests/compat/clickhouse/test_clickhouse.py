@@ -87,7 +87,7 @@ def check_merge(one: ClickHouse, two: ClickHouse) -> None:
 
 
 def check_drop(keeper: Server, one: ClickHouse, two: ClickHouse) -> None:
-    """Check that dropping a replica removes its znodes, and that dropping the last replica removes the table's znodes."""
+    """Check that dropping a replica removes its znodes, and dropping the last replica removes the table's znodes."""
     replicas = f"SELECT name FROM system.zookeeper WHERE path = '{TABLE_PATH}/replicas'"
     one.query("DROP TABLE events")
     two.wait_for_result(replicas, [["two"]])

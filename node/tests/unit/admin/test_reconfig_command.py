@@ -156,7 +156,7 @@ async def test_full_member_list_replaces_the_voters_atomically() -> None:
     ],
 )
 async def test_no_op_request_only_increments_the_version(request_body: bytes) -> None:
-    """As in ZooKeeper, `joining` overrides `leaving`, a full member list overrides both, and unknown IDs are ignored."""
+    """As in ZooKeeper, `joining` overrides `leaving`, a member list overrides both, and unknown IDs are ignored."""
     ensemble = FakeEnsemble()
     before = ensemble.membership
     assert await command(ensemble).run(request_body) == 0

@@ -76,7 +76,7 @@ class Fixture:
         self.reads.take([DiskRead(member, term, 1, 20) for member in members])
 
     def run(self, duration_us: int, *, logged_per_ms: int = 0, again: bool = False) -> int:
-        """Advance time and return the number of completed disk reads. With `again`, each completed read is repeated."""
+        """Advance time and return the number of completed disk reads. With `again`, each read triggers another."""
         before = len(self.core.disk_read)
         for _ in range(duration_us // 1_000):
             reads_done = len(self.core.disk_read)
