@@ -319,8 +319,7 @@ def _request_leadership(parts: NodeParts) -> bool:
     """Start an election as if the leader had transferred leadership here. Return False if this member is ineligible.
 
     Only a caught-up voter campaigns, because a candidate with an older log would disrupt the leader
-    and then lose.
-    Followers forward their uncommitted writes again to the new leader.
+    and then lose. Followers forward their uncommitted writes again to the new leader.
     """
     core = parts.core
     me = core.config.member_id

@@ -3,8 +3,8 @@
 Only read-only commands are implemented, because the port is unauthenticated. The four-letter
 commands `crst`, `srst` and `csnp` reset counters and take snapshots.
 
-A list can have a million rows. List fields are iterators over JSON fragments, so the whole
-response is never held in memory.
+A list can have a million rows. List fields are iterators over JSON fragments, so the whole response
+is never held in memory.
 """
 
 import json

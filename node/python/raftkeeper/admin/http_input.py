@@ -1,8 +1,7 @@
 """Passes a socket's input to the HTTP parser in small pieces, so that parsing does not block the event loop.
 
 The event loop delivers up to 256 KiB per read. If that input consists of pipelined requests or
-one-byte HTTP chunks,
-parsing it takes tens of milliseconds, before any handler or middleware runs.
+one-byte HTTP chunks, parsing it takes tens of milliseconds, before any handler or middleware runs.
 """
 
 import asyncio

@@ -1,12 +1,10 @@
 """An HTTP listener with a connection limit. All parsing and all handlers run through the node's scheduler.
 
 Connections are limited because each uses a file descriptor that the Raft log may need. When
-HTTP_CONNECTIONS_MAX are
-open, a new connection evicts the least recently used connection of the client address that has the
-most connections,
-so that health probes can still connect. A connection with an authenticated request in progress is
-never evicted. If
-no connection can be evicted, the new one is closed.
+HTTP_CONNECTIONS_MAX are open, a new connection evicts the least recently used connection of the
+client address that has the most connections, so that health probes can still connect. A connection
+with an authenticated request in progress is never evicted. If no connection can be evicted, the new
+one is closed.
 """
 
 import asyncio

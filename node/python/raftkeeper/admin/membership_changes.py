@@ -1,8 +1,7 @@
 """Validates and executes membership changes, independently of HTTP.
 
 Changes are idempotent. Each change carries the config index that it is based on (compare-and-swap),
-and any leader
-reports success for a change that the replicated membership already reflects.
+and any leader reports success for a change that the replicated membership already reflects.
 """
 
 from collections.abc import Callable, Sequence
@@ -54,8 +53,8 @@ class NewMember:
     """The description of a node to add as a learner.
 
     If `incarnation` is empty, the node at `address` is queried for its incarnation, and for its
-    zone and priority unless
-    they are given. If `incarnation` is set, the zone defaults to '' and the priority to 1.
+    zone and priority unless they are given. If `incarnation` is set, the zone defaults to '' and
+    the priority to 1.
     """
 
     address: str
@@ -68,10 +67,8 @@ class MembershipChanges:
     """Executes membership changes on the leader.
 
     A change raises AdminApiError if this member is not the leader, `config_index` is stale, the
-    change is invalid or
-    would endanger the quorum, or it is not committed within `timeout_s`. `force` skips the quorum
-    check. Results are the
-    JSON response bodies of the admin API.
+    change is invalid or would endanger the quorum, or it is not committed within `timeout_s`.
+    `force` skips the quorum check. Results are the JSON response bodies of the admin API.
     """
 
     def __init__(self, views: Views, operations: Operations, discovery: Discovery | None) -> None:
@@ -269,8 +266,8 @@ class MembershipChanges:
         """Raise AdminApiError if the node does not support the ensemble's feature level.
 
         An unreachable node is checked later, in the peer handshake. A concurrent increase of the
-        feature level cannot bypass
-        this check, because it changes the config index and so fails the compare-and-swap.
+        feature level cannot bypass this check, because it changes the config index and so fails the
+        compare-and-swap.
         """
         if node is None:
             return

@@ -49,8 +49,7 @@ ALWAYS_ZERO = (
 """ZooKeeper counters and gauges that are always 0.
 
 RaftKeeper has no prep processor, request throttler, response cache, delayed watcher cleanup or
-local sessions, and
-it exits after an unrecoverable error.
+local sessions, and it exits after an unrecoverable error.
 """
 
 ALWAYS_EMPTY = (

@@ -142,8 +142,7 @@ TIMEOUT_S = 2.5
 """The time limit for a reconfig request.
 
 A client that gets no response disconnects after two thirds of its session timeout. This limit is
-shorter than that
-even for the default minimum session timeout.
+shorter than that even for the default minimum session timeout.
 """
 
 CATCH_UP_POLL_S = 0.05

@@ -1,8 +1,7 @@
 """Command-line options for connecting to the client port and the admin port.
 
 The environment variables for these options start with `RAFTKEEPER_` and a single underscore. Server
-settings use
-`RAFTKEEPER__*`, so both kinds of variable can be set in the same environment.
+settings use `RAFTKEEPER__*`, so both kinds of variable can be set in the same environment.
 """
 
 from pathlib import Path

@@ -1,10 +1,8 @@
 """A pipelined ZooKeeper session for bulk reads and writes.
 
 kazoo needs an object, a lock and a thread switch for each request, which makes it ten times slower
-for millions of
-requests. A lost session is never resumed. Instead, a migration opens a new session and compares the
-source and target
-trees again, so that it misses no change.
+for millions of requests. A lost session is never resumed. Instead, a migration opens a new session
+and compares the source and target trees again, so that it misses no change.
 """
 
 import asyncio

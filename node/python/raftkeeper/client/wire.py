@@ -84,8 +84,7 @@ class Stat(NamedTuple):
         """Whether a child of this znode may ever have been deleted.
 
         Every supported server counts child creations in the cversion. If the cversion equals the
-        number of children, no
-        child was deleted.
+        number of children, no child was deleted.
         """
         return self.cversion != self.children
 
@@ -130,9 +129,8 @@ def count_creations(cversion: int, children: int) -> int:
     """Return the sequence counter of a znode: how many children were ever created.
 
     The cversion counts child creations and deletions, and wraps at 32 bits. ClickHouse Keeper also
-    counts other changes
-    in it, so the result is rounded up to keep the cversion from decreasing when such a znode is
-    migrated.
+    counts other changes in it, so the result is rounded up to keep the cversion from decreasing
+    when such a znode is migrated.
     """
     return ((cversion + children + 1) & 0xFFFFFFFF) >> 1
 

@@ -40,8 +40,7 @@ def put_members(
     """Write the [ensemble] and [peer] sections, unless the source server was standalone.
 
     `authenticates` means that the source members authenticated each other. In that case a peer
-    secret is configured even
-    if all members are on loopback.
+    secret is configured even if all members are on loopback.
     """
     if len(members) < 2:
         return

@@ -1,8 +1,7 @@
 """Translate the config.xml of RaftKeeper 2.x (C++).
 
 The 2.x defaults are written explicitly where this server's defaults are stricter: session timeouts,
-the listen
-address and four-letter commands.
+the listen address and four-letter commands.
 """
 
 from pathlib import Path, PurePosixPath

@@ -1,9 +1,8 @@
 """The source-independent parts of a translation: reading the source settings and rendering the TOML.
 
 The output contains the source server's explicit settings. It also contains the source's defaults
-where RaftKeeper's
-would restrict existing clients. Comments list the required manual steps and the settings that have
-no equivalent.
+where RaftKeeper's would restrict existing clients. Comments list the required manual steps and the
+settings that have no equivalent.
 """
 
 import json

@@ -46,8 +46,7 @@ WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp w
 """The four-letter commands that both ZooKeeper and RaftKeeper support.
 
 A `*` in ZooKeeper's whitelist is translated to this list, so that it does not enable RaftKeeper's
-commands that
-transfer leadership.
+commands that transfer leadership.
 """
 
 

@@ -1,10 +1,8 @@
 """Determine which settings a ZooKeeper server actually used, and with which values.
 
 ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property
-`zookeeper.KEY`. It
-silently ignores a setting given in the wrong place (zoo.cfg or a Java property), and its boolean
-settings differ in
-which values they accept as true.
+`zookeeper.KEY`. It silently ignores a setting given in the wrong place (zoo.cfg or a Java
+property), and its boolean settings differ in which values they accept as true.
 """
 
 import re

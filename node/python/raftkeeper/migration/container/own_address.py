@@ -1,8 +1,7 @@
 """Finds the host name by which the other members reach a member whose zoo.cfg lists it as 0.0.0.0.
 
 That name appears only in the other members' configuration files. Docker's default host name, the
-container ID, cannot
-be used instead, because the membership outlives the container.
+container ID, cannot be used instead, because the membership outlives the container.
 """
 
 import re

@@ -1,13 +1,10 @@
 """Prepares a volume that may hold ZooKeeper's data. The node uses a subdirectory, and `version-2` is never modified.
 
 A standalone node converts the data on its first start. The members of an ensemble have different
-copies of the data,
-so they refuse to start until the user names the most recent copy in RAFTKEEPER_CONVERT_FROM. The
-other members then
-check that their data is not newer, and wait. The named member converts its data only after all
-other voters have
-proved that they are waiting, which means that no ZooKeeper server accepts writes and no other
-member converts.
+copies of the data, so they refuse to start until the user names the most recent copy in
+RAFTKEEPER_CONVERT_FROM. The other members then check that their data is not newer, and wait. The
+named member converts its data only after all other voters have proved that they are waiting, which
+means that no ZooKeeper server accepts writes and no other member converts.
 """
 
 import asyncio

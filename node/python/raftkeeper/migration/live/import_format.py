@@ -14,8 +14,7 @@ STAMP_SHIFT: Final = 32
 """Bit position of the stamp in a znode's 64-bit digest.
 
 The upper half of a digest is the stamp, a checksum that identifies one version of the znode. The
-lower half is a
-checksum of all its fields.
+lower half is a checksum of all its fields.
 """
 
 _LENGTH = struct.Struct(">i")

@@ -28,12 +28,12 @@ from raftkeeper.migration.live.import_format import Record, Result
 from raftkeeper.server.superuser_token import read_token
 
 BATCH_BYTES: Final = 256 * 1024
-"""The target size of an import request. The target's clients wait a few milliseconds while one is applied."""
+"""The preferred size of an import request. The target's clients wait a few milliseconds while one is applied."""
 HEADER_BYTES: Final = 12
 """Size of an import request's header: xid, opcode and epoch."""
 OPTIONS_BYTES_MAX: Final = 5
 SPLIT_BYTES_MAX: Final = 128 * 1024
-"""Maximum size of a value that the target can append to."""
+"""Maximum size of the first part of a znode's data when the znode is written in two requests."""
 ATTEMPTS_MAX: Final = 10
 """Maximum attempts to send a request that is rejected because another migration has started a new zxid epoch."""
 EPOCH_SHIFT: Final = 32
@@ -94,7 +94,7 @@ async def _read_status(session: RequestSender) -> Status:
 
 
 class Importer:
-    """Writes records through one session. Create it with `begin`."""
+    """Writes import records to the migration target through one session. Create it with `begin`."""
 
     def __init__(
         self, session: SingleSession, request_bytes_max: int, epoch: int, guard: Guard | None = None

@@ -1,4 +1,4 @@
-"""Tracks the digest of every znode that was verified to be equal on both sides, in 16 bytes per znode.
+"""Tracks the digest of every znode that was verified to be equal on the source and target, in 16 bytes per znode.
 
 The digests of both trees are therefore always available, and the cutover need not reread the trees
 while writes are paused.
@@ -38,7 +38,10 @@ class Ledger:
     def note(
         self, path: str, source: int, target: int, *, size: int = 0, is_first: bool = False
     ) -> None:
-        """Record a znode's digest on both sides (0 if absent). Set `is_first` only if the path was never recorded."""
+        """Record a znode's digests on the source and the target (0 where it is absent).
+
+        Set `is_first` only if the path has never been recorded.
+        """
         if size > SMALL_BYTES:
             self._large.add(hash(path))
         elif self._large:
@@ -78,7 +81,7 @@ class Ledger:
     def estimate_size(self) -> int:
         """Estimate the number of znodes.
 
-        If there are many, pending updates are ignored, because merging them takes linear time.
+        For a large ledger, pending updates are ignored, because merging them takes linear time.
         """
         return len(self) if len(self._hashes) < CHANGED_MAX else len(self._hashes)
 

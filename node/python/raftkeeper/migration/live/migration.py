@@ -46,7 +46,7 @@ FIRST_CONNECT_TIMEOUT_S: Final = 10.0
 LOSSES_MAX: Final = 20
 """Maximum number of consecutive connection losses without progress."""
 CUTOVER_TIMEOUT_S: Final = 30.0
-"""The cutover fails if the source is still changing this long after it was requested."""
+"""Time limit for copying the last changes during the cutover. If the source keeps changing, the cutover fails."""
 PATHS_MAX: Final = 1_000_000
 """Maximum number of queued changes (about 100 bytes each). On overflow, the whole tree is scanned again."""
 SCAN_INTERVAL_S: Final = 5.0
@@ -146,11 +146,14 @@ class Migration:
         )
         self._ledger = Ledger()
         self._importer: Importer | None = None
-        """The importer that writes through the session on which the target is watched."""
+        """The importer whose session also watches the target.
+
+        It is used to recognize events caused by this migration.
+        """
         self._since = 0
         """All changes up to this source zxid have been copied."""
         self._watched_since = 0
-        """The source zxid of the last full scan. Later changes are known only from the recursive watch."""
+        """The source zxid at the initial scan on the current connection. Later changes are reported by the watch."""
         self._can_watch = True
         self._dialect: Dialect | None = None
         self._watches_lost = 0
@@ -169,7 +172,7 @@ class Migration:
 
     @property
     def znodes(self) -> int:
-        """The number of znodes that are equal on both sides. Approximate before the cutover."""
+        """The number of znodes that are equal on the source and the target. Approximate before the cutover."""
         cutover = self.outcome.cutover
         return cutover.znodes if cutover is not None else self._ledger.estimate_size()
 
@@ -328,11 +331,12 @@ class Migration:
         return importer
 
     async def _watch(self, source: Session) -> None:
-        """Set a recursive watch on the source, or detect that it does not support them.
+        """Set a recursive watch on the source, or detect that the source does not support such watches.
 
-        ZooKeeper before 3.6 closes the connection. That is taken as lack of support only the second
-        time, because one lost connection may be unrelated. RaftKeeper 2.x (C++) sends no response,
-        which is detected when the next request's response arrives first.
+        ZooKeeper before 3.6 closes the connection in response to addWatch. RaftKeeper 2.x (C++)
+        sends no response, so the session aborts when the next request's response arrives first. A
+        lost connection is taken as lack of support only the second time in a row, because a single
+        loss may be unrelated.
         """
         root = self._plan.root
         try:
@@ -374,7 +378,10 @@ class Migration:
         foreign.add(path)
 
     async def _rescan(self, copy: TreeCopy, source: Session) -> None:
-        """Scan a source that has no recursive watches. A cutover aborts the scan and starts a complete one."""
+        """Rescan a source that has no recursive watches.
+
+        A cutover request abandons this scan in favor of a final one.
+        """
         if not self.changes.writers_stopped:
             await self._scan(copy, source, lambda: self.changes.writers_stopped)
 

@@ -18,7 +18,7 @@ from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.server.system_paths import CONFIG, KEEPER, is_server_metadata
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
-"""Maximum amount of znode data held in memory at a time. A larger znode is read alone."""
+"""Maximum amount of znode data requested in one batch. A larger znode is read alone."""
 MULTI_READ_BYTES: Final = 16 * 1024
 """The approximate size of a multiRead request: a few hundred paths, and far below any server's limit."""
 PART_BYTES: Final = 32
@@ -42,8 +42,8 @@ class Dialect:
 async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
     """Detect which optional requests a server supports.
 
-    The server must have recursive watches. ZooKeeper added those and multiRead in the same release,
-    3.6.
+    `has_multi_read` is valid only if the server also supports recursive watches, which the caller
+    must check. ZooKeeper added both in release 3.6.
     """
     paths = [f"{KEEPER}/api_version", f"{KEEPER}/max_request_size", CONFIG]
     checks = [wire.read_request(wire.EXISTS, path) for path in paths]
@@ -111,9 +111,9 @@ class TreeReader:
 
 
 def _check_served(found: Sequence[bytes | int]) -> None:
-    """Raise if any read failed with an error that is not specific to its znode.
+    """Raise CannotReach if any read failed with an error that is not specific to its znode.
 
-    Ignoring them would skip the znode, and the digest comparison would not notice.
+    Ignoring such an error would skip the znode, and the digest comparison would not notice.
     """
     for error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
         if error in found:

@@ -1,9 +1,9 @@
-"""Protects the clients of a RaftKeeper 2.x source from the side effect of reading it.
+"""Protects the clients of a RaftKeeper 2.x source from a side effect of the migration's reads.
 
-RaftKeeper 2.x consumes a zxid for each getACL, only on the member that serves it. The other members
-then reject that member's clients, which have seen a higher zxid than theirs. No other request
-returns an ACL, so the member must not have clients. Nothing here sends a request that consumes a
-zxid on one member only.
+RaftKeeper 2.x consumes a zxid for each getACL, but only on the member that serves the request. The
+other members then reject that member's clients, which have seen a zxid that is too high. No other
+request returns an ACL, so the source member must not have clients. The checks in this module send
+no request that has this side effect.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ EFFECT: Final = (
 
 
 async def check_source(server: Server, session: Session) -> str:
-    """Check that the source can be read without harm, and return a notice for the operator, or ''.
+    """Check that reading the source will not harm its clients. Return a notice for the user, or ''.
 
     Args:
         server: The source as given on the command line.

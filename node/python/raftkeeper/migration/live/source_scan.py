@@ -45,11 +45,9 @@ async def find_late(
     """Find the source znodes that changed after they were copied.
 
     Returns:
-        The znodes whose versions differ from those copied, the number of copied znodes that no
-        longer
-        exist, and the znodes whose children changed after the zxid `since`. The last group is
-        separate
-        because version checksums do not cover sequence counters.
+        A tuple of the znodes whose versions differ from those copied, the number of copied znodes
+        that no longer exist, and the znodes that may have lost children after the zxid `since`. The
+        last group is separate because version checksums do not cover sequence counters.
     """
     sums = array("Q", bytes(8 * BUCKETS))
     parents: list[str] = []

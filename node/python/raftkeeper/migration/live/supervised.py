@@ -32,7 +32,10 @@ Progress = Callable[[], tuple[Phase, int, str]]
 
 
 class CutoverFailed(MigrationError):
-    """The cutover could not be verified. A retry could succeed by chance while the source still has writers."""
+    """The cutover could not be verified.
+
+    Do not retry automatically: a retry could succeed by chance while the source still has writers.
+    """
 
 
 async def import_ensemble(

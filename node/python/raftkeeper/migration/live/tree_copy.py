@@ -1,8 +1,8 @@
-"""Makes znodes of the target equal to those of the source: the step that copying, following and restoring share.
+"""Makes znodes on the target equal to those on the source, for the initial copy, later changes and restores.
 
-It reads the source, imports what it has read, and records in the ledger the digests of what was
-sent and of what the target has stored. The step is idempotent, so it can be repeated after a lost
-connection.
+Each copy reads the source, imports the znodes, and records in the ledger both the digest that was
+sent and the digest that the target stored. Copying is idempotent, so it can be repeated after a
+lost connection.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -21,7 +21,7 @@ from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
 
 
 class TreeCopy:
-    """Copies the subtree at `root`. The recorded digests and the migration report are kept across reconnects."""
+    """Copies the subtree at `root` to the target, recording digests in `ledger` and problems in `findings`."""
 
     def __init__(
         self,
@@ -69,9 +69,10 @@ class TreeCopy:
     async def follow_late(self, paths: Sequence[str]) -> list[str]:
         """Copy znodes that changed after the cutover, and return those that the target's clients also changed.
 
-        Such conflicting znodes are not overwritten. Nothing is deleted, because the target may have
-        new children there. A znode also counts as changed if its sequence counter is lower on the
-        target, because ZooKeeper sends no events for children that the watcher may not read.
+        Such conflicting znodes are not overwritten. Nothing is deleted, because clients may have
+        created children on the target. A znode also counts as changed if its sequence counter is
+        lower on the target, because ZooKeeper sends no events for children that the watcher may not
+        read.
         """
         stamps = {
             path: d >> import_format.STAMP_SHIFT for path, d in self._ledger.find(paths).items()
@@ -125,9 +126,10 @@ class TreeCopy:
         return select_for_copy(paths, await self._source.heads(paths), self._findings)
 
     def _options(self, path: str, flags: int = 0) -> bytes:
-        """Encode a record's options.
+        """Encode the options of the import record for `path`.
 
-        The parents of `root` and its ancestors are not imported, so the target updates them.
+        For `root` and its ancestors, the parent is not imported afterward, so the target is told to
+        update it.
         """
         is_outermost = len(path) <= len(self._root)
         return bytes([flags | self._flags | (import_format.UPDATE_PARENT if is_outermost else 0)])
@@ -249,8 +251,8 @@ def _is_behind(copy: ZnodeMetadata | int, original: ZnodeMetadata) -> bool:
 def _is_changed(head: ZnodeMetadata | None, since: int) -> bool:
     """Return whether a znode may have changed after the zxid `since`.
 
-    Comparing zxids is not enough: neither an ACL change nor, in ClickHouse Keeper, the deletion of
-    a child updates one.
+    Comparing zxids is not enough. An ACL change updates no zxid in the Stat, and in ClickHouse
+    Keeper neither does the deletion of a child.
     """
     if head is None:
         return True

@@ -36,9 +36,10 @@ class Walk:
             self._lists.append((parent.rstrip("/"), names, is_new))
 
     def take(self) -> list[Visit]:
-        """Return the next chunk, which never contains both a znode and its parent.
+        """Return the next chunk of znodes to visit. A chunk never contains both a znode and its parent.
 
-        It may be empty while chunks in flight can still add children.
+        An empty chunk does not mean that the walk is complete, because chunks in flight may still
+        queue children.
         """
         chunk, self._first = self._first, []
         while self._lists and len(chunk) < CHUNK_ZNODES:

@@ -51,7 +51,10 @@ def uncompress(path: Path, progress: Progress = ignore_progress) -> Iterator[byt
 def uncompress_log(
     path: Path, progress: Progress = ignore_progress, *, may_be_truncated: bool
 ) -> Iterator[bytes]:
-    """Yield the content of a zstd or uncompressed changelog. A killed server leaves its last one truncated."""
+    """Yield the content of a changelog, which is zstd-compressed or plain.
+
+    Set `may_be_truncated` for the last changelog, which a killed server leaves incomplete.
+    """
     if path.suffix == ".zstd":
         return _uncompress_zstd(path, progress, may_be_truncated=may_be_truncated)
     return read_chunks(path, progress)

@@ -45,9 +45,10 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
 def load_most_recent(
     members: Sequence[tuple[Path, Source]], progress: Progress, *, verify_digest: bool
 ) -> tuple[Path, Loaded, dict[str, str]]:
-    """Read every member, and select the one with the most recent data.
+    """Load every member's data, and select the member with the most recent data.
 
-    Each is read in full, because a corrupt log would otherwise make a member look stale.
+    Each member's data is read in full, because a corrupt log would otherwise make a member look
+    stale.
 
     Returns:
         The directory and state of the selected member, and every member's position by directory.
@@ -89,7 +90,7 @@ def check_stopped(source: Source) -> None:
         )
         return
     directories = [directory.resolve() for directory in source.directories]
-    # Path.glob raises if a process exits during the scan.
+    # Use glob.iglob, because Path.glob raises an exception if a process exits during the scan.
     for link in map(Path, glob.iglob("/proc/[0-9]*/fd/*")):  # noqa: PTH207
         try:
             file = link.readlink()

@@ -44,20 +44,20 @@ Neither can a check of a full Stat (504), which depends on how the server counte
 
 READS = {3, 4, 6, 8, 9, 11, 12, CHECK, 17, 18, 22, 101, 103, 104, 105, 106, 107}
 READS |= {500, CHECK_NOT_EXISTS, 504, 506, 507}
-"""The read operations of both servers. They appear in the log if quorum reads are enabled."""
+"""The read opcodes of ClickHouse Keeper and RaftKeeper 2.x. Reads are logged if quorum reads are enabled."""
 
 READS_WITHOUT_ZXID = {3, 4, 8, 11, 12, AUTH, 101, 500}
 """Operations that consume no zxid in RaftKeeper 2.x. Its other reads do consume one."""
 
 DETERMINISTIC_RESULTS = {0, -101, -103, -108, -110, -111}
-"""Success, and the errors that depend only on the tree.
+"""The result codes that depend only on the tree, and so are the same on replay as on the old server.
 
-Other errors may not have occurred on the old server: its superuser is unknown, and it accepts more
-names and ACLs than ZooKeeper does.
+A request that fails on replay with any other error may have succeeded on the old server, because
+that server's superuser is unknown and it accepts more names and ACLs than ZooKeeper does.
 """
 
 SCHEMES = {b"world", b"auth", b"digest"}
-"""The ACL schemes of both servers. They drop or reject any other."""
+"""The ACL schemes that ClickHouse Keeper and RaftKeeper 2.x support. They drop or reject any other scheme."""
 
 RECONFIG = 16
 """The reconfig opcode. Such requests are ignored, because they refer to members of the old ensemble."""

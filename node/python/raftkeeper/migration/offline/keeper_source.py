@@ -211,8 +211,8 @@ class KeeperSource:
     def _find_position(self, replay: Replay) -> Position:
         """Return the term and index of the last entry in the converted state.
 
-        Zxids cannot be compared: RaftKeeper 2.x consumes one for each getACL or multiRead, on that
-        member only.
+        Members cannot be compared by zxid, because RaftKeeper 2.x consumes a zxid for each getACL
+        or multiRead, and only on the member that serves the request.
         """
         files = self._files
         written = replayed = _find_last_position(self._reader, files.logs)

@@ -40,10 +40,10 @@ def read_log(
     needed: int = 0,
     progress: Progress = ignore_progress,
 ) -> Iterator[LogRequest]:
-    """Yield the requests after index `after`, up to `last`. The segments must be ordered by first index.
+    """Yield the requests with a log index after `after`, up to the commit index `last`.
 
-    Releases before 2.1 record no commit index, so `last` is None and all entries are used. The log
-    must reach `needed`.
+    The segments must be ordered by first index, and the log must reach the index `needed`. Releases
+    before 2.1 record no commit index, so `last` is None and all entries are used.
     """
     if last is not None:
         last = needed = max(last, needed)

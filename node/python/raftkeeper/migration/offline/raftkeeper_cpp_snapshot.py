@@ -105,9 +105,10 @@ def compute_crc(data: bytes) -> int:
 def _build_header(
     numbers: dict[str, int], index: int, term: int, objects: Sequence[Path]
 ) -> SnapshotHeader:
-    """Build the snapshot header from the stored counters.
+    """Build the snapshot header from the counters stored in the snapshot.
 
-    ZXID holds the next zxid to assign, and OBJECTCOUNT exists from release 2.2 on.
+    The ZXID counter holds the next zxid to assign. The OBJECTCOUNT counter exists only from release
+    2.2 on.
     """
     if "ZXID" not in numbers or "SESSIONID" not in numbers:
         raise CorruptFile(objects[0], 0, "the snapshot has no ZXID or SESSIONID")

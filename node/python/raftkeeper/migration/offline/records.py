@@ -88,11 +88,13 @@ Record = SnapshotHeader | AclList | Znode | Session
 _SESSION = struct.Struct("<q")
 _WIRE = struct.Struct(">iii")
 _WIRE_HEADER_BYTES = 8
-"""Bytes that the length field counts in addition to the body."""
+"""Size of the xid and opcode, which a request's length field counts in addition to the body."""
 
 
 def parse_logged_request(data: bytes) -> tuple[tuple[int, int, int, bytes], int]:
-    """Parse a logged request of either server, and return (session, xid, op, body) and its end position.
+    """Parse a request from a ClickHouse Keeper or RaftKeeper 2.x log.
+
+    Return (session, xid, op, body) and the end offset.
 
     The session is a little-endian i64. The length, xid, op and body follow in wire format. Raises
     struct.error or ValueError if the data is malformed.

@@ -23,7 +23,7 @@ class Position(NamedTuple):
 
 @dataclass(slots=True)
 class Loaded:
-    """A fully loaded state, with the details for the report."""
+    """The state read from another server's snapshot and log, with the details for the conversion report."""
 
     state: StateImport
     files: list[Path] = field(default_factory=list)

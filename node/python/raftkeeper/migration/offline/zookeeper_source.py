@@ -48,7 +48,7 @@ This is far above a typical initLimit.
 """
 
 SESSIONS_MAX = 1 << 30
-"""A limit on the number of listed sessions that is high enough to include all of them."""
+"""The limit passed to `ephemeral_owners`, high enough that it returns all sessions."""
 
 LOG_HEADER_BYTES, ENTRY_HEADER_BYTES = 16, 12
 _ENTRY = struct.Struct(">8xi12xq")
@@ -132,7 +132,8 @@ class ZookeeperSource:
     def _is_new_member(self) -> bool:
         """Return whether all snapshots may date from the member's first start.
 
-        An older member must have written a transaction log.
+        Only such a member can lack a transaction log, because one that has run for longer must have
+        written one.
         """
         oldest, newest = (self._snapshots[pos][1].stat().st_mtime for pos in (0, -1))
         after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)
