@@ -92,7 +92,9 @@ impl Worker {
     /// was lost.
     pub fn finish(&mut self, clean: bool) -> Result<(), String> {
         if self.sessions.iter().any(|session| !session.alive) {
-            return Err("cannot delete the znodes that this run created: connections were lost".into());
+            return Err(
+                "cannot delete the znodes that this run created: connections were lost".into()
+            );
         }
         let xid = self.sessions.iter().map(|session| session.next_xid).max().unwrap_or(1);
         let mut next_xid = xid;

@@ -127,7 +127,7 @@ def test_invalid_value_error_names_the_file_line_and_setting(
 
 @pytest.mark.slow
 def test_error_messages_do_not_expose_pydantic_wording(tmp_path: Path) -> None:
-    words = re.compile(r"Input|valid |<class|type=|datetime")
+    words = re.compile(r"Input|\bvalid |<class|type=|datetime")
     values = ["'abc'", "-1", "1.5", "true", "[]", "[1]", "{a = 1}", "1979-05-27", "nan", "'4s'"]
     values += ["9" * 40, f"'{'z' * 999}'"]
     for section, model in section_models().items():
