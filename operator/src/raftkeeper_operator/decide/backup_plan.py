@@ -4,13 +4,13 @@ Backups do not disrupt the ensemble, so they are reconciled separately from the 
 Every action is idempotent.
 """
 
-import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, TypeAlias
 
 from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
+from raftkeeper_operator.observe.fields import parse_json_object
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
     ObservedBackups,
@@ -117,7 +117,7 @@ def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
 
 
 def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
-    result = _parse_result(job.termination_message)
+    result = parse_json_object(job.termination_message)
     if job.succeeded and "sha256" in result:
         return FinishBackup(backup.name, backup.uid, result)
     # Kubernetes deletes the pod when the Job's deadline passes. The only record of the cause is
@@ -127,14 +127,6 @@ def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
     return FinishBackup(
         backup.name, backup.uid, None, message or "the backup Job reported no result"
     )
-
-
-def _parse_result(termination_message: str) -> dict[str, Any]:
-    try:
-        result = json.loads(termination_message)
-    except ValueError:
-        return {}
-    return result if isinstance(result, dict) else {}
 
 
 def _start(observed: ObservedBackups) -> list[BackupAction]:

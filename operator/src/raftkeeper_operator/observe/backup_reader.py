@@ -17,6 +17,7 @@ from raftkeeper_operator.observe.fields import (
     label,
     milliseconds,
     name_of,
+    owner_uids,
     uid_of,
 )
 from raftkeeper_operator.observe.jobs import read_job, terminal_condition
@@ -113,8 +114,7 @@ async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies)
 
 def _owned_job(job: Object | None, uid: str) -> Object | None:
     """Return the Job if this backup owns it, ignoring one left by an earlier backup of the same name."""
-    owners = get_field(job or {}, "metadata", "ownerReferences") or []
-    return job if any(owner.get("uid") == uid for owner in owners) else None
+    return job if uid in owner_uids(job or {}) else None
 
 
 def _read_schedule(body: Object) -> ObservedSchedule | None:

@@ -1,10 +1,9 @@
 """Extraction of the cause of a failure from a pod's container statuses."""
 
-import json
 from collections.abc import Mapping
 from typing import Any
 
-from raftkeeper_operator.observe.fields import get_field
+from raftkeeper_operator.observe.fields import get_field, parse_json_object
 
 MESSAGE_LENGTH_MAX = 500
 """Length to which container error messages are truncated, because they may include a full command line."""
@@ -54,12 +53,12 @@ def last_error(message: str) -> str:
     for line in reversed(lines):
         if line.startswith(ERROR_PREFIX):
             return line.removeprefix(ERROR_PREFIX)
-        record = _parse_record(line)
+        record = parse_json_object(line)
         if record.get("level") in ("error", "critical"):
             return str(record.get("reason") or record.get("error") or record.get("event") or line)
         if "level" not in record and record.get("error"):
             return str(record["error"])
-    return lines[-1] if lines and not _parse_record(lines[-1]) else ""
+    return lines[-1] if lines and not parse_json_object(lines[-1]) else ""
 
 
 def _container_error(pod: Mapping[str, Any], status: Mapping[str, Any]) -> str:
@@ -82,11 +81,3 @@ def _memory_limit(pod: Mapping[str, Any], container: str) -> str:
             if item.get("name") == container:
                 return str(get_field(item, "resources", "limits", "memory") or "")
     return ""
-
-
-def _parse_record(line: str) -> dict[str, Any]:
-    try:
-        record = json.loads(line)
-    except ValueError:
-        return {}
-    return record if isinstance(record, dict) else {}

@@ -1,5 +1,6 @@
 """Accessors for Kubernetes objects that tolerate missing fields."""
 
+import json
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
@@ -82,3 +83,17 @@ def ordinal_of(name: str) -> int:
 def is_owned(body: Mapping[str, Any], uid: str) -> bool:
     """Return whether the object is labeled with this cluster's UID."""
     return label(body, labels.CLUSTER_UID) == uid
+
+
+def owner_uids(body: Mapping[str, Any]) -> set[str]:
+    """Return the UIDs in the object's owner references."""
+    return {str(owner.get("uid")) for owner in get_field(body, "metadata", "ownerReferences") or []}
+
+
+def parse_json_object(text: str) -> Object:
+    """Parse `text` as a JSON object. Returns an empty one if the text is anything else."""
+    try:
+        parsed = json.loads(text)
+    except ValueError:
+        return {}
+    return parsed if isinstance(parsed, dict) else {}

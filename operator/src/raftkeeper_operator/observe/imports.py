@@ -1,9 +1,5 @@
 """Observation of an import's Jobs, and of the pods that use its source volumes."""
 
-import json
-from collections.abc import Mapping
-from typing import Any
-
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.imports import SourceVolumes
 from raftkeeper_operator.clients.kube import Kube
@@ -15,6 +11,7 @@ from raftkeeper_operator.manifests.import_job import (
     import_selector,
     source_claims,
 )
+from raftkeeper_operator.observe.container_errors import container_status
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
@@ -24,6 +21,8 @@ from raftkeeper_operator.observe.fields import (
     is_owned,
     milliseconds,
     name_of,
+    owner_uids,
+    parse_json_object,
     uid_of,
 )
 from raftkeeper_operator.observe.jobs import read_job
@@ -51,9 +50,9 @@ async def read_import(
 
 async def _read_job(kube: Kube, body: Object, objects: Objects, wanted: str) -> ImportJob:
     job = await read_job(kube, body, CONTAINER)
-    pods = (pod for pod in objects.of(PODS).values() if job.uid in _owners(pod))
+    pods = (pod for pod in objects.of(PODS).values() if job.uid in owner_uids(pod))
     pod = next((pod for pod in pods if not is_deleting(pod)), {})
-    result = _parse_result(job.termination_message)
+    result = parse_json_object(job.termination_message)
     member = annotation(body, labels.SOURCE_MEMBER)
     position = tuple(result.get("position") or ())
     return ImportJob(
@@ -75,20 +74,12 @@ async def _read_job(kube: Kube, body: Object, objects: Objects, wanted: str) -> 
     )
 
 
-def _parse_result(message: str) -> Mapping[str, Any]:
-    try:
-        result = json.loads(message)
-    except ValueError:
-        return {}
-    return result if isinstance(result, dict) else {}
-
-
 def _finished_ms(job: Object, pod: Object) -> int:
     """Return the time at which the Job's container ended, falling back to the Job's failure or creation time."""
-    statuses = get_field(pod, "status", "containerStatuses") or []
-    main: Object = next((item for item in statuses if item.get("name") == CONTAINER), {})
     return (
-        milliseconds(get_field(main, "state", "terminated", "finishedAt"))
+        milliseconds(
+            get_field(container_status(pod, CONTAINER), "state", "terminated", "finishedAt")
+        )
         or milliseconds(condition(job, "Failed").get("lastTransitionTime"))
         or milliseconds(get_field(job, "metadata", "creationTimestamp"))
     )
@@ -107,10 +98,6 @@ async def _volume_users(
                 for volume in get_field(pod, "spec", "volumes") or []
             }
             finished = get_field(pod, "status", "phase") in {"Succeeded", "Failed"}
-            if mounted & claims and not finished and not _owners(pod) & jobs:
+            if mounted & claims and not finished and not owner_uids(pod) & jobs:
                 users.append(name_of(pod))
     return tuple(sorted(users))
-
-
-def _owners(pod: Object) -> set[str]:
-    return {str(owner.get("uid")) for owner in get_field(pod, "metadata", "ownerReferences") or []}

@@ -10,7 +10,14 @@ from typing import Any
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import PODS
 from raftkeeper_operator.observe.container_errors import container_status, describe_exit, pod_error
-from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
+from raftkeeper_operator.observe.fields import (
+    Object,
+    condition,
+    get_field,
+    is_deleting,
+    name_of,
+    uid_of,
+)
 from raftkeeper_operator.observe.observed_backups import ObservedJob
 from raftkeeper_operator.observe.pod_scheduling import why_unschedulable
 from raftkeeper_operator.observe.warning_events import creation_error, latest_warning
@@ -56,7 +63,7 @@ def _exit_of(pod: Object, container: str) -> Mapping[str, Any]:
 
 
 def _is_held_by_sidecar(pod: Object, container: str) -> bool:
-    if not _exit_of(pod, container) or get_field(pod, "metadata", "deletionTimestamp"):
+    if not _exit_of(pod, container) or is_deleting(pod):
         return False
     statuses = get_field(pod, "status", "containerStatuses") or []
     return any("terminated" not in (status.get("state") or {}) for status in statuses)

@@ -114,10 +114,7 @@ def read_pod(
 
 
 def _is_running(body: Mapping[str, Any]) -> bool:
-    return any(
-        item.get("name") == NODE_CONTAINER and "running" in (item.get("state") or {})
-        for item in get_field(body, "status", "containerStatuses") or []
-    )
+    return "running" in (container_status(body, NODE_CONTAINER).get("state") or {})
 
 
 def _last_crash(body: Mapping[str, Any]) -> Crash | None:
