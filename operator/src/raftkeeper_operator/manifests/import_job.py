@@ -25,7 +25,7 @@ from raftkeeper_operator.manifests.node_config import (
     TOKEN_FILE,
     digest,
 )
-from raftkeeper_operator.manifests.pod_security import SECRET_MODE
+from raftkeeper_operator.manifests.pod_security import secret_source
 
 IMPORT_COMPONENT: Final = "import"
 CONTAINER: Final = "import"
@@ -53,9 +53,7 @@ class _Command:
         files = {"ca": "ca.crt"}
         if certificate:
             files |= {"certificate": "tls.crt", "key": "tls.key"}
-        items = [{"key": name, "path": name} for name in files.values()]
-        source = {"secretName": secret, "defaultMode": SECRET_MODE, "items": items}
-        self.mount(path.rpartition("/")[2], path, {"secret": source})
+        self.mount(path.rpartition("/")[2], path, secret_source(secret, *files.values()))
         self.arguments += [f"--{prefix}{flag}={path}/{name}" for flag, name in files.items()]
 
 

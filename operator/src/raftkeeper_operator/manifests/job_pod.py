@@ -12,7 +12,10 @@ from raftkeeper_operator.api.serving import PodTemplateSpec
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.node_config import PEER_TLS_DIR, TOKEN_DIR, TOKEN_FILE
 from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, apply_overlay, node_container
-from raftkeeper_operator.manifests.pod_security import SECRET_MODE, make_secrets_readable
+from raftkeeper_operator.manifests.pod_security import (
+    make_secrets_readable,
+    secret_source,
+)
 from raftkeeper_operator.manifests.tool_container import build_tool_container
 
 RESULT_FILE: Final = "/dev/termination-log"
@@ -73,17 +76,9 @@ def admin_mounts() -> list[Object]:
 def admin_volumes(cluster: ClusterContext) -> list[Object]:
     """Return volumes with the admin token and CA certificate, but not the members' peer secret or key."""
     return [
-        _secret_key("admin", cluster.names.admin_secret, TOKEN_FILE),
-        _secret_key("authority", cluster.peer_tls_secret, "ca.crt"),
+        {"name": "admin", **secret_source(cluster.names.admin_secret, TOKEN_FILE)},
+        {"name": "authority", **secret_source(cluster.peer_tls_secret, "ca.crt")},
     ]
-
-
-def _secret_key(volume: str, secret: str, key: str) -> Object:
-    items = [{"key": key, "path": key}]
-    return {
-        "name": volume,
-        "secret": {"secretName": secret, "defaultMode": SECRET_MODE, "items": items},
-    }
 
 
 def _inherit(

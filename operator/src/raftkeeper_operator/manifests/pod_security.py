@@ -40,3 +40,11 @@ def make_secrets_readable(spec: Object) -> None:
         for source in ("secret", "projected"):
             if source in volume:
                 volume[source]["defaultMode"] = 0o444
+
+
+def secret_source(secret: str, *keys: str) -> Object:
+    """Return the volume source for a Secret, limited to `keys` if any are given."""
+    source: Object = {"secretName": secret, "defaultMode": SECRET_MODE}
+    if keys:
+        source["items"] = [{"key": key, "path": key} for key in keys]
+    return {"secret": source}

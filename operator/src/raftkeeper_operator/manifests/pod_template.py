@@ -37,16 +37,18 @@ from raftkeeper_operator.manifests.node_config import (
 )
 from raftkeeper_operator.manifests.observer_placement import (
     HOST_LABEL,
+    PREFERRED,
+    REQUIRED,
     place_observers,
     placement_digest,
     require_zones,
 )
 from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, apply_overlay
 from raftkeeper_operator.manifests.pod_security import (
-    SECRET_MODE,
     container_security,
     make_secrets_readable,
     pod_security,
+    secret_source,
 )
 
 TERMINATION_SECONDS: Final = 60
@@ -122,7 +124,7 @@ def _pin_to_zone(spec: Object, cluster: ClusterContext, zone: str) -> None:
         return
     in_zone = {"key": placement.topology_key, "operator": "In", "values": [zone]}
     affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
-    affinity.setdefault("preferredDuringSchedulingIgnoredDuringExecution", []).append(
+    affinity.setdefault(PREFERRED, []).append(
         {"weight": 100, "preference": {"matchExpressions": [in_zone]}}
     )
 
@@ -170,10 +172,10 @@ def _affinity(cluster: ClusterContext) -> Object:
     policy = cluster.spec.placement.node_anti_affinity
     term = {"topologyKey": HOST_LABEL, "labelSelector": _voters(cluster)}
     if policy == "Required":
-        return {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+        return {"podAntiAffinity": {REQUIRED: [term]}}
     if policy == "Preferred":
         preferred = {"weight": 100, "podAffinityTerm": term}
-        return {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [preferred]}}
+        return {"podAntiAffinity": {PREFERRED: [preferred]}}
     return {}
 
 
@@ -301,15 +303,15 @@ def _volumes(cluster: ClusterContext) -> list[Object]:
     ]
     if cluster.serves_tls:
         volumes.append(_secret("client-tls", cluster.client_tls_secret))
-    for file in auth_files(cluster.spec.auth).values():
-        volume = _secret(file.volume, file.source.name)
-        volume["secret"]["items"] = [{"key": file.source.key, "path": file.source.key}]
-        volumes.append(volume)
+    volumes += [
+        _secret(file.volume, file.source.name, file.source.key)
+        for file in auth_files(cluster.spec.auth).values()
+    ]
     return volumes
 
 
-def _secret(volume: str, name: str) -> dict[str, Any]:
-    return {"name": volume, "secret": {"secretName": name, "defaultMode": SECRET_MODE}}
+def _secret(volume: str, name: str, *keys: str) -> dict[str, Any]:
+    return {"name": volume, **secret_source(name, *keys)}
 
 
 def build_revisions(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
