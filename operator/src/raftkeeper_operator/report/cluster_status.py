@@ -56,7 +56,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "clusterId": facts.cluster_id or (ensemble.cluster_id if ensemble else ""),
         "version": versions[0] if versions else before.get("version"),
         "targetVersion": cluster.target_version,
-        "featureLevel": level_in_use(Facts(state)) or None,
+        "featureLevel": level_in_use(facts) or None,
         "image": cluster.image,
         "revision": state.desired.revision,
         "operatorRevision": before.get("operatorRevision")
@@ -73,19 +73,20 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     }
     if (progress := import_status(facts)) is not None:
         status["import"] = progress.model_dump(by_alias=True, exclude_none=True)
-    status |= _ensemble(state, ensemble, before)
+    status |= _ensemble(facts, ensemble, before)
     return {key: value for key, value in status.items() if value not in (None, "", [], {})}
 
 
-def _ensemble(state: ObservedState, ensemble: Ensemble | None, before: Mapping[str, Any]) -> Object:
+def _ensemble(facts: Facts, ensemble: Ensemble | None, before: Mapping[str, Any]) -> Object:
     """Return the membership fields. Without a leader, keep the last known values to help diagnose the outage."""
     if ensemble is None:
         kept = ("configIndex", "term", "voters", "learners", "observers", "zonesSummary", "zones")
         found: Object = {key: before.get(key) for key in kept}
-        found["members"] = [_last_known_member(row, state) for row in before.get("members") or []]
+        found["members"] = [
+            _last_known_member(row, facts.state) for row in before.get("members") or []
+        ]
         return found
     leader = ensemble.member(ensemble.leader_id)
-    facts = Facts(state)
     zones = _zones(facts, ensemble)
     last_seen = {row.get("id"): row.get("lastSeen") for row in before.get("members") or []}
     return {
@@ -95,7 +96,7 @@ def _ensemble(state: ObservedState, ensemble: Ensemble | None, before: Mapping[s
         "learners": len(facts.learners(ensemble)),
         "observers": len(facts.observers(ensemble)),
         "leader": _leader(leader, ensemble) if leader is not None else None,
-        "members": [_member(state, ensemble, member, last_seen) for member in ensemble.members],
+        "members": [_member(facts, ensemble, member, last_seen) for member in ensemble.members],
         "zones": zones,
         "zonesSummary": " ".join(f"{zone['name']}:{zone['voters']}" for zone in zones),
     }
@@ -107,18 +108,19 @@ def _leader(leader: Member, ensemble: Ensemble) -> Object:
 
 
 def _member(
-    state: ObservedState, ensemble: Ensemble, member: Member, last_seen: Mapping[Any, Any]
+    facts: Facts, ensemble: Ensemble, member: Member, last_seen: Mapping[Any, Any]
 ) -> Object:
+    state = facts.state
     pod = _pod_of(state, member)
     node = pod.node if pod is not None else None
     role = "leader" if member.id == ensemble.leader_id else member.role
-    role = "observer" if Facts(state).is_observer(member) else role
+    role = "observer" if facts.is_observer(member) else role
     row: Object = {
         "id": member.id,
         "pod": member.pod,
         "zone": member.zone,
         "role": "follower" if role == "voter" else role,
-        "state": _state(state, ensemble, member),
+        "state": _state(facts, ensemble, member),
         "version": node.version if node else None,
         "matchIndex": member.match_index,
         "lag": max(0, ensemble.commit_index - member.match_index),
@@ -139,17 +141,17 @@ def describe_crash(pod: Pod | None) -> str:
     return f"{timestamp(crash.at_ms)}: {crash.cause}" if crash is not None else ""
 
 
-def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:
+def _state(facts: Facts, ensemble: Ensemble, member: Member) -> str:
     if member.role == "outgoing":
         return "Retiring"
-    pod = state.pod(member.pod)
+    pod = facts.state.pod(member.pod)
     if pod is not None and pod.node is not None:
         other_incarnation = pod.node.incarnation not in {"", member.incarnation}
         if pod.node.corruption or other_incarnation:
             return "VolumeLost"
         if pod.node.draining:
             return "Retiring"
-    if member in Facts(state).learners(ensemble):
+    if member in facts.learners(ensemble):
         return "Joining"
     if not member.active or pod is None or pod.node is None:
         return "Unreachable"

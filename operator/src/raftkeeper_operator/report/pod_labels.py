@@ -22,7 +22,7 @@ log = structlog.get_logger(__name__)
 
 async def label_members(kube: Kube, observation: Observation) -> None:
     """Update the member ID and role labels of pods and volume claims. Failures are retried in the next reconcile."""
-    ensemble = observation.state.ensemble
+    facts, ensemble = Facts(observation.state), observation.state.ensemble
     changes = []
     for pod in observation.state.pods:
         node = pod.node
@@ -36,7 +36,7 @@ async def label_members(kube: Kube, observation: Observation) -> None:
             # PodDisruptionBudget counts every pod that has the voter label.
             if ensemble.settled or not votes:
                 wanted[labels.VOTER] = "true" if votes else None
-            wanted[labels.ROLE] = _role(Facts(observation.state), ensemble, member)
+            wanted[labels.ROLE] = _role(facts, ensemble, member)
         changes.append(_label(kube, PODS, observation.objects.get(PODS, pod.name), wanted))
         if node.corruption:
             # Do not label the volumes of a member that reports corruption, because one volume may
