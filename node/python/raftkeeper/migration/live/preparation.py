@@ -66,13 +66,17 @@ async def check_target_empty(
         )
 
 
+async def _check_readable(source: TreeReader, root: str) -> None:
+    (head,) = await source.heads([root])
+    if not isinstance(head, ZnodeMetadata):
+        raise MigrationError(f"cannot read {root} on the source: {wire.describe_error(head)}")
+
+
 async def check_source_and_target(
     source: TreeReader, target: RequestSender, root: str, option: str
 ) -> None:
     """Raise MigrationError unless `root` is readable on the source and passes `check_target_empty`."""
-    (head,) = await source.heads([root])
-    if not isinstance(head, ZnodeMetadata):
-        raise MigrationError(f"cannot read {root} on the source: {wire.describe_error(head)}")
+    await _check_readable(source, root)
     await check_target_empty(source.session, target, root, option)
 
 
@@ -81,7 +85,7 @@ async def check_is_empty(source: RequestSender, target: RequestSender, root: str
 
     This check cannot be overridden.
     """
-    await check_source_and_target(TreeReader(source), target, root, "")
+    await _check_readable(TreeReader(source), root)
     if found := await _find_existing(source, target, root):
         raise MigrationError(
             f"the target already has {found}; nothing was written. Import into a new ensemble"
