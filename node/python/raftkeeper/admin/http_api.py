@@ -39,16 +39,11 @@ class HttpApi:
         self._view = view
         application = web.Application(client_max_size=64 * 1024)
         application.router.add_get("/metrics", self._metrics)
-        application.add_routes(
-            []
-            if metrics_only
-            else [
-                web.get("/health/live", self._live),
-                web.get("/health/ready", self._ready),
-                web.get("/commands", self._index),
-                web.get("/commands/{name}", self._command),
-            ]
-        )
+        if not metrics_only:
+            application.router.add_get("/health/live", self._live)
+            application.router.add_get("/health/ready", self._ready)
+            application.router.add_get("/commands", self._index)
+            application.router.add_get("/commands/{name}", self._command)
         self._port = HttpPort(view, application, "http", requires_auth=False)
 
     async def start(self, sock: socket.socket) -> None:
