@@ -154,6 +154,7 @@ class Link(MessageStream, asyncio.Protocol):
                 )
 
     def _on_malformed(self, reason: str) -> None:
+        self._context.metrics.links_reset_malformed += 1
         self.end(reason)
 
     def _on_too_long(self, frame_bytes: int) -> None:

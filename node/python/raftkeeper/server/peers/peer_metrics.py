@@ -17,6 +17,8 @@ class PeerMetrics:
     links_established: int = 0
     links_reset_full: int = 0
     """Links closed locally because the batch queue was full."""
+    links_reset_malformed: int = 0
+    """Links closed locally because the peer sent invalid data."""
     connects_failed: int = 0
     handshakes_failed: int = 0
     """Incoming handshakes that failed because of malformed data, a timeout or a TLS error."""

@@ -297,6 +297,7 @@ class PeerTransport:
     def drop(self, member: MemberId, reason: str) -> None:
         link = self._link_table and self._link_table.links.get(member)
         if link:
+            self.metrics.links_reset_malformed += 1
             link.end(reason)
 
     def views(self) -> tuple[PeerView, ...]:

@@ -90,6 +90,7 @@ def test_wrong_sender_or_receiver_closes_link(fixture: Fixture, heartbeat: Heart
     fixture.link.data_received(frame(heartbeat))
     assert fixture.handler.calls == []
     assert fixture.transport.aborted
+    assert fixture.metrics.links_reset_malformed == 1
 
 
 @pytest.mark.parametrize(
