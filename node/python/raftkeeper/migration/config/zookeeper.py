@@ -190,8 +190,8 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
     log_dir = reader.text("dataLogDir")
     if log_dir and Path(log_dir) != data_dir:
         translation.tasks.append(
-            f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory from that"
-            f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper data convert`"
+            f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory from "
+            f"that volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper data convert`"
         )
     if "snapCount" in reader:
         note = "from snapCount; a log entry contains one or more writes"
