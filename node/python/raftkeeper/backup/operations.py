@@ -13,7 +13,6 @@ import hashlib
 import os
 import shutil
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -46,7 +45,7 @@ from raftkeeper.storage import Identity, SnapshotMeta, StorageError
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY
-from raftkeeper.storage.snapshot_file import read_chunks
+from raftkeeper.storage.snapshot_file import read_contents
 
 RETRY_S = 0.5
 """Delay before retrying when no member could provide a snapshot."""
@@ -160,10 +159,8 @@ def read_snapshot(file: Path) -> LoadedSnapshot:
     engine = empty_engine()
     try:
         with opened(files, files.open(file)) as fd:
-            parts = read_chunks(files, fd, file)
-            meta = next(parts)
-            assert isinstance(meta, SnapshotMeta)
-            load_state(engine, _decompressed(parts))
+            meta, chunks = read_contents(files, fd, file)
+            load_state(engine, chunks)
     except OSError as error:
         raise BackupError(f"cannot read {file}: {error.strerror}") from error
     except (StorageError, EngineError) as error:
@@ -191,19 +188,6 @@ def load_engine(source: Path) -> Engine:
     if inspection.errors or engine is None:
         raise BackupError("; ".join(inspection.errors) or f"{source} contains no data")
     return engine
-
-
-def _decompressed(parts: Iterator[SnapshotMeta | tuple[bytes, int]]) -> Iterator[bytes]:
-    import zstandard
-
-    decompressor = zstandard.ZstdDecompressor()
-    for part in parts:
-        assert not isinstance(part, SnapshotMeta)
-        compressed, raw_length = part
-        try:
-            yield decompressor.decompress(compressed, max_output_size=raw_length)
-        except zstandard.ZstdError as error:
-            raise BackupError(f"corrupt backup: cannot decompress a chunk: {error}") from error
 
 
 def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> dict[str, Any]:

@@ -9,8 +9,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
-import zstandard
-
 from raftkeeper._engine import EngineError, Replay
 from raftkeeper.backup.inspection import ReadOnlyFiles
 from raftkeeper.backup.repository import Progress
@@ -23,7 +21,7 @@ from raftkeeper.raft import EntryKind
 from raftkeeper.server.state.history_bases import Base
 from raftkeeper.storage import Record, SnapshotMeta, StorageError
 from raftkeeper.storage.files import opened
-from raftkeeper.storage.snapshot_file import decompress_frame, read_chunks
+from raftkeeper.storage.snapshot_file import read_contents
 
 T = TypeVar("T")
 
@@ -97,14 +95,12 @@ class Replayer:
         files = ReadOnlyFiles()
         self.state.restore_begin()
         with opened(files, files.open(file)) as fd:
-            for part in read_chunks(files, fd, file):
-                if isinstance(part, SnapshotMeta):
-                    self.meta = replace(part, installed=False)
-                else:
-                    chunk = decompress_frame(*part)
-                    self._memory.add(len(chunk))
-                    self.state.restore_chunk(chunk)
+            meta, chunks = read_contents(files, fd, file)
+            for chunk in chunks:
+                self._memory.add(len(chunk))
+                self.state.restore_chunk(chunk)
         self.state.restore_end()
+        self.meta = replace(meta, installed=False)
 
 
 def rebuild(
@@ -176,7 +172,7 @@ def try_members(
                 problems[member.window.source] = str(error)
             except StorageError as error:
                 problems[member.window.source] = error.finding
-            except (EngineError, zstandard.ZstdError) as error:
+            except EngineError as error:
                 problems[member.window.source] = str(error)
         if not was_released:
             break

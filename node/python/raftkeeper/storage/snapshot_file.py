@@ -134,6 +134,29 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
         )
 
 
+def read_contents(files: Files, fd: int, path: Path) -> tuple[SnapshotMeta, Iterator[bytes]]:
+    """Return a snapshot's metadata, and an iterator that reads and decompresses its chunks from `fd`.
+
+    Raises:
+        StorageError: The file is corrupt or truncated. The iterator also raises this.
+    """
+    parts = read_chunks(files, fd, path)
+    meta = next(parts)
+    assert isinstance(meta, SnapshotMeta)
+
+    def chunks() -> Iterator[bytes]:
+        for part in parts:
+            assert not isinstance(part, SnapshotMeta)
+            try:
+                yield decompress_frame(*part)
+            except zstandard.ZstdError as error:
+                raise StorageError(
+                    path, f"cannot decompress a snapshot chunk: {error}", CORRUPTION_HINT
+                ) from error
+
+    return meta, chunks()
+
+
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
     # If the frame declares a size, zstandard ignores max_output_size and allocates the declared

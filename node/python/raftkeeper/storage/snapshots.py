@@ -28,10 +28,10 @@ from raftkeeper.storage.layout import (
 from raftkeeper.storage.snapshot_file import (
     SnapshotMeta,
     Summary,
-    decompress_frame,
     encode_chunk,
     encode_header,
     read_chunks,
+    read_contents,
 )
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
@@ -109,17 +109,8 @@ class SnapshotStore:
         """
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
         with opened(self._files, self._files.open(path)) as fd:
-            for part in read_chunks(self._files, fd, path):
-                if isinstance(part, SnapshotMeta):
-                    continue
-                compressed, raw_length = part
-                try:
-                    piece = decompress_frame(compressed, raw_length)
-                except zstandard.ZstdError as error:
-                    raise StorageError(
-                        path, f"cannot decompress a snapshot chunk: {error}", CORRUPTION_HINT
-                    ) from error
-                yield piece
+            _, chunks = read_contents(self._files, fd, path)
+            yield from chunks
 
     def begin(self, meta: SnapshotMeta) -> "SnapshotJob":
         """Start writing a snapshot. Only one may be in progress at a time.
@@ -159,8 +150,7 @@ class SnapshotStore:
                 suppress(FileNotFoundError, StorageError),
                 opened(files, files.open(position.path)) as fd,
             ):
-                meta = next(read_chunks(files, fd, position.path))
-                assert isinstance(meta, SnapshotMeta)
+                meta, _ = read_contents(files, fd, position.path)
                 found.append((meta, files.size(fd)))
         return found
 
