@@ -1,4 +1,4 @@
-"""Draw the throughput chart of README.md.
+"""Draw the throughput chart of README.md, and save the charts of all benchmarks.
 
 `make bench` draws it after a complete run. To redraw it: python bench/chart.py build/bench-report/benchmarks.json
 """
@@ -34,6 +34,14 @@ def draw(standalone: list[CellResult], ensembles: list[CellResult], path: Path =
         f"{VALUE_BYTES}-byte values, fsync enabled",
         fontsize=10,
     )
+    save(figure, path)
+
+
+def save(figure: Figure, path: Path) -> None:
+    """Write a chart as SVG, or in another format if the suffix of `path` names one."""
+    if path.suffix != ".svg":
+        figure.savefig(path)
+        return
     # Omit the date and fix the ID salt, so that the same results produce an identical SVG file.
     with mpl.rc_context({"svg.hashsalt": "raftkeeper"}):
         figure.savefig(path, metadata={"Date": None})

@@ -6,7 +6,6 @@ Each incident is a context manager that cleans up after itself, so tests can sha
         ...
 """
 
-import subprocess
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -24,13 +23,12 @@ from harness.cluster.admin import AdminEnsemble
 from harness.cluster.node import TOKEN
 from harness.polling import TIMEOUT_S, wait_until
 from harness.raw_client import RawClient
+from harness.sync_delay import SyncDelay
 from raftkeeper.client import wire
 from raftkeeper.client.admin import Access, AdminError
 from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.health import Health
 from raftkeeper.diagnostics import Diagnostics
-
-SYNC_DELAY_SOURCE = Path(__file__).parent / "faults" / "ensemble" / "sync_delay.c"
 
 HOSTILE_NAME = "[bold red]<img src=x onerror=alert(1)>\u202egnp.exe"
 """A znode name that contains Rich markup, HTML and a bidirectional override.
@@ -97,20 +95,18 @@ class Incidents:
     def __init__(self, directory: Path, **settings: object) -> None:
         """Configure the ensemble. `settings` are additional flags for every member."""
         self.ensemble = AdminEnsemble(directory, session_min_timeout_ms=2_000, **settings)
-        self._library = directory / "sync_delay.so"
+        self._sync_delays: dict[int, SyncDelay] = {}
         for number, node in self.ensemble.nodes.items():
             node.settings["ensemble_zone"] = f"zone-{'abc'[number - 1]}"
-            node.environment |= {
-                "LD_PRELOAD": str(self._library),
-                "FAULTS_SYNC_DELAY_FILE": str(node.directory / "sync_delay"),
-            }
+            self._sync_delays[number] = SyncDelay(node.directory / "sync_delay")
+            node.environment |= self._sync_delays[number].environment
         self.endpoints = tuple(map(self.ensemble.endpoint, self.ensemble.nodes))
         self.diagnostics = Diagnostics(Access(self.endpoints, TOKEN, None, 30.0), refresh_s=0.0)
         self._numbers = count(1)
 
     def __enter__(self) -> Self:
-        command = ["cc", "-shared", "-fPIC", "-o", str(self._library), str(SYNC_DELAY_SOURCE)]
-        subprocess.run(command, check=True)
+        for delay in self._sync_delays.values():
+            delay.build()
         with ExitStack() as on_failure:
             on_failure.callback(self.ensemble.close)
             self.ensemble.start()
@@ -293,15 +289,15 @@ class Incidents:
 
     @contextmanager
     def _slow_disks(self, member_ids: Iterable[int], delay_ms: int) -> Iterator[None]:
-        """Delay every fsync of these members. The preloaded library reads the delay from a file's size."""
-        files = [self.ensemble.nodes[number].directory / "sync_delay" for number in member_ids]
-        for file in files:
-            file.write_bytes(bytes(delay_ms))
+        """Delay every fsync of these members."""
+        delays = [self._sync_delays[number] for number in member_ids]
+        for delay in delays:
+            delay.set(delay_ms)
         try:
             yield
         finally:
-            for file in files:
-                file.unlink()
+            for delay in delays:
+                delay.set(0)
 
     @contextmanager
     def _waiting_for(self, client: KazooClient, path: str) -> Iterator[None]:

@@ -32,6 +32,7 @@ class Ensemble(Lifetime, Generic[S_co]):
         *,
         server: Callable[..., S_co] = Node,  # type: ignore[assignment]
         size: int = 3,
+        peer_proxy: Callable[[int], int] = lambda port: port,
         **options: Any,
     ) -> None:
         """Configure the members without starting them.
@@ -40,6 +41,7 @@ class Ensemble(Lifetime, Generic[S_co]):
             directory: The parent of the members' directories. Default: a temporary directory.
             server: The class of the members.
             size: The number of members.
+            peer_proxy: Maps a member's quorum port to the port to which the other members connect.
             **options: Arguments for each member. With `tls=True`, all members share `authority`.
         """
         self._owns_directory = directory is None
@@ -47,7 +49,10 @@ class Ensemble(Lifetime, Generic[S_co]):
         if options.get("tls") is True:
             self.authority = options["tls"] = CertificateAuthority(self.directory / "ca")
         self.options = options
-        ports = tuple(MemberPorts(*free_ports(3)) for _ in range(size))
+        ports = tuple(
+            MemberPorts(client, quorum, election, peer_proxy(quorum))
+            for client, quorum, election in (free_ports(3) for _ in range(size))
+        )
         self.peer_ports = {number: own.quorum for number, own in enumerate(ports, 1)}
         self.nodes = {
             number: server(

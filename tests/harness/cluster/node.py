@@ -50,6 +50,8 @@ class Node(Server):
             **settings: Command-line flags, with underscores for dashes. They override the defaults.
         """
         super().__init__(directory, port=port, membership=membership)
+        self.python = os.environ.get("RAFTKEEPER_PYTHON", sys.executable)
+        """The interpreter for the node's next launch."""
         self.http_port = free_port()
         self.settings: dict[str, object] = {
             "client_port": self.port,
@@ -71,12 +73,7 @@ class Node(Server):
 
     def command(self) -> Sequence[str]:
         """Return the command line for the current `settings`."""
-        command = [
-            os.environ.get("RAFTKEEPER_PYTHON", sys.executable),
-            "-m",
-            "raftkeeper",
-            "server",
-        ]
+        command = [self.python, "-m", "raftkeeper", "server"]
         for name, value in self.settings.items():
             command += [f"--{name.replace('_', '-')}", str(value)]
         return command
@@ -131,7 +128,7 @@ class Node(Server):
         self.settings |= {
             "peer_secret_file": self._write("secret", SECRET),
             "peer_port": membership.own.quorum,
-            "ensemble_members": ",".join(f"{n}={HOST}:{ports.quorum}" for n, ports in members),
+            "ensemble_members": ",".join(f"{n}={HOST}:{ports.advertised}" for n, ports in members),
             "ensemble_member": membership.number,
             "ensemble_bootstrap": "true",
         }
@@ -167,11 +164,12 @@ class RaftKeeper(Node):
         directory: Path | None = None,
         port: int | None = None,
         membership: Membership | None = None,
+        tls: CertificateAuthority | None = None,
     ) -> None:
         self.profile = profile = profile or ServerProfile()
         if not profile.fsync:
             raise ProcessError("RaftKeeper cannot run with fsync disabled")
-        super().__init__(directory, port=port, membership=membership)
+        super().__init__(directory, port=port, membership=membership, tls=tls or False)
         self.environment |= profile.environment
         self.metrics_port = self.http_port if profile.metrics else 0
         del self.settings["log_format"]

@@ -47,6 +47,8 @@ class MemberPorts:
     quorum: int
     election: int
     """The leader election port, which only ZooKeeper uses."""
+    advertised: int
+    """The port to which the other members connect: `quorum`, or the port of a proxy that forwards to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +69,7 @@ class Server(Process):
 
     host = HOST
     metrics_port = 0
+    tls_port = 0
 
     def __init__(
         self,

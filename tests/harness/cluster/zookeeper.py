@@ -13,6 +13,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from .certificates import CertificateAuthority, openssl
 from .ports import HOST, free_port
 from .process import ProcessError, cache_directory
 from .server import Membership, Server, ServerProfile
@@ -20,6 +21,7 @@ from .server import Membership, Server, ServerProfile
 POM = Path(__file__).with_name("pom.xml")
 
 FETCH_DEADLINE_S = 300.0
+KEY_STORE_PASSPHRASE = "for-tests-only"
 
 
 class ZooKeeper(Server):
@@ -34,11 +36,13 @@ class ZooKeeper(Server):
         directory: Path | None = None,
         port: int | None = None,
         membership: Membership | None = None,
+        tls: CertificateAuthority | None = None,
     ) -> None:
         super().__init__(directory, port=port, membership=membership)
         self.profile = profile or ServerProfile()
         self.environment |= self.profile.environment
         self.metrics_port = free_port() if self.profile.metrics else 0
+        self._tls_settings = self._configure_tls(tls) if tls else {}
 
     def command(self) -> Sequence[str]:
         profile = self.profile
@@ -63,6 +67,26 @@ class ZooKeeper(Server):
             + ("quorum.QuorumPeerMain" if self.membership else "ZooKeeperServerMain"),
             str(configuration),
         ]
+
+    def _configure_tls(self, authority: CertificateAuthority) -> dict[str, object]:
+        """Create a key store, and return the settings that open `tls_port`."""
+        self.tls_port = free_port()
+        certificate = authority.issue("node", self.directory / "node.pem")
+        key_store = self.directory / "node.p12"
+        openssl(
+            *("pkcs12", "-export", "-in", certificate, "-out", key_store),
+            *("-passout", f"pass:{KEY_STORE_PASSPHRASE}"),
+        )
+        return {
+            "secureClientPort": self.tls_port,
+            "secureClientPortAddress": HOST,
+            # The default connection factory does not support TLS.
+            "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+            "ssl.keyStore.location": key_store,
+            "ssl.keyStore.password": KEY_STORE_PASSPHRASE,
+            "ssl.trustStore.location": authority.file,
+            "ssl.clientAuth": "none",
+        }
 
     def _authentication(self) -> Sequence[str]:
         profile, digest = self.profile, "-Dzookeeper.DigestAuthenticationProvider."
@@ -93,6 +117,7 @@ class ZooKeeper(Server):
             "extendedTypesEnabled": "true",
             "enforceQuota": str(profile.enforce_quotas).lower(),
             "forceSync": "yes" if profile.fsync else "no",
+            **self._tls_settings,
         }
         if self.metrics_port:
             provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
@@ -109,8 +134,10 @@ class ZooKeeper(Server):
             lines["localSessionsEnabled"] = str(profile.read_only_mode).lower()
             lines["localSessionsUpgradingEnabled"] = str(profile.read_only_mode).lower()
             for number, ports in enumerate(self.membership.members, 1):
+                # A server listens on the quorum port of its own entry.
+                quorum = ports.quorum if number == self.membership.number else ports.advertised
                 lines[f"server.{number}"] = (
-                    f"{HOST}:{ports.quorum}:{ports.election}:participant;{HOST}:{ports.client}"
+                    f"{HOST}:{quorum}:{ports.election}:participant;{HOST}:{ports.client}"
                 )
         return "".join(f"{key}={value}\n" for key, value in lines.items())
 

@@ -14,6 +14,8 @@ import sys
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
+from harness.sync_delay import SyncDelay
+
 BRIDGE = "faults0"
 SUBNET = "10.93.7"
 RUNNER_ADDRESS = f"{SUBNET}.254"
@@ -110,9 +112,8 @@ class Testbed:
         run("ip", "link", "add", BRIDGE, "type", "bridge")
         run("ip", "address", "add", f"{RUNNER_ADDRESS}/24", "dev", BRIDGE)
         run("ip", "link", "set", BRIDGE, "up")
-        source = Path(__file__).with_name("sync_delay.c")
-        run("cc", "-shared", "-fPIC", "-o", str(self.directory / "sync_delay.so"), str(source))
         for slot in self.slots:
+            self._sync_delay(slot).build()
             self._build_network(slot)
             self._build_disk(slot)
 
@@ -134,10 +135,7 @@ class Testbed:
 
     def environment(self, slot: int) -> dict[str, str]:
         """Return the environment variables that a testbed node needs so that `delay_syncs` can delay its fsyncs."""
-        return {
-            "LD_PRELOAD": str(self.directory / "sync_delay.so"),
-            "FAULTS_SYNC_DELAY_FILE": str(self.directory / f"sync_delay{slot}"),
-        }
+        return self._sync_delay(slot).environment
 
     def delay_syncs(self, slots: Collection[int], delay_ms: int) -> None:
         """Delay every fsync of the testbed nodes with these numbers.
@@ -146,8 +144,7 @@ class Testbed:
         interrupted.
         """
         for slot in slots:
-            with (self.directory / f"sync_delay{slot}").open("ab") as file:
-                file.truncate(delay_ms)
+            self._sync_delay(slot).set(delay_ms)
 
     def count_dropped(self, slot: int) -> int:
         """Return how many packets to testbed node number `slot` have been dropped since the last `heal`."""
@@ -197,6 +194,9 @@ class Testbed:
 
     def _iptables(self, slot: int, *rule: str) -> None:
         run(*self.inside(slot), "iptables", "-w", *rule)
+
+    def _sync_delay(self, slot: int) -> SyncDelay:
+        return SyncDelay(self.directory / f"sync_delay{slot}")
 
     def _build_network(self, slot: int) -> None:
         namespace, outer, inner = namespace_of(slot), f"out{slot}", f"in{slot}"

@@ -1,0 +1,35 @@
+"""Simulates a slow disk by delaying the fsync calls of a process with a preloaded library."""
+
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+SOURCE = Path(__file__).with_suffix(".c")
+BUILD_DEADLINE_S = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class SyncDelay:
+    """An adjustable fsync delay, shared by all processes that were started with `environment`."""
+
+    control_file: Path
+    """The file whose size in bytes is the delay in milliseconds."""
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """The environment variables that apply the delay to a process."""
+        return {"LD_PRELOAD": str(self._library), "SYNC_DELAY_FILE": str(self.control_file)}
+
+    def build(self) -> None:
+        """Compile the library. Call this before starting a process with `environment`."""
+        command = ["cc", "-shared", "-fPIC", "-o", str(self._library), str(SOURCE)]
+        subprocess.run(command, check=True, timeout=BUILD_DEADLINE_S)
+
+    def set(self, delay_ms: int) -> None:
+        """Change the delay, including that of calls that are already waiting."""
+        with self.control_file.open("ab") as file:
+            file.truncate(delay_ms)
+
+    @property
+    def _library(self) -> Path:
+        return self.control_file.with_suffix(".so")
