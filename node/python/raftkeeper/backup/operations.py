@@ -96,14 +96,14 @@ def create_backup(
             deadline = time.monotonic() + client.access.timeout_s
             while True:
                 try:
-                    status = _fetch_from_any(client, file, progress)
+                    status, sha256 = _fetch_from_any(client, file, progress)
                     break
                 except AdminError:
                     if time.monotonic() > deadline:
                         raise
                 time.sleep(RETRY_S)
             progress("Verifying", 0, 0)
-            file, record = prepare_backup(file, path, name)
+            file, record = prepare_backup(file, path, name, sha256=sha256)
             member_id = int(status["identity"]["member_id"])
             record = replace(record, member_id=member_id, version=str(status["version"]))
             repository.store(record, file, progress)
@@ -117,11 +117,12 @@ def create_backup(
 
 
 def prepare_backup(
-    file: Path, path: str, name: str, *, taken_ms: int | None = None
+    file: Path, path: str, name: str, *, taken_ms: int | None = None, sha256: str = ""
 ) -> tuple[Path, BackupRecord]:
     """Verify a snapshot in a temporary directory and reduce it to the subtree at `path`.
 
-    The backup is dated `taken_ms`, or now by default.
+    The backup is dated `taken_ms`, or now by default. Pass the file's `sha256`, if it is known, to avoid
+    hashing the file again.
 
     Returns:
         The file to store, and its record without the member's ID and version.
@@ -132,7 +133,7 @@ def prepare_backup(
     snapshot = read_snapshot(file)
     if path != "/":
         file = extract_subtree(snapshot.engine, snapshot.meta, path, file.parent / "part")
-        snapshot = read_snapshot(file)
+        snapshot, sha256 = read_snapshot(file), ""
     meta = snapshot.meta
     taken = datetime.now(UTC) if taken_ms is None else datetime.fromtimestamp(taken_ms / 1000, UTC)
     return file, BackupRecord(
@@ -142,7 +143,7 @@ def prepare_backup(
         zxid=meta.zxid,
         znodes=snapshot.znodes,
         file_bytes=file.stat().st_size,
-        sha256=_sha256(file),
+        sha256=sha256 or _sha256(file),
         cluster_id=meta.cluster_id.hex(),
         taken_at=f"{taken:%Y-%m-%dT%H:%M:%SZ}",
         path=path,
@@ -190,8 +191,10 @@ def load_engine(source: Path) -> Engine:
     return engine
 
 
-def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> dict[str, Any]:
-    """Download a new snapshot from any ready member, and return that member's status."""
+def _fetch_from_any(
+    client: AdminClient, file: Path, progress: Progress
+) -> tuple[dict[str, Any], str]:
+    """Download a new snapshot from any ready member. Return that member's status and the file's SHA-256."""
     progress("Taking snapshot", 0, 0)
     statuses = client.statuses()
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
@@ -200,8 +203,10 @@ def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> dict
     for endpoint in sorted(ready, key=lambda e: (_is_leader(ready[e]), -ready[e]["applied_index"])):
         try:
             taken = client.take_snapshot(endpoint)
-            client.download(endpoint, str(taken["id"]), file, partial(progress, "Downloading"))
-            return ready[endpoint]
+            saved = client.download(
+                endpoint, str(taken["id"]), file, partial(progress, "Downloading")
+            )
+            return ready[endpoint], saved["sha256"]
         except AdminError as error:
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
