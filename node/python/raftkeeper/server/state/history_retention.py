@@ -26,15 +26,14 @@ if TYPE_CHECKING:
 
 log = get_logger(__name__)
 
-IDLE_CHECK_US: Final = 5_000_000
-"""Interval between history retention checks while no log entries are being applied."""
+REFRESH_US: Final = 5_000_000
+"""Interval at which the snapshot headers are reread and retention is checked, even on an idle member."""
 
 STEPS: Final = 8
 """Number of steps into which the history's time and size limits are divided.
 
 History is released one step at a time. Only one snapshot per step is kept, because the log can
-rebuild the
-states in between.
+rebuild the states in between.
 """
 
 
@@ -116,8 +115,11 @@ class HistoryRetention:
         self._config = config
         self._clock = clock
         self._task: asyncio.Task[None] | None = None
-        self._checked = (0, 0)
-        self._next_check_us = 0
+        self._headers: list[tuple[SnapshotMeta, int]] | None = None
+        """The cached snapshot headers, newest first, or None if they must be reread."""
+        self._checked_index = 0
+        self._snapshot_index = 0
+        self._refresh_at_us = 0
         self._marked_index = 0
         self._has_purged = False
         if config.history.retention_ms:
@@ -139,14 +141,16 @@ class HistoryRetention:
 
     def check_if_due(self) -> None:
         """Start a background retention check if one is due and none is running. Call this about once a second."""
-        state, now_us = (
-            (self._core.applied_index, self._snapshotter.last_index),
-            self._clock.now_us(),
-        )
-        is_due = state != self._checked or now_us >= self._next_check_us
-        if is_due and (self._task is None or self._task.done()):
-            self._checked, self._next_check_us = state, now_us + IDLE_CHECK_US
-            self._task = asyncio.get_running_loop().create_task(self._check())
+        if self._task is not None and not self._task.done():
+            return
+        now_us, snapshot_index = self._clock.now_us(), self._snapshotter.last_index
+        if snapshot_index != self._snapshot_index or now_us >= self._refresh_at_us:
+            self._headers = None
+            self._snapshot_index, self._refresh_at_us = snapshot_index, now_us + REFRESH_US
+        elif self._core.applied_index == self._checked_index:
+            return
+        self._checked_index = self._core.applied_index
+        self._task = asyncio.get_running_loop().create_task(self._check())
 
     async def close(self) -> None:
         """Finish the check in progress, and record the final commit index."""
@@ -166,7 +170,12 @@ class HistoryRetention:
 
     async def _release_history(self) -> None:
         snapshots, settings = self._data.snapshots, self._config.history
-        headers, shortfall_bytes = await asyncio.to_thread(self._read_disk)
+        if self._headers is None:
+            self._headers = await asyncio.to_thread(snapshots.headers)
+        headers, shortfall_bytes = self._headers, 0
+        if settings.retention_ms:
+            snapshot_bytes = headers[0][1] if headers else 0
+            shortfall_bytes = await asyncio.to_thread(self._measure_shortfall, snapshot_bytes)
         bases = self._find_bases(headers)
         self._oldest_ms = bases[0].time_ms if bases else None
         if not bases or not settings.retention_ms or self._snapshotter.why_blocked():
@@ -191,8 +200,10 @@ class HistoryRetention:
                 first_index=first,
             )
         snapshots.keep_from = first
-        if len(headers) > self._config.snapshot.retain:
-            await asyncio.to_thread(snapshots.release, [base.index for base in plan.bases])
+        kept = [base.index for base in plan.bases]
+        if any(meta.index not in kept for meta, _ in headers[self._config.snapshot.retain :]):
+            self._headers = None
+            await asyncio.to_thread(snapshots.release, kept)
         # Purge if that frees disk space. Also purge once after a restart: recovery hands Raft the
         # entire log on disk, including entries kept only as history, and purging makes Raft compact
         # them.
@@ -201,18 +212,18 @@ class HistoryRetention:
             self._has_purged = True
             self._snapshotter.purge()
 
-    def _read_disk(self) -> tuple[list[tuple[SnapshotMeta, int]], int]:
-        """Return the snapshot headers, and the number of bytes that must be freed to reach the free space reserve."""
-        headers, config = self._data.snapshots.headers(), self._config
+    def _measure_shortfall(self, snapshot_bytes: int) -> int:
+        """Return the number of bytes that must be freed to reach the free space reserve."""
+        config = self._config
         # Always reserve room for two snapshots and two log segments. On a small volume,
         # `free_percent_min` alone may not leave room for the next snapshot.
-        working_bytes = 2 * (config.storage.segment_bytes + (headers[0][1] if headers else 0))
+        working_bytes = 2 * (config.storage.segment_bytes + snapshot_bytes)
         shortfall_bytes = 0
         for directory in (LOG, SNAPSHOTS):  # They may be on different volumes.
             usage = shutil.disk_usage(self._data.path / directory)
             reserve_bytes = max(usage.total * config.history.free_percent_min // 100, working_bytes)
             shortfall_bytes = max(shortfall_bytes, reserve_bytes - usage.free)
-        return headers, shortfall_bytes
+        return shortfall_bytes
 
     def _find_bases(self, headers: list[tuple[SnapshotMeta, int]]) -> list[Base]:
         applied = self._core.applied_index
