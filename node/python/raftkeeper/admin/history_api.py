@@ -49,7 +49,7 @@ class HistoryApi:
             is_serving = not view.not_serving()
             last_time_ms: int | None = view.clock.wall_ms()
             if not is_serving:
-                entries = range(parts.writer.first_index or last_index + 1, last_index + 1)
+                entries = parts.writer.indexes_until(last_index)
                 last_time_ms = last_timestamp_ms(parts.writer.read, entries)
         except (OSError, StorageError) as error:
             raise _unreadable(error) from error

@@ -154,6 +154,10 @@ class Writer(LogWriter):
         """The index of the first entry on disk, or 0 if the log is empty."""
         return self._wal.first_index
 
+    def indexes_until(self, last: int) -> range:
+        """Return the indexes of the entries on disk, up to `last`. An empty log's range starts after `last`."""
+        return range(self.first_index or last + 1, last + 1)
+
     def locate(self, first: int, last: int, bytes_max: int) -> list[Extent]:
         """Return where durable entries are stored, for reading them on another thread. See `LogIndex.locate`."""
         return self._wal.locate(first, last, bytes_max)

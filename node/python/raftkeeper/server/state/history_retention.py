@@ -227,7 +227,7 @@ class HistoryRetention:
 
     def _find_bases(self, headers: list[tuple[SnapshotMeta, int]]) -> list[Base]:
         applied = self._core.applied_index
-        entries = range(self._writer.first_index or applied + 1, applied + 1)
+        entries = self._writer.indexes_until(applied)
         if entries.start == 1 and self._bootstrap_ms is None:
             self._bootstrap_ms = first_timestamp_ms(self._writer.read(1, applied))
         return find_bases(headers, entries, self._bootstrap_ms)

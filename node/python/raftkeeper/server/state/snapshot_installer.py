@@ -222,8 +222,7 @@ class SnapshotInstaller:
     @property
     def _min_snapshot_index(self) -> int:
         """The lowest index that a repair snapshot may have, so that the local log still holds all entries after it."""
-        first = int(self._writer.metrics()["log_first_index"])
-        return first - 1 if first else self._core.applied_index
+        return self._writer.indexes_until(self._core.applied_index).start - 1
 
     def _advance(self) -> None:
         """Take the next step in repairing a diverged state, unless that step has to wait.

@@ -292,8 +292,8 @@ class FakeLogWriter:
             raise KeyError(first)
         return iter(found)
 
-    def metrics(self) -> dict[str, float]:
-        return {"log_first_index": self.first_index}
+    def indexes_until(self, last: int) -> range:
+        return range(self.first_index or last + 1, last + 1)
 
 
 class ManualLoop:

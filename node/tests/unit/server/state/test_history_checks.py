@@ -24,7 +24,7 @@ def test_writes_alone_do_not_cause_snapshot_headers_to_be_reread(
     clock = Mock(now_us=lambda: 0, wall_ms=lambda: 1000)
     history = HistoryRetention(
         core=core,
-        writer=Mock(first_index=11, bytes_until=lambda _: 0),
+        writer=Mock(indexes_until=lambda last: range(11, last + 1), bytes_until=lambda _: 0),
         data=data,
         snapshotter=snapshotter,
         config=Config.model_validate({"history": {"retention_ms": retention_ms}}),
