@@ -1061,8 +1061,8 @@ class Replay:
     time_ms: Final[int]
     """Timestamp of the last applied entry."""
 
-    def record_changes(self, path: str, *, recursive: bool) -> None:
-        """Start recording the changes to `path` and, if `recursive`, to its descendants."""
+    def record_changes(self, path: str) -> None:
+        """Start recording the changes to `path` and its descendants."""
 
     def take_changes(self) -> list[tuple[int, Any, str, Any, bool, int, list[str]]]:
         """Return (zxid, operation, path, cause, is ephemeral, session, identities) for each newly recorded change.

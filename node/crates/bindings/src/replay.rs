@@ -68,9 +68,8 @@ impl Replay {
         self.0.machine.time_ms()
     }
 
-    #[pyo3(signature = (path, *, recursive))]
-    fn record_changes(&mut self, path: String, recursive: bool) {
-        self.0.record_changes(path, recursive);
+    fn record_changes(&mut self, path: String) {
+        self.0.record_changes(path);
     }
 
     fn take_changes(&mut self) -> Vec<ChangeRow> {

@@ -43,19 +43,10 @@ pub struct Until {
     pub time_ms: i64,
 }
 
-/// The znodes whose changes are recorded.
-#[derive(Clone, Debug)]
-struct Selection {
-    path: String,
-    is_recursive: bool,
-}
-
-impl Selection {
-    fn contains(&self, path: &str) -> bool {
-        path.strip_prefix(&self.path).is_some_and(|rest| {
-            rest.is_empty() || (self.is_recursive && (self.path == "/" || rest.starts_with('/')))
-        })
-    }
+/// Returns whether `path` is `root` or one of its descendants.
+fn is_in_subtree(path: &str, root: &str) -> bool {
+    path.strip_prefix(root)
+        .is_some_and(|rest| rest.is_empty() || root == "/" || rest.starts_with('/'))
 }
 
 /// A state machine that applies entries up to a given point, and optionally records what they change.
@@ -65,7 +56,8 @@ pub struct Replay {
     /// The (batch, request) position at which the current entry was interrupted, if it was.
     interrupted_at: Option<(usize, usize)>,
     previous_zxid: i64,
-    selection: Option<Selection>,
+    /// The root of the subtree whose changes are recorded.
+    recorded_root: Option<String>,
     changes: Vec<Change>,
     sequence_counters: Option<BTreeMap<String, u32>>,
 }
@@ -79,15 +71,15 @@ impl Replay {
             effects: Effects::default(),
             interrupted_at: None,
             previous_zxid: 0,
-            selection: None,
+            recorded_root: None,
             changes: Vec::new(),
             sequence_counters: None,
         }
     }
 
-    /// Starts recording the changes to `path` and, if `is_recursive`, to its descendants.
-    pub fn record_changes(&mut self, path: String, is_recursive: bool) {
-        self.selection = Some(Selection { path, is_recursive });
+    /// Starts recording the changes to `path` and its descendants.
+    pub fn record_changes(&mut self, path: String) {
+        self.recorded_root = Some(path);
     }
 
     /// Returns the changes recorded since the last call, in order.
@@ -204,7 +196,7 @@ impl Replay {
         }
     }
 
-    /// Records a change if `path` matches the selection. `owner` is the owning session if the znode is ephemeral.
+    /// Records a change if `path` is in the recorded subtree. `owner` is the owning session if the znode is ephemeral.
     fn record(
         &mut self,
         request: &Request<'_>,
@@ -213,7 +205,7 @@ impl Replay {
         path: &str,
         owner: Option<i64>,
     ) {
-        if !self.selection.as_ref().is_some_and(|selection| selection.contains(path)) {
+        if !self.recorded_root.as_ref().is_some_and(|root| is_in_subtree(path, root)) {
             return;
         }
         let (cause, session) = match request.op {

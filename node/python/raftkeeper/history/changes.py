@@ -7,7 +7,7 @@ from pathlib import Path
 
 from raftkeeper.backup.repository import Progress, no_progress
 from raftkeeper.history.deletions import DeletionFinder
-from raftkeeper.history.model import Actor, Change, History, Point, check_path
+from raftkeeper.history.model import Actor, Change, Deletion, History, Point, check_path
 from raftkeeper.history.replay import Replayer, bases_until, try_members, work_directory
 from raftkeeper.history.sources import MemberHistory, Source, longest_first
 
@@ -29,7 +29,7 @@ def read_history(
     Args:
         source: The ensemble or data directory.
         path: The znode, which need not exist.
-        recursive: Include the znode's descendants.
+        recursive: Also list the changes to the znode's descendants.
         since: Omit earlier changes, which also shortens the replay. It may precede the window.
         limit: How many of the most recent changes to return. Deletions are found among all changes.
         work_dir: Where to keep a downloaded snapshot. Defaults to the system's temporary directory.
@@ -47,20 +47,28 @@ def read_history(
         before = Point(zxid=first_zxid - 1) if first_zxid else Point(time_ms=first_ms - 1)
         base = (bases_until(member, before) or member.bases[:1])[-1]
         replayer = Replayer(member, base, directory, progress)
-        state, finder = replayer.state, DeletionFinder()
-        state.record_changes(path, recursive=recursive)
+        state = replayer.state
+        state.record_changes(path)
         latest: deque[Change] = deque(maxlen=limit)
-        total = 0
+        total, last_omitted_zxid = 0, 0
+
+        def is_wanted(deletion: Deletion) -> bool:
+            is_of_znode = deletion.path == path and deletion.includes_root
+            return (recursive or is_of_znode) and deletion.last_zxid > last_omitted_zxid
+
+        finder = DeletionFinder(is_wanted)
         for _ in replayer.steps():
             for zxid, operation, znode, cause, is_ephemeral, session, ids in state.take_changes():
-                if zxid >= first_zxid and state.time_ms >= first_ms:
-                    actor = _build_actor(session, tuple(ids))
-                    change = Change(
-                        state.time_ms, zxid, operation, znode, cause, is_ephemeral, actor
-                    )
+                actor = _build_actor(session, tuple(ids))
+                change = Change(state.time_ms, zxid, operation, znode, cause, is_ephemeral, actor)
+                if zxid < first_zxid or state.time_ms < first_ms:
+                    last_omitted_zxid = zxid
+                elif recursive or znode == path:
                     latest.append(change)
-                    finder.add(change)
                     total += 1
+                # Pass unlisted changes too. Otherwise, the finder would miss the start of a recursive
+                # delete, and report a zxid at which some descendants were already deleted.
+                finder.add(change)
         window = replace(member.window, last_zxid=state.zxid)
         return History(path, window, tuple(latest), total, finder.finish())
 

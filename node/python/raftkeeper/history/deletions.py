@@ -7,6 +7,7 @@ the deletions.
 """
 
 import heapq
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -32,7 +33,8 @@ class _Run:
 class DeletionFinder:
     """Summarizes the deletes that clients requested. Pass all changes in order, then call `finish`."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_wanted: Callable[[Deletion], bool] = lambda _: True) -> None:
+        self._is_wanted = is_wanted
         self._runs: dict[int, _Run] = {}
         """Each session's current sequence of deletes, ordered by the time of its last delete."""
         self._largest: list[Deletion] = []
@@ -91,7 +93,7 @@ class DeletionFinder:
                 totals[ancestor] = merged
         self._largest = heapq.nlargest(
             DELETIONS_MAX,
-            [*self._largest, *totals.values()],
+            [*self._largest, *filter(self._is_wanted, totals.values())],
             key=lambda one: (one.znodes, one.last_zxid),
         )
 

@@ -73,6 +73,22 @@ def test_history_lists_successful_changes_in_the_subtree_only(member: RecordedMe
     assert read_history(member, "/").total_changes == 7
 
 
+def test_filtered_history_suggests_the_zxid_before_the_whole_recursive_delete(
+    member: RecordedMember,
+) -> None:
+    conn = member.connect()
+    member.write(conn, create("/app"), create("/app/old"), wire.delete_request("/app/old"))
+    intact = member.write(conn, create("/app/a"), create("/app/b"))
+    last = member.write(conn, *map(wire.delete_request, ["/app/a", "/app/b", "/app"]))
+    for history in (
+        read_history(member, "/app", recursive=False),
+        read_history(member, "/app", since=Point(zxid=last)),
+    ):
+        assert [(one.restore_zxid, one.znodes) for one in history.deletions] == [(intact, 3)]
+        assert {change.path for change in history.changes} == {"/app"}
+    assert read_history(member, "/app", since=Point(zxid=last + 1)).deletions == ()
+
+
 def test_history_records_the_cause_of_ephemeral_and_container_deletions(
     member: RecordedMember,
 ) -> None:
