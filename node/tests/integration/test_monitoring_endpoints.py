@@ -70,6 +70,7 @@ def test_metrics_are_valid_prometheus_text(node: Node) -> None:
                 samples[sample.name] = sample.value
     assert (samples["znode_count"], samples["num_alive_connections"]) == (5, 1)
     assert samples["request_write_latency_seconds_count"] >= 1
+    assert samples["request_read_latency_seconds_sum"] > 0
     assert samples["log_fsync_seconds_count"] >= 1
 
 

@@ -49,6 +49,8 @@ pub struct IoThread {
     pub acceptor: Acceptor,
     events: Events,
     now_us: i64,
+    /// When the last poll returned, which approximates the arrival time of the requests that it reported.
+    polled_us: i64,
     sockets: Vec<Option<Box<Connection>>>,
     free: Vec<u32>,
     by_ticket: HashMap<u64, u32>,
@@ -104,6 +106,7 @@ impl IoThread {
             acceptor,
             events: Events::with_capacity(EVENTS_MAX),
             now_us: 0,
+            polled_us: 0,
             sockets: Vec::new(),
             free: Vec::new(),
             by_ticket: HashMap::new(),
@@ -186,6 +189,7 @@ impl IoThread {
             self.events.clear();
         }
         self.now_us = self.common.now_us();
+        self.polled_us = self.now_us;
         for event in &self.events {
             let Some(socket) = event.token().0.checked_sub(FIRST_SOCKET) else {
                 self.acceptor.wake(event.token().0.wrapping_sub(FIRST_PORT));
@@ -227,6 +231,7 @@ impl IoThread {
         if requests.is_empty() && !self.needs_resume {
             return self.engine.take_mail(&self.key, &mut self.mail);
         }
+        let polled_us = self.polled_us;
         let resumes = !round.is_over() && mem::take(&mut self.needs_resume);
         let Self { engine, key, mail, spent, input, now_us, common, read_bytes, reports, .. } =
             self;
@@ -257,6 +262,7 @@ impl IoThread {
                 }
             }
             round.steps += routed.front.machine().steps().wrapping_sub(steps);
+            routed.front.set_immediate_latency(common.now_us() - polled_us);
             *read_bytes = routed.front.fair_share_bytes();
             (done, connected > 0 && routed.connected() == 0)
         });

@@ -25,6 +25,14 @@ impl Summary {
         self.last = value;
     }
 
+    /// Changes `count` values that were added as 0 to `value`. The minimum stays 0.
+    pub fn replace_zeros(&mut self, count: u32, value: i64) {
+        if count > 0 {
+            self.sum += i64::from(count) * value;
+            self.max = self.max.max(value);
+        }
+    }
+
     #[allow(clippy::cast_precision_loss, reason = "only used for display")]
     pub fn mean(&self) -> f64 {
         if self.count == 0 { 0.0 } else { self.sum as f64 / self.count as f64 }
@@ -36,14 +44,30 @@ impl Summary {
 pub struct Latencies {
     pub summary: Summary,
     pub counts: [u64; LATENCY_BOUNDS_US.len() + 1],
+    /// The number of latencies that were added as 0 since the last call to `replace_zeros`.
+    zeros: u32,
 }
 
 impl Latencies {
     pub fn add(&mut self, latency_us: i64) {
         self.summary.add(latency_us);
-        let bucket = LATENCY_BOUNDS_US.iter().position(|&bound| latency_us <= bound);
-        self.counts[bucket.unwrap_or(LATENCY_BOUNDS_US.len())] += 1;
+        self.counts[bucket_of(latency_us)] += 1;
+        self.zeros = self.zeros.saturating_add(u32::from(latency_us == 0));
     }
+
+    /// Changes the latencies that were added as 0 since the previous call to `latency_us`, and returns their number.
+    pub fn replace_zeros(&mut self, latency_us: i64) -> u32 {
+        let zeros = core::mem::take(&mut self.zeros);
+        self.summary.replace_zeros(zeros, latency_us);
+        self.counts[0] -= u64::from(zeros);
+        self.counts[bucket_of(latency_us)] += u64::from(zeros);
+        zeros
+    }
+}
+
+fn bucket_of(latency_us: i64) -> usize {
+    let bucket = LATENCY_BOUNDS_US.iter().position(|&bound| latency_us <= bound);
+    bucket.unwrap_or(LATENCY_BOUNDS_US.len())
 }
 
 /// Node-wide counters. `Front::metrics` exports them under ZooKeeper's names.

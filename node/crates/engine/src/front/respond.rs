@@ -331,6 +331,16 @@ impl Front {
         self.enforce_budget();
     }
 
+    /// Sets the latency of the requests that were received and completed in the same call, as most reads are. The
+    /// engine has no clock, so it records them with a latency of 0 until the caller has measured it.
+    pub fn set_immediate_latency(&mut self, latency_us: i64) {
+        let metrics = &mut self.metrics;
+        for latencies in [&mut metrics.reads, &mut metrics.writes] {
+            let replaced = latencies.replace_zeros(latency_us);
+            metrics.all.replace_zeros(replaced, latency_us);
+        }
+    }
+
     /// Keeps `bytes` of output counted against the memory budget while they are in transit to the I/O thread.
     /// Call it after `take_output` or `take_reply`. The bytes stay counted until `report_socket` reports
     /// their arrival.
