@@ -16,4 +16,19 @@ impl AuthId {
     pub fn sasl_marker() -> Self {
         Self { scheme: "sasl".into(), id: "".into() }
     }
+
+    /// Returns the ID in a form that is safe to display. For a digest ID, the password hash is removed.
+    pub fn public_id(&self) -> &str {
+        self.id.split(':').next().filter(|_| &*self.scheme == "digest").unwrap_or(&self.id)
+    }
+}
+
+/// Returns the IP address of the client with the identities `auth`. Requests that a server proposes have none.
+pub fn client_address(auth: &[AuthId]) -> Option<&str> {
+    auth.iter().find(|identity| &*identity.scheme == "ip").map(|identity| &*identity.id)
+}
+
+/// Returns whether `auth` includes the superuser identity, which bypasses all ACLs.
+pub fn has_superuser(auth: &[AuthId]) -> bool {
+    auth.iter().any(|identity| &*identity.scheme == "super")
 }

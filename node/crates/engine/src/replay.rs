@@ -244,7 +244,6 @@ impl Replay {
 fn display_name(identity: &AuthId) -> Option<String> {
     match (&*identity.scheme, &*identity.id) {
         ("sasl", "") | ("super", _) => None,
-        ("digest", id) => Some(format!("digest:{}", id.split(':').next().unwrap_or_default())),
-        (scheme, id) => Some(format!("{scheme}:{id}")),
+        (scheme, _) => Some(format!("{scheme}:{}", identity.public_id())),
     }
 }

@@ -7,7 +7,7 @@ use super::activity::hot_paths::HotPaths;
 use super::activity::session_history::{ClosedConnection, EndedSession};
 use super::activity::slow_requests::SlowRequests;
 use super::auth::own_ids;
-use super::auth::sets::{digest_identities, public_id, super_id};
+use super::auth::sets::{digest_identities, super_id};
 use super::connection::{Connection, State};
 use super::limits::{INSPECTED_PATH_BYTES_MAX, INSPECTED_SESSIONS_MAX};
 use super::watch::listing::Watch;
@@ -268,7 +268,7 @@ impl Front {
         ConnectionInfo {
             conn: connection.id,
             identities: identities
-                .map(|id| (id.scheme.to_string(), public_id(id).into()))
+                .map(|id| (id.scheme.to_string(), id.public_id().into()))
                 .collect(),
             established_us: connection.metrics.established_us,
             idle_ms: (now_us - connection.lease.active_us).max(0) / 1000,

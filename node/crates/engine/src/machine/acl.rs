@@ -8,7 +8,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::auth::AuthId;
+use crate::auth::{AuthId, has_superuser};
 use crate::error::ErrorCode;
 use crate::jute::Writer;
 use crate::meter::Meter;
@@ -292,7 +292,7 @@ impl AclTable {
     /// Returns the permissions granted to `auth` by the ACL that had this ID at the given version of the
     /// store.
     pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
-        if id == OPEN || auth.iter().any(|identity| &*identity.scheme == "super") {
+        if id == OPEN || has_superuser(auth) {
             return ALL;
         }
         #[cfg(test)]

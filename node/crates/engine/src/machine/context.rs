@@ -3,7 +3,7 @@
 use core::cell::RefCell;
 use std::collections::BTreeMap;
 
-use crate::auth::AuthId;
+use crate::auth::{AuthId, has_superuser};
 use crate::error::ErrorCode;
 
 use super::acl::{self, AclTable};
@@ -39,7 +39,7 @@ impl Context<'_> {
 
     /// Returns whether the client bypasses all ACLs.
     pub fn is_superuser(&self) -> bool {
-        self.auth.iter().any(|identity| &*identity.scheme == "super")
+        has_superuser(self.auth)
     }
 
     /// Returns whether creating or deleting `path` is forbidden regardless of ACLs, which is the case for the import

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::ring::Ring;
-use crate::auth::AuthId;
+use crate::auth::{AuthId, client_address};
 use crate::entry::Request;
 use crate::front::connection::Connection;
 use crate::ops;
@@ -92,8 +92,7 @@ pub struct SessionHistory {
 impl SessionHistory {
     /// Records that a client with the identities `auth` has opened or resumed a session on `member`.
     pub fn connect(&mut self, session: i64, timeout_ms: i32, member: u32, auth: &[AuthId]) {
-        let ip = auth.iter().find(|identity| &*identity.scheme == "ip");
-        let address = ip.map(|identity| identity.id.clone()).unwrap_or_default();
+        let address = client_address(auth).unwrap_or_default().into();
         self.live.insert(session, LastConnection { address, member, timeout_ms, disconnect: None });
     }
 

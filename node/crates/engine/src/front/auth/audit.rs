@@ -7,7 +7,7 @@
 use core::fmt::Write as _;
 
 use super::Authenticator;
-use crate::auth::AuthId;
+use crate::auth::{AuthId, client_address};
 use crate::entry::Request;
 use crate::error::ErrorCode;
 use crate::front::connection::Connection;
@@ -120,10 +120,9 @@ impl Audit {
             put_field(lines, "user", user);
         } else {
             let users: Vec<&str> =
-                auth.iter().map(user_of).filter(|user| !user.is_empty()).collect();
+                auth.iter().map(AuthId::public_id).filter(|user| !user.is_empty()).collect();
             put_field(lines, "user", &users.join(","));
-            let address = auth.iter().find(|identity| &*identity.scheme == "ip");
-            put_field(lines, "ip", address.map_or("", |identity| &identity.id));
+            put_field(lines, "ip", client_address(auth).unwrap_or_default());
         }
         for (name, value) in fields {
             put_field(lines, name, value);
@@ -153,15 +152,6 @@ fn is_failed_multi(op: i32, effects: &Effects) -> bool {
 
 fn mode_name(mode: i64) -> &'static str {
     usize::try_from(mode).ok().and_then(|mode| MODES.get(mode)).copied().unwrap_or_default()
-}
-
-/// Returns the user name of an identity, without any password hash. The superuser identity has no name.
-fn user_of(identity: &AuthId) -> &str {
-    match &*identity.scheme {
-        "super" => "",
-        "digest" => identity.id.split(':').next().unwrap_or_default(),
-        _ => &identity.id,
-    }
 }
 
 /// Formats an ACL as ZooKeeper does, with no separator between entries. Password hashes are masked with `x`.

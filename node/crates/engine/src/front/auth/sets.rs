@@ -149,12 +149,6 @@ pub fn digest_identities(
         .chain([AuthId { scheme: "digest".into(), id: digest.into() }])
 }
 
-/// Returns the ID of an identity in a form that is safe to display. For a digest ID, the password hash is
-/// removed.
-pub fn public_id(id: &AuthId) -> &str {
-    id.id.split(':').next().filter(|_| &*id.scheme == "digest").unwrap_or(&id.id)
-}
-
 /// Returns whether the total size of `ids` is within the limit for one connection.
 pub fn is_within_size_limit(ids: &[AuthId]) -> bool {
     ids.iter().map(|id| id.scheme.len() + id.id.len()).sum::<usize>() <= AUTH_IDS_BYTES_MAX
@@ -179,7 +173,7 @@ pub fn put_who_am_i(ids: &[AuthId], out: &mut Vec<u8>) {
     out.put_i32(0);
     for id in ids {
         out.put_string(&id.scheme);
-        out.put_string(public_id(id));
+        out.put_string(id.public_id());
     }
     patch_i32(out, count_at, ids.len() as i32);
 }

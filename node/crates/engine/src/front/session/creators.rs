@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::auth::AuthId;
+use crate::auth::{AuthId, client_address};
 use crate::front::config::Config;
 use crate::machine::Effects;
 
@@ -24,9 +24,9 @@ impl SessionCreators {
     /// Records the sessions that a request has created or ended. `auth` identifies its client.
     pub fn record(&mut self, auth: &[AuthId], effects: &Effects, config: &Config) {
         if let Some(opened) = &effects.session_opened
-            && let Some(ip) = auth.iter().find(|identity| &*identity.scheme == "ip")
+            && let Some(ip) = client_address(auth)
         {
-            let address = config.hash_address(&ip.id);
+            let address = config.hash_address(ip);
             self.addresses.insert(opened.session, address);
             *self.counts.entry(address).or_default() += 1;
         }
