@@ -9,6 +9,8 @@ from pathlib import Path
 
 from servers import REPOSITORY
 
+ZOOKEEPER_VERSION = "3.9.7"
+
 
 def describe(data_directory: Path) -> dict[str, str]:
     return {
@@ -18,9 +20,14 @@ def describe(data_directory: Path) -> dict[str, str]:
         "disk": _disk(data_directory),
         "other load": f"load average {os.getloadavg()[0]:.1f} at the start",
         "Java": _first_line(["java", "-version"]),
-        "ZooKeeper": "3.9.7, -Xmx2g each (4g with one server and many znodes), fsync on",
-        "node": f"commit {_first_line(['git', '-C', str(REPOSITORY), 'describe', '--always', '--dirty'])}",
+        "ZooKeeper": f"{ZOOKEEPER_VERSION}, -Xmx2g each (4g with one server and many znodes), fsync on",
+        "node": f"commit {commit(REPOSITORY)}",
     }
+
+
+def commit(checkout: Path) -> str:
+    """Return the commit of a checkout, with the suffix `-dirty` if it has uncommitted changes."""
+    return _first_line(["git", "-C", str(checkout), "describe", "--always", "--dirty"])
 
 
 def _processor() -> str:

@@ -1,17 +1,28 @@
-"""Reads the CPU time and resident memory of processes from /proc."""
+"""Reads the CPU time and resident memory of processes."""
 
 from __future__ import annotations
 
+import ctypes
 import os
+import time
 from pathlib import Path
 
 MAIN = "main"
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+_LIBC = ctypes.CDLL(None)
 
 
 def cpu_seconds(*pids: int) -> float:
-    """Return the total user and system time of the processes, with a resolution of 10 ms."""
-    return sum(_cpu_seconds(Path(f"/proc/{pid}")) for pid in pids)
+    """Return the total user and system time of the processes."""
+    # Read the CPU clocks, because the 10 ms resolution of /proc is too coarse for short samples.
+    return sum(time.clock_gettime(_cpu_clock(pid)) for pid in pids)
+
+
+def _cpu_clock(pid: int) -> int:
+    clock = ctypes.c_int()
+    if error := _LIBC.clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, f"cannot read the CPU time of process {pid}: {os.strerror(error)}")
+    return clock.value
 
 
 def thread_seconds(pid: int) -> dict[str, float]:
