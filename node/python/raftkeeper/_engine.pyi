@@ -125,11 +125,7 @@ class Engine:
     - 4: a barrier is requested (`take_barrier`).
     - 8: a client requested a membership change (`take_reconfigs`).
     - 16: a client sent a SASL token (`take_sasl_events`).
-    - 32: writes are ready, and no more are expected from prompt clients.
-    - 64: writes are ready, and they are from prompt clients.
-
-    A prompt client sends its next write as soon as it gets a response. On the leader, the batches
-    and clients of followers also count.
+    - 32: writes are ready, and waiting is unlikely to enlarge the batch.
     """
     def take_actions(self) -> list[tuple[int, int, str]]:
         """Return the pending connection actions. Send the result of `take_replies` first.
@@ -267,7 +263,7 @@ class Engine:
         The discarded batches may still commit.
         """
 
-    def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
+    def queue_batch(self, member: int, number: int, data: bytes) -> None:
         """Queue a follower's batch for the leader's next entry. Duplicates are ignored.
 
         Raises:

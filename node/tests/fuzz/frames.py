@@ -127,13 +127,13 @@ def run_peer(data: bytes) -> None:
     for message in read(frame_body(data)):
         assert read(codec.MESSAGE_CODEC.frame(message)) == [message]
         if isinstance(message, ForwardedBatch):
-            _, number, batch, is_prompt = message
+            _, number, batch = message
             node = populated_node()
             # Disconnect the local clients first. Peers are trusted, so the node deliberately stops if a peer
             # forges writes from those clients.
             for row in list(node.engine.connections()):
                 node.engine.disconnect(row["conn"])
-            node.engine.queue_batch(2, number, batch, is_prompt)
+            node.engine.queue_batch(2, number, batch)
             node.commit()
         elif isinstance(message, codec.Touches):
             populated_node().engine.merge_touches(message.touches, NOW_US)

@@ -94,7 +94,7 @@ class Ensemble:
         # Simulate a reconnect. On a new connection, the leader cannot detect that a batch is
         # missing.
         self.leader.engine.discard_queued_batches(2)
-        self.leader.engine.queue_batch(2, *taken, False)
+        self.leader.engine.queue_batch(2, *taken)
         return self.commit(self.leader.engine.take_entry(NOW_MS))
 
     def client(self) -> int:
@@ -120,7 +120,7 @@ def test_duplicate_forwarded_batch_is_applied_once(ensemble: Ensemble) -> None:
     number, batch = taken
     assert (number, engine.pending_batches(), engine.next_batch(BYTES_MAX)) == (2, [taken], None)
     for sequence in (number, number + 1):
-        ensemble.leader.engine.queue_batch(2, sequence, batch, False)
+        ensemble.leader.engine.queue_batch(2, sequence, batch)
     written = ensemble.commit(ensemble.leader.engine.take_entry(NOW_MS))
     assert outcomes(written[conn]) == [(7, OK)]
     assert engine.pending_batch_count == 0
@@ -145,7 +145,7 @@ def test_loss_of_a_forwarded_batch_disconnects_the_clients_that_sent_its_writes(
 def test_malformed_peer_input_raises_value_error(ensemble: Ensemble) -> None:
     """A ValueError only closes the peer's connection, whereas an EngineError would stop the node."""
     with pytest.raises(ValueError, match="batch"):
-        ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02", False)
+        ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02")
     with pytest.raises(ValueError, match="activity report"):
         ensemble.leader.engine.merge_touches(b"\x01", 0)
     assert ensemble.leader.engine.take_entry(NOW_MS) is None

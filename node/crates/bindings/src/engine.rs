@@ -275,14 +275,8 @@ impl Engine {
         batches.into_iter().map(|(number, batch)| (number, PyBytes::new(py, &batch))).collect()
     }
 
-    fn queue_batch(
-        &mut self,
-        member: u32,
-        number: u64,
-        data: &[u8],
-        is_prompt: bool,
-    ) -> PyResult<()> {
-        self.with(|front| front.queue_batch(member, number, data, is_prompt)).map_err(|error| {
+    fn queue_batch(&mut self, member: u32, number: u64, data: &[u8]) -> PyResult<()> {
+        self.with(|front| front.queue_batch(member, number, data)).map_err(|error| {
             PyValueError::new_err(match error {
                 BatchError::Malformed => "malformed batch of forwarded writes",
                 BatchError::Gap => "batch is out of order: an earlier batch is missing",

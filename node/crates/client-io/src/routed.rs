@@ -21,7 +21,6 @@ pub const PENDING_BARRIER: u8 = 4;
 pub const PENDING_RECONFIGS: u8 = 8;
 pub const PENDING_SASL: u8 = 16;
 pub const PENDING_COMPLETE_BATCH: u8 = 32;
-pub const PENDING_PROMPT_BATCH: u8 = 64;
 
 /// Why a connection is closed. Empty for an orderly close.
 pub type Reason = Cow<'static, str>;
@@ -261,7 +260,6 @@ impl Routing for RoutedEngine {
         let front = &self.front;
         bit(front.wants_batch(), PENDING_BATCH)
             | bit(front.wants_complete_batch(), PENDING_COMPLETE_BATCH)
-            | bit(front.wants_prompt_batch(), PENDING_PROMPT_BATCH)
             | bit(front.wants_actions() || front.wants_replies(), PENDING_ACTIONS)
             | bit(front.wants_barrier(), PENDING_BARRIER)
             | bit(front.wants_reconfigs(), PENDING_RECONFIGS)

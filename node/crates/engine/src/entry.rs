@@ -155,19 +155,20 @@ impl<'a> Batch<'a> {
         Ok(Self { id, auth_lists, requests: inner })
     }
 
-    /// Validates a batch received from another member and returns its ID.
+    /// Validates a batch received from another member and returns its ID and its number of requests.
     ///
     /// # Errors
     /// Returns [`Malformed`] if it is truncated, has trailing bytes, or refers to a missing auth list.
-    pub fn check(bytes: &'a [u8]) -> Result<BatchId, Malformed> {
-        let mut reader = Reader::new(bytes);
+    pub fn check(bytes: &'a [u8]) -> Result<(BatchId, usize), Malformed> {
+        let (mut reader, mut count) = (Reader::new(bytes), 0);
         let mut batch = Self::decode(&mut reader)?;
         while let Some(request) = batch.next_request()? {
             if usize::from(request.auth) >= batch.auth_lists.len() {
                 return Err(Malformed);
             }
+            count += 1;
         }
-        if reader.is_empty() { Ok(batch.id) } else { Err(Malformed) }
+        if reader.is_empty() { Ok((batch.id, count)) } else { Err(Malformed) }
     }
 
     /// Returns the next request, or `None` at the end of the batch.
@@ -344,7 +345,7 @@ mod tests {
     #[test]
     fn batch_check_rejects_truncation_trailing_bytes_and_a_missing_auth_list() {
         let whole = batch(5);
-        assert_eq!(Batch::check(&whole).map(|id| id.sequence), Ok(5));
+        assert_eq!(Batch::check(&whole).map(|(id, _)| id.sequence), Ok(5));
         for length in 0..whole.len() {
             assert_eq!(Batch::check(&whole[..length]), Err(Malformed), "{length}");
         }

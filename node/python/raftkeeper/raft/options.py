@@ -29,8 +29,12 @@ class RaftConfig:
     The limit is small enough that a heartbeat queued behind an append waits only 20 ms at 100
     Mbit/s.
     """
-    window_count: int = 64
-    """The maximum number of appends in flight to one follower."""
+    window_count: int = 1024
+    """The maximum number of appends in flight to one follower.
+
+    It must cover the round trip to the most distant follower, while closer ones commit a thousand
+    entries per second. `window_bytes` is normally reached first.
+    """
     window_bytes: int = 4 * 1024 * 1024
     """The maximum payload bytes in flight to one follower: about 10 ms at 2.5 Gbit/s."""
     disk_read_entries_max: int = 64

@@ -159,33 +159,32 @@ If the snapshot is aborted, the next start replays the log instead.
 
 # Limits on replication and membership
 
-BATCHES_IN_FLIGHT: Final = 2
-"""Number of write batches in flight at which the next batch is delayed.
+ENTRY_INTERVAL_COMMITS: Final = 2
+"""Interval between log entries, as a multiple of the latest commit latency.
 
-This limit applies when most clients pause between requests. With three nodes on two cores, a limit of one or two
-gives twice the throughput of four, because batches grow larger.
+One part covers the commit, and the other gives clients as long to send their next writes.
 """
 
-BATCHES_IN_FLIGHT_MAX: Final = 16
-"""Maximum number of write batches in flight.
+ENTRY_INTERVAL_US_MAX: Final = 3_000
+"""Maximum interval between log entries while writes are waiting.
 
-It is reached only on high-latency networks. Further batches would just queue at the disks.
+On a high-latency network, entries are pipelined at this interval.
 """
+
+ENTRIES_IN_FLIGHT_MAX: Final = 1024
+"""Maximum number of uncommitted entries. At the maximum interval, this covers a commit latency of 3 s."""
+
+FORWARDED_BATCHES_UNPACED: Final = 8
+"""Number of write batches that a follower may have in flight before FORWARD_INTERVAL_US applies."""
+
+FORWARD_INTERVAL_US: Final = 1_000
+"""Minimum interval between the write batches of a busy follower. Each batch is one message to the leader."""
 
 BATCH_LINK_LOSSES_MAX: Final = 3
 """Number of times that the link to the leader may fail before a pending batch is discarded.
 
 An ordinary leader failover counts as one link failure.
 """
-
-BATCH_SPACING_US: Final = 3_000
-"""Maximum delay between write batches when clients send their next write as soon as they get a response.
-
-The delay lets those writes join the next batch. On a busy CPU, 30 such clients take 2 ms to send them.
-"""
-
-SLOW_CLIENT_SPACING_US: Final = 1_000
-"""Maximum delay between write batches when most clients pause between requests."""
 
 TIMER_US_MIN: Final = 1_000
 """Shortest timer delay. Event loops have millisecond resolution, so a shorter timer would busy-loop."""

@@ -253,7 +253,7 @@ def test_delayed_batch_is_flushed_by_a_timer(member: int) -> None:
         node.feed(conns[0], WRITE)
         nodes.settle()
         assert not node.responses
-        node.clock.us += limits.BATCH_SPACING_US
+        node.clock.us += limits.ENTRY_INTERVAL_US_MAX
         node.loop.pass_time()
         nodes.settle()
         assert len(node.responses) == 1

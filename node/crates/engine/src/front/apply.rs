@@ -248,6 +248,9 @@ impl Front {
             audit.add_outcome(request, auth, &effects);
         }
         self.budget.note_writer(request.session, now_us);
+        if request.conn != 0 {
+            self.proposals.note_applied();
+        }
         if let Some(previous) = self.sessions.follow(auth, &effects, &self.config) {
             self.close(previous, Action::Abort, "session moved to another connection");
         }

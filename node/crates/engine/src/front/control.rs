@@ -99,16 +99,10 @@ impl Front {
         self.proposals.wants_batch()
     }
 
-    /// Returns whether there is anything to propose or forward, and recent writes came from *prompt* clients.
-    /// A prompt client sends its next write as soon as it gets a response.
-    pub fn wants_prompt_batch(&self) -> bool {
-        self.proposals.wants_prompt_batch()
-    }
-
     /// Returns whether there is anything to propose or forward, and waiting longer is unlikely to enlarge the
-    /// batch. Waiting helps while clients that just got a response are expected to write again.
+    /// batch (see `proposal/expected_writes.rs`).
     pub fn wants_complete_batch(&self) -> bool {
-        self.proposals.wants_complete_batch(&self.config)
+        self.proposals.wants_complete_batch()
     }
 
     /// Returns the next batch of this node's writes and its number. Numbers start at 1 and never repeat.
@@ -166,9 +160,8 @@ impl Front {
         member: u32,
         number: u64,
         bytes: &[u8],
-        is_prompt: bool,
     ) -> Result<(), BatchError> {
-        self.proposals.queue_batch(member, number, bytes, is_prompt)
+        self.proposals.queue_batch(member, number, bytes)
     }
 
     /// Discards a follower's queued batches after its peer connection has closed. The follower resends them when it
@@ -183,9 +176,8 @@ impl Front {
     /// The writes of this node's own clients are queued first, unless `pending_bytes_max` bytes of them are
     /// already in flight.
     pub fn next_entry(&mut self, wall_ms: i64, pending_bytes_max: usize) -> Option<Proposal> {
-        let is_prompt = self.proposals.has_prompt_clients();
         if let Some((_, bytes)) = self.next_batch(pending_bytes_max) {
-            self.proposals.queue_own_batch(self.config.member, bytes, is_prompt);
+            self.proposals.queue_own_batch(self.config.member, bytes);
         }
         self.proposals.next_entry(&self.config, &self.machine, wall_ms, self.turn.now_us())
     }

@@ -310,7 +310,6 @@ impl Front {
         connection.largest_write_bytes = connection.largest_write_bytes.max(body.len());
         let (session, auth) = (connection.session, connection.auth);
         let header = WriteHeader { conn: id, session, xid, op, auth };
-        self.proposals.note_write(connection, now_us);
         let mut push = |op, body| {
             self.proposals.push(self.auth.sets_mut(), WriteHeader { op, ..header }, body);
         };

@@ -15,10 +15,6 @@ pub const AUTH_IDS_BYTES_MAX: usize = 4096;
 /// Maximum number of full batches waiting for the log. At this limit, the node stops reading from clients that write.
 /// Two batches keep the disk busy, and two more absorb a slow fsync.
 pub const BATCHES_WAITING_MAX: usize = 4;
-/// The longest pause between a response and the client's next write for which the client counts as writing
-/// continuously. A batch is delayed by up to this long to include the next writes of such clients
-/// (`BATCH_SPACING_US`).
-pub const PROMPT_US: i64 = 3_000;
 /// Maximum advance of the session expiry clock per tick, equal to the server's longest tick interval. This prevents
 /// sessions from expiring merely because the node itself was stalled.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;

@@ -324,7 +324,6 @@ impl Front {
         all.all.add(latency_us);
         if is_write(op) {
             all.writes.add(latency_us);
-            self.proposals.note_write_response(connection);
         } else {
             all.reads.add(latency_us);
         }

@@ -196,7 +196,7 @@ class Peering:
         if core.role is not Role.LEADER or batch.term != core.term:
             return False  # The follower resends the batch after learning of the new leader.
         try:
-            self._engine.queue_batch(sender, batch.number, batch.data, batch.is_prompt)
+            self._engine.queue_batch(sender, batch.number, batch.data)
         except ValueError as error:
             log.error("batch.rejected", member=sender, number=batch.number, reason=str(error))
             self.links.drop(sender, str(error))

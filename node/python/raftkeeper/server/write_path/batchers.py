@@ -4,19 +4,16 @@ The engine keeps each local batch pending until it is applied or discarded. Pend
 resent in order to every new leader, and the state machine applies each only once. There is one
 batcher per role, and the driver calls the current one whenever the engine has writes.
 
-Pacing
-------
-A batch of one write costs almost as much as a batch of a hundred, on every member. Clients that
-send their next request immediately are called *prompt*. With prompt clients, one batch is in
-flight, and the next waits for all clients that just received a response. Each member waits for its
-own clients, and the leader also waits for the members whose prompt clients were in the previous
-entry.
+Batching policy
+---------------
+An entry with one write costs almost as much as an entry with a hundred, on every member. So the
+leader proposes at most one entry per *interval*: twice the latency of the latest commit, up to
+`ENTRY_INTERVAL_US_MAX`. A busy CPU or a slow disk lengthens the interval, and entries grow. The
+leader proposes sooner only if waiting gains nothing: the previous entry is committed, and its writes
+have been replaced by as many new ones (`front/proposal/expected_writes.rs`).
 
-If most clients pause between requests, waiting gains nothing, so a batch is sent immediately while
-fewer than `BATCHES_IN_FLIGHT` are in flight.
-
-In both cases the wait is limited, to `BATCH_SPACING_US` or `SLOW_CLIENT_SPACING_US` after the previous
-batch, in case a client, the network or a disk is slow.
+Followers forward writes immediately, so that a write does not wait twice. They slow down only while
+many of their batches are in flight, which bounds the leader's message rate. See ADR 28.
 """
 
 from collections.abc import Callable
@@ -29,7 +26,6 @@ from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.interfaces import (
-    WANTS_PROMPT_BATCH,
     WANTS_WHOLE_BATCH,
     ForwardedBatch,
     Loop,
@@ -59,20 +55,9 @@ class _Pacer:
         self._schedule = schedule
         self._has_timer = False
 
-    def should_wait(self, in_flight: int, work: int) -> bool:
-        """Return whether the next batch must be delayed, and if so arrange a wakeup.
-
-        Call this only while batches are in flight or more client requests are expected shortly.
-        """
-        if in_flight >= limits.BATCHES_IN_FLIGHT_MAX:
-            return True
-        if work & WANTS_PROMPT_BATCH:
-            spacing_us = limits.BATCH_SPACING_US
-        elif in_flight >= limits.BATCHES_IN_FLIGHT:
-            spacing_us = limits.SLOW_CLIENT_SPACING_US
-        else:
-            return False
-        wait_us = self.last_sent_us + spacing_us - self._clock.now_us()
+    def should_wait(self, interval_us: int) -> bool:
+        """Return whether less than `interval_us` has passed since the previous batch, and if so arrange a wakeup."""
+        wait_us = self.last_sent_us + interval_us - self._clock.now_us()
         if wait_us > 0 and not self._has_timer:
             # Set a timer, because there may be no other event to wake the loop.
             self._has_timer = True
@@ -120,7 +105,7 @@ class LeaderBatcher:
         self._has_notice_timer = False
 
     def propose(self) -> bool:
-        core, pacer, work = self._core, self._pacer, self._engine.pending_work
+        core, pacer = self._core, self._pacer
         if not core.may_propose or self._writer.available_bytes < self._record_bytes_max:
             return False
         # Apply backpressure when the log cache is full, because entries stay in memory until they
@@ -128,10 +113,12 @@ class LeaderBatcher:
         if core.log.cached_bytes > self._log_bytes_max:
             return False
         in_flight = core.log.last_index - core.commit_index
-        if in_flight and not self.has_followers:
+        if in_flight >= (limits.ENTRIES_IN_FLIGHT_MAX if self.has_followers else 1):
             return False
-        if (in_flight or not work & WANTS_WHOLE_BATCH) and pacer.should_wait(in_flight, work):
-            return False
+        if in_flight or not self._engine.pending_work & WANTS_WHOLE_BATCH:
+            interval_us = limits.ENTRY_INTERVAL_COMMITS * self._metrics.commit.last
+            if pacer.should_wait(min(interval_us, limits.ENTRY_INTERVAL_US_MAX)):
+                return False
         entry = self._engine.next_entry(self._clock.wall_ms(), self.pending_bytes_max)
         if entry is None:
             return False
@@ -188,17 +175,16 @@ class ForwardingBatcher:
         self._link_losses = 0
 
     def propose(self) -> bool:
-        core, pacer, work = self._core, self._pacer, self._engine.pending_work
+        core, pacer = self._core, self._pacer
         if self._followed != (core.leader_id, core.term):
             return False  # pending batches must be resent to the new leader first
-        in_flight = self._engine.pending_batch_count
-        if (in_flight or not work & WANTS_WHOLE_BATCH) and pacer.should_wait(in_flight, work):
+        is_busy = self._engine.pending_batch_count >= limits.FORWARDED_BATCHES_UNPACED
+        if is_busy and pacer.should_wait(limits.FORWARD_INTERVAL_US):
             return False
         batch = self._engine.next_batch(self.pending_bytes_max)
         if batch is None:
             return False
-        is_prompt = bool(work & WANTS_PROMPT_BATCH)
-        self._links.send_batch(core.leader_id, ForwardedBatch(core.term, *batch, is_prompt))
+        self._links.send_batch(core.leader_id, ForwardedBatch(core.term, *batch))
         pacer.last_sent_us = self._clock.now_us()
         self._metrics.batches += 1
         return True

@@ -1,4 +1,4 @@
-"""Counters and histograms of the write path. They are only reported, and never affect behavior."""
+"""Counters and histograms of the write path."""
 
 from dataclasses import dataclass, field
 
@@ -52,7 +52,7 @@ class DriverMetrics:
     apply: Histogram = field(default_factory=Histogram.for_durations)
     """Time to apply the committed entries of one Ready."""
     commit: Histogram = field(default_factory=Histogram.for_durations)
-    """Time from a leader's proposal until the entry is applied."""
+    """Time from a leader's proposal until the entry is applied. The latest value sets the batching interval."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
     """Sizes of the entries that were applied as soon as they were committed, without being queued."""
 

@@ -17,7 +17,6 @@ WANTS_BARRIER = 4
 WANTS_RECONFIGS = 8
 WANTS_SASL = 16
 WANTS_WHOLE_BATCH = 32
-WANTS_PROMPT_BATCH = 64
 
 RandInt = Callable[[int, int], int]
 """A function that returns a random integer between its two arguments, inclusive."""
@@ -38,8 +37,6 @@ class ForwardedBatch(NamedTuple):
     number: int
     """Sequence number of the batch since the follower started. Batches arrive in order and without gaps."""
     data: bytes
-    is_prompt: bool = False
-    """Whether the batch's clients tend to send their next request as soon as they get a response."""
 
 
 class LeaseGrant(NamedTuple):

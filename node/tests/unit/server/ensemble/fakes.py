@@ -26,12 +26,12 @@ class BatchEngine:
         self.merged: list[bytes] = []
         self.state = (0, 0, 0)
         self.enforces: list[bool] = []
-        self.prompt_bits = 0
+        self.extra_work = 0
         self._number = 0
 
     @property
     def pending_work(self) -> int:
-        return 1 | self.prompt_bits if self.gathered or self.queued else 0
+        return 1 | self.extra_work if self.gathered or self.queued else 0
 
     def next_batch(self, pending_bytes_max: int) -> tuple[int, bytes] | None:
         if not self.gathered or not pending_bytes_max:
@@ -47,7 +47,7 @@ class BatchEngine:
     def pending_batches(self) -> list[tuple[int, bytes]]:
         return self.unsettled
 
-    def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
+    def queue_batch(self, member: int, number: int, data: bytes) -> None:
         if data == b"malformed":
             raise ValueError("no batch")
         self.queued.append((member, data))

@@ -27,11 +27,7 @@ from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.interfaces import (
-    WANTS_PROMPT_BATCH,
-    WANTS_WHOLE_BATCH,
-    ForwardedBatch,
-)
+from raftkeeper.server.write_path.interfaces import WANTS_WHOLE_BATCH, ForwardedBatch
 
 
 class Fixture:
@@ -46,6 +42,7 @@ class Fixture:
         self.clock.us = 1_000_000
         self.loop = ManualLoop()
         self.readys = 0
+        self.metrics = DriverMetrics()
         self.peering = Peering(
             engine=self.engine,  # type: ignore[arg-type]
             core=self.core,  # type: ignore[arg-type]
@@ -56,7 +53,7 @@ class Fixture:
             schedule=self._count_ready,
             randint=lambda low, high: high,
             settings=EnsembleSettings(election_ticks=10),
-            metrics=DriverMetrics(),
+            metrics=self.metrics,
             record_bytes_max=200,
         )
         self.peering.start()
@@ -217,59 +214,75 @@ def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
     assert fixture.engine.queued == []
 
 
-def test_pipelined_proposals_respect_the_minimum_interval(
-    fixture: Fixture,
+@pytest.mark.parametrize(
+    ("commit_us", "interval_us"), [(600, 1_200), (1_400, 2_800), (200_000, 3_000)]
+)
+def test_interval_between_entries_follows_the_commit_latency(
+    fixture: Fixture, commit_us: int, interval_us: int
 ) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    for payload in (b"a", b"b"):
-        assert fixture.propose(payload)
-    assert not fixture.propose(b"c")
-    fixture.clock.us += limits.SLOW_CLIENT_SPACING_US
+    fixture.metrics.commit.add(commit_us)
+    assert fixture.propose(b"a")
+    fixture.clock.us += interval_us - 1
+    assert not fixture.propose(b"b")
+    fixture.clock.us += 1
     assert fixture.propose()
-    fixture.core.last_index = fixture.core.commit_index + limits.BATCHES_IN_FLIGHT_MAX
-    fixture.clock.us += limits.SLOW_CLIENT_SPACING_US
-    assert not fixture.propose(b"d")
 
 
-def test_delayed_batch_schedules_one_timer(fixture: Fixture) -> None:
+def test_leader_keeps_proposing_throughout_a_long_round_trip(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
+    fixture.metrics.commit.add(500_000)
+    for _ in range(500_000 // limits.ENTRY_INTERVAL_US_MAX):
+        assert fixture.propose(b"a")
+        fixture.clock.us += limits.ENTRY_INTERVAL_US_MAX
+    fixture.core.last_index = fixture.core.commit_index + limits.ENTRIES_IN_FLIGHT_MAX
+    assert not fixture.propose(b"b")
+
+
+def test_delayed_entry_schedules_one_timer(fixture: Fixture) -> None:
+    fixture.core.lead(term=6)
+    fixture.peering.sync_role()
+    fixture.metrics.commit.add(1_000)
     assert fixture.propose(b"a")
-    fixture.core.commit_index = fixture.core.last_index
-    fixture.engine.prompt_bits = WANTS_PROMPT_BATCH
+    fixture.loop.delays.clear()
     assert not fixture.propose(b"b")
     assert not fixture.propose()
-    assert fixture.loop.delays == [limits.BATCH_SPACING_US / 1e6]
-    fixture.clock.us += limits.BATCH_SPACING_US
+    assert fixture.loop.delays == [0.002]
+    fixture.clock.us += 2_000
     fixture.loop.run()
     assert fixture.readys == 1
     assert fixture.propose()
 
 
-def test_leader_delays_a_batch_while_more_writes_are_expected(fixture: Fixture) -> None:
+def test_leader_proposes_early_once_the_entry_commits_and_the_expected_writes_arrive(
+    fixture: Fixture,
+) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    fixture.engine.prompt_bits = WANTS_PROMPT_BATCH | WANTS_WHOLE_BATCH
+    fixture.metrics.commit.add(1_000)
+    fixture.engine.extra_work = WANTS_WHOLE_BATCH
     assert fixture.propose(b"a")
     assert not fixture.propose(b"b")
-    fixture.engine.prompt_bits = WANTS_PROMPT_BATCH
+    fixture.engine.extra_work = 0
     fixture.core.commit_index = fixture.core.last_index
     assert not fixture.propose()
-    fixture.engine.prompt_bits |= WANTS_WHOLE_BATCH
+    fixture.engine.extra_work = WANTS_WHOLE_BATCH
     assert fixture.propose()
 
 
-def test_follower_delays_a_batch_while_more_writes_are_expected(fixture: Fixture) -> None:
+def test_follower_forwards_immediately_until_many_batches_are_in_flight(fixture: Fixture) -> None:
     fixture.core.follow(2, 6)
     fixture.peering.sync_role()
-    assert fixture.propose(b"first")
-    fixture.engine.unsettled.clear()
-    fixture.engine.prompt_bits = WANTS_PROMPT_BATCH
-    assert not fixture.propose(b"a")
-    fixture.engine.prompt_bits |= WANTS_WHOLE_BATCH
+    for _ in range(limits.FORWARDED_BATCHES_UNPACED):
+        assert fixture.propose(b"a")
+    assert not fixture.propose(b"b")
+    fixture.clock.us += limits.FORWARD_INTERVAL_US
     assert fixture.propose()
-    assert fixture.links.batches[1:] == [(2, ForwardedBatch(6, 2, b"a", is_prompt=True))]
+    assert not fixture.propose(b"c")
+    fixture.engine.unsettled.clear()
+    assert fixture.propose()
 
 
 def test_commit_notices_are_deferred_under_continuous_writes(fixture: Fixture) -> None:

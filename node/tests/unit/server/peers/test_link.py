@@ -69,7 +69,7 @@ def test_messages_in_one_read_are_dispatched_in_order(fixture: Fixture) -> None:
         heartbeat,
         Touches(3, b"t"),
         Digest(7, 8, 9),
-        ForwardedBatch(3, 2, b"h", is_prompt=True),
+        ForwardedBatch(3, 2, b"h"),
     ]
     messages += [ReconfigRequest(1, b"r"), ReconfigResult(1, 14, 5), Eligibility(3, "no\nspace")]
     fixture.link.data_received(b"".join(frame(message) for message in messages))
@@ -78,7 +78,7 @@ def test_messages_in_one_read_are_dispatched_in_order(fixture: Fixture) -> None:
         ("on_message", heartbeat),
         ("on_touches", 2, 3, b"t"),
         ("on_digest", 2, 7, 8, 9),
-        ("on_batch", 2, ForwardedBatch(3, 2, b"h", is_prompt=True)),
+        ("on_batch", 2, ForwardedBatch(3, 2, b"h")),
         ("on_reconfig_request", 2, 1, b"r"),
         ("on_reconfig_result", 2, 1, 14, 5),
         ("on_eligibility", 2, 3, "no?space"),

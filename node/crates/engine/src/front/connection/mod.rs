@@ -171,9 +171,6 @@ pub struct Connection {
     pub has_read_only: bool,
     /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
-    /// The batching interval (see `PromptClients`) in which this connection last got a write response. Reset to 0 when
-    /// the client sends another write.
-    pub response_round: u32,
     /// Whether the connection is served in read-only mode, where it cannot write and needs no lease.
     pub read_only: bool,
     pub session: i64,
@@ -339,7 +336,6 @@ impl Connections {
             suspended: Suspended::default(),
             has_read_only: false,
             is_clickhouse_client: false,
-            response_round: 0,
             read_only: false,
             session: 0,
             timeout_ms: 0,

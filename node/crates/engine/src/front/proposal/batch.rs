@@ -3,7 +3,6 @@
 //! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow per
 //! connection, so a client that sends one write overtakes the backlog of clients that pipeline thousands.
 
-use super::prompt_clients::PromptClients;
 use crate::auth::AuthId;
 use crate::entry::{BatchBuilder, BatchId};
 use crate::fairness::FairQueue;
@@ -44,7 +43,6 @@ pub struct Batches {
     epoch: u64,
     bytes_max: usize,
     backlog_bytes: usize,
-    pub clients: PromptClients,
     /// Whether SASL is enabled on this node. If so, `AuthId::sasl_marker` is added to each identity list in a
     /// batch.
     sasl_marker: bool,
@@ -58,7 +56,6 @@ impl Batches {
             epoch: 1,
             bytes_max,
             backlog_bytes: 0,
-            clients: PromptClients::new(),
             sasl_marker,
         }
     }
@@ -106,7 +103,7 @@ impl Batches {
         Some(index)
     }
 
-    fn has_full_batch(&self) -> bool {
+    pub fn has_full_batch(&self) -> bool {
         let unreserved = self.bytes_max - self.bytes_max / BATCH_RESERVE_PARTS;
         !self.backlog.is_empty() || self.filling.bytes() >= unreserved
     }
@@ -118,13 +115,6 @@ impl Batches {
     /// Returns whether so many batches are waiting for the log that no more writes should be accepted.
     pub const fn is_full(&self) -> bool {
         self.bytes() >= BATCHES_WAITING_MAX * self.bytes_max
-    }
-
-    /// Returns whether the next batch should be sent without further delay. This is the case if the batch is
-    /// full, or if nearly all clients that were expected to write again have done so (see
-    /// `prompt_clients.rs`).
-    pub fn is_complete(&self) -> bool {
-        self.has_full_batch() || self.clients.have_returned()
     }
 
     /// Returns the total size of the collected writes.
@@ -139,7 +129,6 @@ impl Batches {
 
     /// Appends the next batch to `out`.
     pub fn finish(&mut self, id: BatchId, out: &mut Vec<u8>) {
-        self.clients.next_round();
         self.epoch += 1;
         self.filling.finish(id, out);
     }

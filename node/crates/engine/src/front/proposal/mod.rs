@@ -8,8 +8,8 @@
 pub mod batch;
 pub mod decisions;
 pub mod entry_time;
+pub mod expected_writes;
 pub mod forwarding;
-pub mod prompt_clients;
 pub mod queue;
 
 use std::collections::BTreeMap;
@@ -21,7 +21,6 @@ use queue::ProposalQueue;
 
 use super::auth::sets::AuthSets;
 use super::config::Config;
-use super::connection::Connection;
 use super::opcode::is_write;
 use crate::entry::{BatchBuilder, Rules};
 use crate::machine::Machine;
@@ -71,26 +70,15 @@ impl Proposals {
 
     /// Adds a write to the next batch.
     pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
+        self.queue.expected_writes.note_arrived(1);
         self.batches.push(sets, header, body);
     }
 
-    /// Records that a connection has sent a write, to measure how soon clients write again after a response.
-    pub const fn note_write(&mut self, connection: &mut Connection, now_us: i64) {
-        let pause_us = now_us - connection.metrics.last_response_us;
-        self.batches.clients.note_write(
-            &mut connection.response_round,
-            pause_us,
-            connection.metrics.latency.last,
-        );
-    }
-
-    /// Records that a connection has received the response to a write.
-    pub const fn note_write_response(&mut self, connection: &mut Connection) {
-        self.batches.clients.note_response(&mut connection.response_round);
-    }
-
-    pub const fn has_prompt_clients(&self) -> bool {
-        self.batches.clients.are_prompt()
+    /// Records that a client's write was applied, regardless of which member received it.
+    pub const fn note_applied(&mut self) {
+        if self.leading {
+            self.queue.expected_writes.note_completed();
+        }
     }
 
     /// Returns whether so many batches are waiting for the log that no more writes should be accepted.
@@ -119,14 +107,9 @@ impl Proposals {
         self.queue = ProposalQueue::default();
         if leading {
             for (_, bytes) in self.pending_batches(config, machine).clone() {
-                self.queue_own_batch(config.member, bytes, false);
+                self.queue_own_batch(config.member, bytes);
             }
         }
-    }
-
-    #[cfg(test)]
-    pub const fn prompt_clients_mut(&mut self) -> &mut prompt_clients::PromptClients {
-        &mut self.batches.clients
     }
 
     /// Sets whether the entries that this node builds as leader enforce hard quotas.

@@ -2,11 +2,12 @@
 //!
 //! Members get equal shares of each entry by size, and the batches of each member stay in order. The queue is bounded
 //! by each member's limit on pending batches. The batcher (`server/write_path/batchers.py`) decides when to propose an
-//! entry, and this module reports whether more batches are expected.
+//! entry, and this module reports whether more writes are expected.
 
 use std::collections::BTreeMap;
 
 use super::Proposals;
+use super::expected_writes::ExpectedWrites;
 use super::forwarding::BatchBytes;
 use crate::entry::{Batch, BatchId, begin_entry};
 use crate::fairness::FairQueue;
@@ -33,9 +34,6 @@ pub struct Proposal {
 struct Queued {
     member: u32,
     bytes: BatchBytes,
-    /// Whether the batch comes from clients that send their next write as soon as they get a response (see
-    /// `prompt_clients.rs`).
-    is_prompt: bool,
 }
 
 #[derive(Debug, Default)]
@@ -43,12 +41,9 @@ pub struct ProposalQueue {
     batches: FairQueue<u32, Queued>,
     /// The next batch number expected from each follower.
     expected: BTreeMap<u32, u64>,
-    /// The members whose next batch the leader waits for before it builds the next entry. Their clients
-    /// contributed to the last entry and are expected to write again immediately.
-    awaited: Vec<u32>,
-    /// Whether the last entry held writes from clients that write again as soon as they get a response (see
-    /// `prompt_clients.rs`).
-    was_prompt: bool,
+    pub(super) expected_writes: ExpectedWrites,
+    /// Whether the last entry was too small for all batches that were queued.
+    has_backlog: bool,
     /// Whether the leader's internal requests, such as session expiries, did not fit into the last entry.
     deferred_decisions: bool,
 }
@@ -67,12 +62,7 @@ impl ProposalQueue {
             bytes += next.bytes.len();
             taken.extend(self.batches.pop());
         }
-        self.awaited.clear();
-        self.awaited.extend(taken.iter().filter(|batch| batch.is_prompt).map(|batch| batch.member));
-        self.was_prompt = !self.awaited.is_empty();
-        if !self.batches.is_empty() {
-            self.awaited.clear(); // more batches are already queued, so waiting for further ones gains nothing
-        }
+        self.has_backlog = !self.batches.is_empty();
         taken
     }
 }
@@ -85,7 +75,6 @@ impl Proposals {
         member: u32,
         number: u64,
         bytes: &[u8],
-        is_prompt: bool,
     ) -> Result<(), BatchError> {
         let queue = &mut self.queue;
         let expected = queue.expected.entry(member).or_insert(number);
@@ -93,12 +82,12 @@ impl Proposals {
             return if number < *expected { Ok(()) } else { Err(BatchError::Gap) };
         }
         // Reject sequence number 0, which is reserved for the leader's internal requests, such as session expiries.
-        if !Batch::check(bytes).is_ok_and(|id| id.sequence != 0) {
+        let Some((_, writes)) = Batch::check(bytes).ok().filter(|(id, _)| id.sequence != 0) else {
             return Err(BatchError::Malformed);
-        }
+        };
         *expected = number.saturating_add(1);
-        queue.awaited.retain(|&awaited| awaited != member);
-        queue.push(Queued { member, bytes: bytes.into(), is_prompt });
+        queue.push(Queued { member, bytes: bytes.into() });
+        queue.expected_writes.note_arrived(writes);
         Ok(())
     }
 
@@ -106,13 +95,12 @@ impl Proposals {
     pub fn discard_queued_batches(&mut self, member: u32) {
         let queue = &mut self.queue;
         queue.expected.remove(&member);
-        queue.awaited.retain(|&awaited| awaited != member);
         queue.batches.retain(|queued| queued.member != member);
     }
 
     /// Queues a batch of writes from the clients that are connected to the leader itself.
-    pub fn queue_own_batch(&mut self, member: u32, bytes: BatchBytes, is_prompt: bool) {
-        self.queue.push(Queued { member, bytes, is_prompt });
+    pub fn queue_own_batch(&mut self, member: u32, bytes: BatchBytes) {
+        self.queue.push(Queued { member, bytes });
     }
 
     /// Builds the next log entry from internal requests, such as session expiries, and the queued batches of client
@@ -133,6 +121,7 @@ impl Proposals {
         };
         let batches: Vec<&[u8]> = taken.iter().map(|queued| &*queued.bytes).collect();
         let payload = self.build_entry(&batches, config, machine, wall_ms, now_us)?;
+        self.queue.expected_writes = ExpectedWrites::default();
         self.queue.deferred_decisions = !self.decisions.is_empty();
         let members = taken.iter().map(|queued| queued.member);
         let followers = members.filter(|&member| member != config.member).collect();
@@ -172,25 +161,12 @@ impl Proposals {
         !(self.batches.is_empty() && self.decisions.is_empty() && self.queue.batches.is_empty())
     }
 
-    /// Returns whether there is anything to propose or forward, and recent writes came from *prompt* clients.
-    /// A prompt client sends its next write as soon as it gets a response.
-    pub fn wants_prompt_batch(&self) -> bool {
-        let clients = &self.batches.clients;
-        self.wants_batch()
-            && if self.leading { self.queue.was_prompt } else { clients.are_prompt() }
-    }
-
     /// Returns whether there is anything to propose or forward, and waiting longer is unlikely to enlarge the
-    /// batch. Waiting helps while clients that just got a response are expected to write again. The leader
-    /// also waits for the clients of followers.
-    pub fn wants_complete_batch(&self, config: &Config) -> bool {
-        let own_have_returned = !self.batches.is_empty() && self.batches.is_complete();
-        let is_back = |&member: &u32| member == config.member && own_have_returned;
+    /// batch: it is full, or the expected writes have arrived. Only the leader expects writes.
+    pub fn wants_complete_batch(&self) -> bool {
         self.wants_batch()
-            && if self.leading {
-                self.queue.awaited.iter().all(is_back)
-            } else {
-                own_have_returned || !self.batches.clients.are_prompt()
-            }
+            && (self.queue.expected_writes.have_arrived()
+                || self.queue.has_backlog
+                || self.batches.has_full_batch())
     }
 }

@@ -284,12 +284,12 @@ fn malformed_batch_is_rejected() {
     follower.feed(client.conn, &create(1, "/a", b""));
     let batch = batch_of(&mut follower);
     for length in 0..batch.len() {
-        assert!(leader.front.queue_batch(2, 2, &batch[..length], false).is_err());
+        assert!(leader.front.queue_batch(2, 2, &batch[..length]).is_err());
     }
     let mut uncounted = batch.clone();
     uncounted[16..24].fill(0);
     assert!(
-        leader.front.queue_batch(2, 2, &uncounted, false).is_err(),
+        leader.front.queue_batch(2, 2, &uncounted).is_err(),
         "sequence 0 is reserved for the leader"
     );
     let entry = entry_of(&mut leader, &[&batch]);

@@ -1,5 +1,5 @@
-//! Tests for the leader's batch queue: ordering, missing batches, peer reconnects, and waiting for clients
-//! that are expected to write again.
+//! Tests for the leader's batch queue: ordering, missing batches, peer reconnects, and waiting for
+//! expected writes.
 
 use super::super::BatchError;
 use super::forwarding::{batch_of, client_of};
@@ -36,9 +36,9 @@ impl Trio {
         batch_of(&mut self.nodes[member as usize - 1])
     }
 
-    fn forward(&mut self, member: u32, number: u64, bytes: usize, is_prompt: bool) {
+    fn forward(&mut self, member: u32, number: u64, bytes: usize) {
         let batch = self.batch(member, bytes);
-        assert_eq!(self.leader().queue_batch(member, number, &batch, is_prompt), Ok(()));
+        assert_eq!(self.leader().queue_batch(member, number, &batch), Ok(()));
     }
 
     /// Returns the (member ID, sequence number) of each batch in the next log entry. Sequence numbers start
@@ -54,12 +54,12 @@ impl Trio {
 #[test]
 fn batches_from_all_members_are_combined_into_one_log_entry() {
     let mut trio = Trio::new(10_000);
-    trio.forward(3, 2, 0, false);
+    trio.forward(3, 2, 0);
     assert!(trio.leader().wants_batch());
-    trio.forward(2, 2, 0, false);
+    trio.forward(2, 2, 0);
     trio.write(1, 0);
     assert_eq!(trio.entry(), [(3, 2), (2, 2), (1, 2)]);
-    trio.forward(2, 3, 0, false);
+    trio.forward(2, 3, 0);
     trio.write(1, 0);
     assert_eq!(
         trio.leader().next_entry(1, usize::MAX).map(|proposal| proposal.followers),
@@ -74,20 +74,20 @@ fn resent_batch_is_queued_once() {
     let mut trio = Trio::new(10_000);
     let batch = trio.batch(2, 0);
     for _ in 0..2 {
-        assert_eq!(trio.leader().queue_batch(2, 7, &batch, false), Ok(()));
+        assert_eq!(trio.leader().queue_batch(2, 7, &batch), Ok(()));
     }
-    trio.forward(2, 8, 0, false);
+    trio.forward(2, 8, 0);
     assert_eq!(trio.entry(), [(2, 2), (2, 3)]);
 }
 
 #[test]
 fn batches_after_a_gap_or_malformed_batch_are_rejected() {
     let mut trio = Trio::new(10_000);
-    trio.forward(2, 7, 0, false);
+    trio.forward(2, 7, 0);
     let (second, third) = (trio.batch(2, 0), trio.batch(3, 0));
-    assert_eq!(trio.leader().queue_batch(2, 9, &second, false), Err(BatchError::Gap));
-    assert_eq!(trio.leader().queue_batch(3, 1, b"x", false), Err(BatchError::Malformed));
-    assert_eq!(trio.leader().queue_batch(3, 2, &third, false), Err(BatchError::Gap));
+    assert_eq!(trio.leader().queue_batch(2, 9, &second), Err(BatchError::Gap));
+    assert_eq!(trio.leader().queue_batch(3, 1, b"x"), Err(BatchError::Malformed));
+    assert_eq!(trio.leader().queue_batch(3, 2, &third), Err(BatchError::Gap));
     assert_eq!(trio.entry(), [(2, 2)]);
 }
 
@@ -95,10 +95,10 @@ fn batches_after_a_gap_or_malformed_batch_are_rejected() {
 #[test]
 fn closing_a_peer_connection_discards_the_batches_queued_from_that_peer() {
     let mut trio = Trio::new(10_000);
-    trio.forward(2, 7, 0, false);
-    trio.forward(3, 1, 0, false);
+    trio.forward(2, 7, 0);
+    trio.forward(3, 1, 0);
     trio.leader().discard_queued_batches(2);
-    trio.forward(2, 5, 0, false);
+    trio.forward(2, 5, 0);
     assert_eq!(trio.entry(), [(3, 2), (2, 3)]);
 }
 
@@ -106,7 +106,7 @@ fn closing_a_peer_connection_discards_the_batches_queued_from_that_peer() {
 fn batch_larger_than_the_entry_size_limit_gets_its_own_log_entry() {
     let mut trio = Trio::new(7000);
     for (number, bytes) in [(2, 4000), (3, 2000), (4, 10_000)] {
-        trio.forward(2, number, bytes, true);
+        trio.forward(2, number, bytes);
     }
     assert_eq!(trio.entry(), [(2, 2), (2, 3)]);
     assert!(trio.leader().wants_complete_batch());
@@ -117,7 +117,7 @@ fn batch_larger_than_the_entry_size_limit_gets_its_own_log_entry() {
 #[test]
 fn new_leader_proposes_its_own_pending_batches_first() {
     let mut trio = Trio::new(10_000);
-    trio.forward(2, 2, 0, false);
+    trio.forward(2, 2, 0);
     trio.leader().set_leader(false, 1);
     assert!(!trio.leader().wants_batch(), "a deposed leader discards its queue");
     trio.batch(1, 0);
@@ -127,40 +127,34 @@ fn new_leader_proposes_its_own_pending_batches_first() {
 }
 
 #[test]
-fn leader_waits_for_batches_from_busy_followers() {
-    let mut trio = Trio::new(10_000);
-    trio.forward(2, 2, 0, true);
-    trio.forward(3, 2, 0, false);
-    trio.entry();
-    trio.write(1, 0);
-    assert!(trio.leader().wants_prompt_batch() && !trio.leader().wants_complete_batch());
-    trio.forward(2, 3, 0, true);
-    assert!(trio.leader().wants_complete_batch());
-}
-
-/// The leader waits for the specific clients that just got a response. Writes from other clients must not end
-/// that wait.
-#[test]
-fn leader_waits_for_writes_from_busy_local_clients() {
-    let mut trio = Trio::new(10_000);
-    for _ in 0..200 {
-        trio.leader().proposals.prompt_clients_mut().note_write(&mut 0, 0, 0);
+fn leader_waits_until_the_applied_writes_of_all_members_are_replaced() {
+    let [mut leader, mut follower] = [1, 2].map(Node::member);
+    follower.front.set_leader(false, 1);
+    let remote = client_of(&mut follower, &mut leader);
+    let local = client_of(&mut leader, &mut follower);
+    for xid in 1..=2 {
+        follower.feed(remote.conn, &create(xid, "/a", b""));
     }
-    trio.write(1, 0);
-    trio.entry();
-    trio.write(1, 0);
-    let mut response_round = 0;
-    trio.leader().proposals.prompt_clients_mut().note_response(&mut response_round);
-    assert!(trio.leader().wants_prompt_batch() && !trio.leader().wants_complete_batch());
-    trio.leader().proposals.prompt_clients_mut().note_write(&mut response_round, 0, 0);
-    assert!(trio.leader().wants_complete_batch());
+    leader.feed(local.conn, &create(1, "/a", b""));
+    leader.front.queue_batch(2, 2, &batch_of(&mut follower)).unwrap();
+    let entry = leader.front.take_entry(1).unwrap();
+    leader.apply(&entry);
+    follower.apply(&entry);
+
+    follower.feed(remote.conn, &create(3, "/a", b""));
+    assert!(follower.front.wants_complete_batch(), "a follower does not wait");
+    follower.feed(remote.conn, &create(4, "/a", b""));
+    leader.front.queue_batch(2, 3, &batch_of(&mut follower)).unwrap();
+    assert!(leader.front.wants_batch() && !leader.front.wants_complete_batch());
+    leader.feed(local.conn, &create(2, "/a", b""));
+    assert!(leader.front.wants_complete_batch());
 }
 
 #[test]
 fn full_batches_do_not_starve_internal_requests() {
     let mut trio = Trio::new(1_000);
-    trio.forward(2, 2, 2_000, false);
-    trio.forward(2, 3, 2_000, false);
+    trio.forward(2, 2, 2_000);
+    trio.forward(2, 3, 2_000);
     trio.leader().propose_capacities(&[]);
     assert_eq!([trio.entry(), trio.entry(), trio.entry()], [[(2, 2)], [(0, 0)], [(2, 3)]]);
 }
@@ -169,9 +163,9 @@ fn full_batches_do_not_starve_internal_requests() {
 fn small_batch_is_proposed_ahead_of_the_backlog_of_another_member() {
     let mut trio = Trio::new(10_000);
     for number in 2..10 {
-        trio.forward(2, number, 9000, false);
+        trio.forward(2, number, 9000);
     }
-    trio.forward(3, 2, 0, false);
+    trio.forward(3, 2, 0);
     assert_eq!(trio.entry(), [(3, 2), (2, 2)]);
     trio.write(1, 0);
     assert_eq!(trio.entry(), [(1, 2), (2, 3)]);
