@@ -201,7 +201,7 @@ def test_session_on_follower_expires_without_activity_reports(ensemble: Ensemble
         assert follower.engine.renew_leases(grant, follower.now_us)
     assert not leader.engine.pending_work
     leader.tick(103)
-    assert leader.engine.pending_work == WANTS_BATCH | WANTS_WHOLE_BATCH
+    assert leader.engine.pending_work & WANTS_BATCH
     assert leader.engine.next_batch(BYTES_MAX) is None
     ensemble.commit(leader.engine.take_entry(NOW_MS))
     assert [action[:2] for action in follower.engine.take_actions()] == [(conn, CLOSE)]

@@ -239,22 +239,23 @@ WRITE = wire.request_frame(1, wire.SET_DATA, wire.set_body("/", b""))
 
 @pytest.mark.parametrize("member", [1, 2])
 def test_delayed_batch_is_flushed_by_a_timer(member: int) -> None:
-    """The driver delays a batch in expectation of another write that never comes, so only the timer can flush it."""
+    """The leader waits for another write that never comes, so only its timer can flush the batch."""
     with running_nodes(3) as nodes:
         node = nodes.all[member - 1]
-        node.loop.later.clear()  # Cancel the pending timers, so that no further ticks run.
+        leader = nodes.all[0]
+        leader.loop.later.clear()  # Cancel the pending timers, so that no further ticks run.
         conns = [node.connect(), node.connect()]
-        for _ in range(200):
-            nodes.settle()
-            for conn in conns:
-                node.feed(conn, WRITE)
+        nodes.settle()
+        for conn in conns:
+            node.feed(conn, WRITE)
         nodes.settle()
         node.responses.clear()
+        leader.driver.metrics.commit.add(1_000)  # The fake clock measures no commit latency.
         node.feed(conns[0], WRITE)
         nodes.settle()
         assert not node.responses
-        node.clock.us += limits.ENTRY_INTERVAL_US_MAX
-        node.loop.pass_time()
+        leader.clock.us += limits.ENTRY_INTERVAL_US_MAX
+        leader.loop.pass_time()
         nodes.settle()
         assert len(node.responses) == 1
 

@@ -102,7 +102,7 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (ReadRequest(2, 1, 3, (1 << 64) - 1), "0e0000004b06813c950a020103cfffffffffffffffff"),
     (ReadReply(1, 2, 3, (1 << 64) - 1, 5), "0f00000076163241960b010203cfffffffffffffffff05"),
     (Removed(1, 2, 3), "050000007b7f8558940c010203"),
-    (ForwardedBatch(3, 1, b"batch"), "0c000000662da84b95400301c4056261746368c2"),
+    (ForwardedBatch(3, 1, b"batch"), "0b0000006a6e473694400301c4056261746368"),
     (Touches(3, b""), "05000000431a523a934103c400"),
     (Digest(7, 8, (1 << 64) - 1), "0d000000fb35b50294420708cfffffffffffffffff"),
     (ReconfigRequest(1, b"r"), "0600000057af284c934301c40172"),
