@@ -31,17 +31,12 @@ from raftkeeper.cli.connection import (
 )
 from raftkeeper.cli.ensemble import admin_options
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption, check_address
-from raftkeeper.cli.output import (
-    format_fields,
-    format_size,
-    format_table,
-    print_result,
-    progress_bar,
-)
+from raftkeeper.cli.output import format_fields, format_table, print_result, progress_bar
 from raftkeeper.client.admin import AdminClient, AdminError, build_tls
 from raftkeeper.client.session import Server
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
+from raftkeeper.wording import format_size
 
 RepositoryArgument = Annotated[
     str,

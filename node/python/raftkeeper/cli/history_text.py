@@ -11,6 +11,7 @@ from raftkeeper.cli.output import format_table, terminal_safe
 from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.history import Actor, Change, Deletion, History, SubtreeRestore, Window
 from raftkeeper.history.model import format_time
+from raftkeeper.wording import count
 
 EXAMPLE_PATHS = 5
 """Number of paths listed for each effect of a restore. The JSON output lists more."""
@@ -70,19 +71,19 @@ def format_subtree_restore(report: SubtreeRestore) -> str:
         ("skipped as ephemeral", "to skip as ephemeral", report.ephemerals_skipped),
     ):
         if znodes.count or znodes is report.created:
-            lines.append(f"  {_count(znodes.count)} {done if report.applied else planned}")
+            lines.append(f"  {count(znodes.count, 'znode')} {done if report.applied else planned}")
             lines += [f"    {terminal_safe(path)}" for path in znodes.paths[:EXAMPLE_PATHS]]
             if znodes.count > EXAMPLE_PATHS:
                 lines.append(f"    and {znodes.count - EXAMPLE_PATHS:,} more")
     if report.unchanged:
-        lines.append(f"  {_count(report.unchanged)} unchanged")
+        lines.append(f"  {count(report.unchanged, 'znode')} unchanged")
     return "\n".join(lines)
 
 
 def format_whole_restore(result: Mapping[str, Any]) -> str:
     """Format the result of a restore into a data directory or a backup."""
     return (
-        f"{'Wrote' if result['applied'] else 'Would write'} {_count(result['znodes'])} as of zxid "
+        f"{'Wrote' if result['applied'] else 'Would write'} {count(result['znodes'], 'znode')} as of zxid "
         f"{result['zxid']} ({format_time(result['time_ms'])}) to {result.get('location') or result['data_dir']}"
     )
 
@@ -122,9 +123,9 @@ def _change_row(change: Change) -> tuple[str, ...]:
 
 def _format_deletion(deletion: Deletion, command: str) -> str:
     if deletion.includes_root:
-        subject = f"{deletion.path} ({_count(deletion.znodes)}) was"
+        subject = f"{deletion.path} ({count(deletion.znodes, 'znode')}) was"
     else:
-        subject = f"{_count(deletion.znodes)} under {deletion.path} were"
+        subject = f"{count(deletion.znodes, 'znode')} under {deletion.path} were"
     summary = (
         f"{subject} deleted at {format_time(deletion.time_ms)} "
         f"by {_describe_actor(deletion.actor)}. To restore:"
@@ -141,7 +142,3 @@ def _describe_actor(actor: Actor) -> str:
 
 def _describe_client(actor: Actor) -> str:
     return " ".join(filter(None, (actor.address, *actor.identities)))
-
-
-def _count(znodes: int) -> str:
-    return f"{znodes:,} znode{'' if znodes == 1 else 's'}"

@@ -8,9 +8,10 @@ import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.connection import DEFAULT_SERVERS, ServersOption, TimeoutOption, parse_addresses
-from raftkeeper.cli.output import fail, format_size, format_table, print_json
+from raftkeeper.cli.output import fail, format_table, print_json
 from raftkeeper.client.health import Health, MemberReport, assess_health, probe_ensemble
 from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.wording import format_size
 
 UNREACHABLE_HINT = (
     "a node opens its client port only once it can serve requests. To see what a running node is "

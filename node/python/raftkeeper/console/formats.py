@@ -14,26 +14,6 @@ def number(value: float | None) -> str:
     return f"{value:,.0f}" if value >= 10 or value == int(value) else f"{value:.1f}"
 
 
-def plural(count: int, noun: str, nouns: str = "") -> str:
-    return f"{count:,} {noun if count == 1 else nouns or noun + 's'}"
-
-
-def size(size_bytes: float) -> str:
-    for unit, factor in (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)):
-        if size_bytes * 1024 >= factor * 1000:
-            return f"{size_bytes / factor:,.1f} {unit}"
-    return f"{size_bytes:.0f} B"
-
-
-def duration(duration_ms: float) -> str:
-    for unit, factor, start in (("d", 86_400_000, 2), ("h", 3_600_000, 2), ("min", 60_000, 2)):
-        if duration_ms >= factor * start:
-            return f"{duration_ms // factor:.0f} {unit}"
-    if duration_ms >= 1000:
-        return f"{number(round(duration_ms / 1000, 1))} s"
-    return f"{number(round(duration_ms, 1))} ms"
-
-
 def timestamp(time_ms: int, *, precise: bool = False) -> str:
     """Format a time in UTC. An out-of-range time, which imported znodes can have, is shown in raw milliseconds."""
     try:

@@ -11,6 +11,7 @@ from heroicons.jinja import heroicon_outline
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
+from raftkeeper import wording
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.console import formats
@@ -28,14 +29,14 @@ log = logging.getLogger(__name__)
 FILTERS: Final[dict[str, Callable[..., object]]] = {
     "ancestors": formats.ancestors,
     "child_path": formats.child_path,
-    "duration": formats.duration,
+    "duration": wording.duration,
     "hex": format_hex,
     "number": formats.number,
     "parent_path": formats.parent_path,
-    "plural": formats.plural,
+    "plural": wording.count,
     "sentence": formats.sentence,
     "shorten": formats.shorten,
-    "size": formats.size,
+    "size": wording.format_size,
     "timestamp": formats.timestamp,
 }
 

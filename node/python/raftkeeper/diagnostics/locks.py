@@ -22,8 +22,8 @@ from raftkeeper.client.admin_models.tree import Child, ChildrenQuery, Stat, Watc
 from raftkeeper.diagnostics.fanout import Members, merge_failures
 from raftkeeper.diagnostics.reports import Contender, LockReport
 from raftkeeper.diagnostics.sessions import find_sessions
-from raftkeeper.diagnostics.wording import count
 from raftkeeper.diagnostics.znodes import collect_children, collect_znode
+from raftkeeper.wording import count
 
 PAGES_MAX = 10
 """Maximum number of pages of a lock's children to read.

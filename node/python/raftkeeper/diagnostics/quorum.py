@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from raftkeeper.client.admin_models.member import Summary
 from raftkeeper.diagnostics.reports import MemberState, StopCheck
-from raftkeeper.diagnostics.wording import count
+from raftkeeper.wording import count
 
 
 def check_stop(

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from raftkeeper.client.admin_models.sessions import EndedSession
 from raftkeeper.diagnostics.reports import TimelineEntry
-from raftkeeper.diagnostics.wording import count, duration
+from raftkeeper.wording import count, duration
 
 LEAD_TIME_MS = 2_000
 """How long before a client's last contact an event may have occurred and still count as a possible cause."""

@@ -27,8 +27,8 @@ from raftkeeper.diagnostics.reports import (
     SessionsReport,
 )
 from raftkeeper.diagnostics.session_end import explain_end
-from raftkeeper.diagnostics.wording import count, duration
 from raftkeeper.diagnostics.znodes import collect_znode
+from raftkeeper.wording import count, duration
 
 IDS_PER_REQUEST = 200
 

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, Literal, Self
 
 from raftkeeper.client.admin_models.fields import format_hex
+from raftkeeper.wording import parse_duration
 
 LISTED_PATHS_MAX: Final = 100
 """Maximum number of paths that a `PathList` stores. Further paths are only counted."""
@@ -14,8 +15,6 @@ Operation = Literal["create", "delete", "set", "set_acl"]
 Cause = Literal["request", "multi", "import", "session_closed", "session_expired", "cleanup"]
 """The kind of log record that changed a znode. `cleanup` deletes an empty container or an expired TTL znode."""
 
-_AGE = re.compile(r"(\d{1,9})([smhd])")
-_UNIT_MS = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _ZXID = re.compile(r"0x[0-9a-fA-F]{1,16}|\d{1,19}")
 _PATH = re.compile("/|(/[^/\0\ud800-\udfff]+)+")
 
@@ -57,8 +56,8 @@ class Point:
     @classmethod
     def parse_time(cls, text: str, now_ms: int) -> Self:
         """Parse an ISO 8601 time with a UTC offset, or an age such as `15m`. Raise ValueError if it is invalid."""
-        if age := _AGE.fullmatch(text):
-            return cls(time_ms=max(0, now_ms - int(age[1]) * _UNIT_MS[age[2]]))
+        if (age_ms := parse_duration(text)) is not None:
+            return cls(time_ms=max(0, now_ms - age_ms))
         try:
             moment = datetime.fromisoformat(text)
         except ValueError:

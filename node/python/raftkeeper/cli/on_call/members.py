@@ -21,8 +21,8 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.client.admin_models.member import LogLevelName
 from raftkeeper.diagnostics.fanout import now_ms
 from raftkeeper.diagnostics.reports import TimelineKind
-from raftkeeper.diagnostics.wording import duration
 from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.wording import duration
 
 commands = Commands(errors=(AdminError,))
 

@@ -1,6 +1,5 @@
 """Options, confirmation prompts and output helpers shared by the diagnostic commands."""
 
-import re
 import sys
 from collections.abc import Iterable
 from dataclasses import asdict
@@ -17,6 +16,7 @@ from raftkeeper.client.admin_models.fields import DURATION_MS_MAX, PAGE_ROWS_MAX
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.reports import Report
 from raftkeeper.server.node_error import EXIT_USAGE
+from raftkeeper.wording import parse_duration
 
 Admin = Annotated[AdminClient, admin_options(5.0)]
 AclAuthOption = Annotated[
@@ -33,8 +33,6 @@ LimitOption = Annotated[
     int, typer.Option(min=1, max=PAGE_ROWS_MAX, help="Maximum number of rows in each list.")
 ]
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
-
-_UNITS_MS = {"s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
 def connect(client: AdminClient, auth: list[str] | None = None) -> Diagnostics:
@@ -55,12 +53,12 @@ def connect(client: AdminClient, auth: list[str] | None = None) -> Diagnostics:
 
 def parse_duration_ms(text: str, flag: str) -> int:
     """Convert a duration such as 90s, 15m, 2h or 1d to milliseconds."""
-    match = re.fullmatch(r"([0-9]{1,9})([smhd])", text)
-    if match is None:
+    duration_ms = parse_duration(text)
+    if duration_ms is None:
         raise typer.BadParameter(
             f"expected a duration such as 90s, 15m or 2h, got {text!r}", param_hint=flag
         )
-    return int(match[1]) * _UNITS_MS[match[2]]
+    return duration_ms
 
 
 def parse_period_ms(text: str) -> int:

@@ -20,18 +20,12 @@ from raftkeeper.cli.on_call.options import (
     print_report,
 )
 from raftkeeper.cli.on_call.text import Rows, paragraph, section
-from raftkeeper.cli.output import (
-    format_fields,
-    format_size,
-    format_table,
-    format_time,
-    print_result,
-)
+from raftkeeper.cli.output import format_fields, format_table, format_time, print_result
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.admin_models.sessions import EndedSession, Session
 from raftkeeper.diagnostics.reports import ActivityReport, ClosePreview, SessionOrder, SessionReport
 from raftkeeper.diagnostics.sessions import parse_id
-from raftkeeper.diagnostics.wording import count, duration
+from raftkeeper.wording import count, duration, format_size
 
 PREVIEW_ROWS = 10
 """Maximum number of znodes or sessions listed in a confirmation prompt."""

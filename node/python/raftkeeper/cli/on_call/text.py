@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from itertools import groupby
 
-from raftkeeper.cli.output import format_size, format_table, terminal_safe
+from raftkeeper.cli.output import format_table, terminal_safe
 from raftkeeper.client.admin_models.sessions import Session
 from raftkeeper.client.admin_models.tree import Watch
 from raftkeeper.diagnostics.reports import (
@@ -15,7 +15,7 @@ from raftkeeper.diagnostics.reports import (
     PathLoad,
     TimelineEntry,
 )
-from raftkeeper.diagnostics.wording import duration
+from raftkeeper.wording import duration, format_size
 
 WIDTH_MAX = 100
 """Maximum width of wrapped text. Longer lines are hard to read."""

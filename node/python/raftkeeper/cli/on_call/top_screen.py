@@ -10,12 +10,12 @@ from rich.cells import cell_len, set_cell_size
 
 from raftkeeper.cli.on_call import text
 from raftkeeper.cli.on_call.text import Rows, format_clock, format_rate
-from raftkeeper.cli.output import format_size, format_table, terminal_safe
+from raftkeeper.cli.output import format_table, terminal_safe
 from raftkeeper.client.admin_models.member import Sample
 from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.dashboard import Dashboard
 from raftkeeper.diagnostics.reports import MemberState, Overview
-from raftkeeper.diagnostics.wording import count, duration
+from raftkeeper.wording import count, duration, format_size
 
 View = Literal["overview", "clients", "paths", "slow", "events"]
 VIEWS: tuple[View, ...] = get_args(View)

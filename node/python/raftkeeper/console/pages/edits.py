@@ -9,10 +9,11 @@ from aiohttp import web
 from raftkeeper.client import wire
 from raftkeeper.console.acls import format_acl, parse_acl
 from raftkeeper.console.context import PageError, read_form, read_integer, read_path, znodes_of
-from raftkeeper.console.formats import child_path, parent_path, plural, sentence, shorten
+from raftkeeper.console.formats import child_path, parent_path, sentence, shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.values import from_editable, to_editable
 from raftkeeper.console.znodes import ZnodeError
+from raftkeeper.wording import count
 
 VALUE_BYTES_MAX: Final = 1 << 20
 DIFF_LINES_MAX: Final = 500
@@ -132,7 +133,7 @@ async def delete(request: web.Request) -> web.Response:
             raise
         return await _preview_delete(request, f"Nothing was deleted. {sentence(reason)}")
     notice = f"Deleted {shorten(path)}"
-    notice += f" and {plural(descendants, 'descendant')}." if descendants else "."
+    notice += f" and {count(descendants, 'descendant')}." if descendants else "."
     return redirect(request, link("tree", path=parent_path(path)), notice)
 
 

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from raftkeeper.client.admin import AdminClient
 from raftkeeper.console.context import CONSOLE, PageError, read_form, read_integer, read_path
-from raftkeeper.console.formats import plural, shorten
+from raftkeeper.console.formats import shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.history import (
     EnsembleSource,
@@ -20,6 +20,7 @@ from raftkeeper.history import (
     restore_subtree,
 )
 from raftkeeper.server.clock import SystemClock
+from raftkeeper.wording import count
 
 T = TypeVar("T")
 
@@ -67,7 +68,7 @@ async def restore(request: web.Request) -> web.Response:
         return render(
             request, "dialogs/restore.html", preview=result, replaces=replaces, problem=problem
         )
-    restored = plural(result.created.count + result.overwritten.count, "znode")
+    restored = count(result.created.count + result.overwritten.count, "znode")
     notice = f"Restored {restored} under {shorten(result.path)} as of zxid {result.zxid:#x}."
     return redirect(request, link("tree", path=result.path), notice)
 

@@ -7,9 +7,9 @@ from aiohttp import web
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.console.context import diagnostics_of, read_form, read_integer
-from raftkeeper.console.formats import plural
 from raftkeeper.console.rendering import describe_failures, link, redirect, reload_page, render
 from raftkeeper.diagnostics.reports import SessionOrder
+from raftkeeper.wording import count
 
 ORDERS: Final[dict[str, SessionOrder]] = {order: order for order in get_args(SessionOrder)}
 
@@ -55,7 +55,7 @@ async def preview_close(request: web.Request) -> web.Response:
 async def close(request: web.Request) -> web.Response:
     session_id = request.query.get("id", "")
     session = await asyncio.to_thread(diagnostics_of(request).close_session, session_id)
-    notice = f"Closed the session and deleted {plural(session.ephemerals, 'ephemeral znode')}."
+    notice = f"Closed the session and deleted {count(session.ephemerals, 'ephemeral znode')}."
     return redirect(request, link("session", id=session.id), notice)
 
 
@@ -79,7 +79,7 @@ async def throttle(request: web.Request) -> web.Response:
         )
     except AdminError as error:
         return render(request, "dialogs/throttle.html", form=form, problem=str(error))
-    notice = f"Limited {target} to {plural(rate, 'request')} per second for {minutes} min."
+    notice = f"Limited {target} to {count(rate, 'request')} per second for {minutes} min."
     return reload_page(request, notice + describe_failures(report))
 
 

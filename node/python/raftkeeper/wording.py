@@ -1,0 +1,35 @@
+"""Counts, sizes and durations as text, so that the command line, the console and the reports agree."""
+
+import re
+from typing import Final
+
+_DURATION: Final = re.compile(r"([0-9]{1,9})([smhd])")
+_UNIT_MS: Final = {"s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+
+def count(number: int, noun: str, plural: str = "") -> str:
+    """Format a number with a noun, such as "1 voter" or "3 voters". Pass `plural` if it is irregular."""
+    return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
+
+
+def format_size(size_bytes: float) -> str:
+    """Format a size in binary units, such as "512 B" or "1.5 MiB". The next unit starts at 1,000."""
+    for unit, factor in (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)):
+        if size_bytes * 1024 >= factor * 1000:
+            return f"{size_bytes / factor:,.1f} {unit}"
+    return f"{size_bytes:.0f} B"
+
+
+def duration(duration_ms: float) -> str:
+    """Format a duration in the largest unit that keeps it readable, such as "0.5 ms" or "12 min"."""
+    for unit, unit_ms in (("d", _UNIT_MS["d"]), ("h", _UNIT_MS["h"]), ("min", _UNIT_MS["m"])):
+        if duration_ms >= 2 * unit_ms:
+            return f"{duration_ms / unit_ms:.0f} {unit}"
+    value, unit = (duration_ms / 1000, "s") if duration_ms >= 1000 else (max(duration_ms, 0), "ms")
+    return f"{round(value, 1 if value < 10 else 0):g} {unit}"
+
+
+def parse_duration(text: str) -> int | None:
+    """Convert a duration such as 90s, 15m, 2h or 1d to milliseconds. Return None if it is invalid."""
+    match = _DURATION.fullmatch(text)
+    return int(match[1]) * _UNIT_MS[match[2]] if match else None

@@ -1,0 +1,17 @@
+"""Tests for the formats of sizes and durations that the command line and the console share."""
+
+from raftkeeper.wording import duration, format_size, parse_duration
+
+
+def test_duration_has_a_decimal_place_only_below_ten_units() -> None:
+    values_ms = (-5, 0.5, 350.4, 1_540, 119_000, 720_000, 7_200_000, 259_200_000)
+    expected = ["0 ms", "0.5 ms", "350 ms", "1.5 s", "119 s", "12 min", "2 h", "3 d"]
+    assert list(map(duration, values_ms)) == expected
+
+
+def test_size_changes_unit_before_it_needs_four_digits() -> None:
+    assert list(map(format_size, (999, 1000, 1000 << 10))) == ["999 B", "1.0 KiB", "1.0 MiB"]
+
+
+def test_parsed_duration_needs_a_whole_number_and_a_unit() -> None:
+    assert list(map(parse_duration, ("0s", "15m", "15", "1.5h"))) == [0, 900_000, None, None]
