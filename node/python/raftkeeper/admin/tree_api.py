@@ -22,14 +22,13 @@ from raftkeeper.client.admin_models.tree import (
     Znode,
     ZnodeQuery,
 )
+from raftkeeper.client.wire import format_permissions
 
 if TYPE_CHECKING:
     from raftkeeper import _engine
 
 SCANS_MAX = 2
 """Maximum number of concurrent scans that measure the size of a subtree. Each scan visits the whole subtree."""
-
-_PERMISSIONS = {"c": 4, "d": 8, "r": 1, "w": 2, "a": 16}
 
 
 class TreeApi:
@@ -57,7 +56,7 @@ class TreeApi:
             ttl_ms=found["ttl_ms"],
             stat=_describe_stat(found["stat"], found["kind"]),
             acl=tuple(
-                AclEntry(scheme=scheme, id=name, permissions=_format_permissions(bits))
+                AclEntry(scheme=scheme, id=name, permissions=format_permissions(bits))
                 for bits, scheme, name in found["acl"]
             ),
             watches=tuple([await access.describe_watch(watch) for watch in watchers["watches"]]),
@@ -145,7 +144,3 @@ def _describe_stat(stat: "_engine._Stat", kind: str) -> Stat:
         data_length=length,
         num_children=children,
     )
-
-
-def _format_permissions(bits: int) -> str:
-    return "".join(letter for letter, bit in _PERMISSIONS.items() if bits & bit)

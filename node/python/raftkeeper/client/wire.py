@@ -1,7 +1,7 @@
 """A codec for the ZooKeeper client protocol. It does no I/O.
 
 It is deliberately independent of the Rust engine's codec, so that tests and checkers that use it do
-not share the engine's bugs. ACLs stay encoded, because callers only compare and forward them.
+not share the engine's bugs. ACLs stay encoded, because most callers only compare and forward them.
 
 A `*_body` function encodes a request body, `*_request` adds the opcode, and `*_frame` adds the
 length and xid.
@@ -44,6 +44,8 @@ ERRORS: Final = {
 OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
 READ_ACL: Final = struct.pack(">iii5si6s", 1, 1, 5, b"world", 6, b"anyone")
 _EMPTY_ACL: Final = bytes(4)
+PERMISSIONS: Final = {"create": 4, "delete": 8, "read": 1, "write": 2, "admin": 16}
+"""The bit that represents each ACL permission. In text, a permission is abbreviated to its first letter."""
 NO_PASSWORD: Final = bytes(16)
 SASL_SCHEME: Final = "sasl"
 """The scheme of credentials that are sent through a SASL DIGEST-MD5 exchange instead of an auth request."""
@@ -59,6 +61,12 @@ MULTI_END: Final = MULTI_HEADER.pack(-1, True, -1)
 _CONTAINER_OWNER: Final = -(1 << 63)
 _TTL_BITS: Final = 40
 _TTL_MARK: Final = -(1 << 56) >> _TTL_BITS
+
+
+class AclEntry(NamedTuple):
+    permissions: int
+    scheme: str
+    identity: str
 
 
 class Stat(NamedTuple):
@@ -331,15 +339,35 @@ def parse_acl(body: bytes) -> bytes:
     return OPEN_ACL if acl == _EMPTY_ACL else acl
 
 
-def parse_identities(acl: bytes) -> list[tuple[str, str]]:
-    """Return the scheme and ID of each entry in an encoded ACL."""
-    (count,) = _LENGTH.unpack_from(acl)
-    found, at = [], 4
-    for _ in range(count):
-        scheme, at = _take_string(acl, at + 4)
-        identity, at = _take_string(acl, at)
-        found.append((scheme, identity))
-    return found
+def decode_acl(acl: bytes, errors: str = "strict") -> list[AclEntry]:
+    """Decode the ACL at the start of `acl`. `errors` selects how invalid UTF-8 is handled, as in `bytes.decode`."""
+    entries, at = [], 4
+    for _ in range(_LENGTH.unpack_from(acl)[0]):
+        (permissions,) = _LENGTH.unpack_from(acl, at)
+        scheme, at = take_buffer(acl, at + 4)
+        identity, at = take_buffer(acl, at)
+        entries.append(
+            AclEntry(permissions, scheme.decode(errors=errors), identity.decode(errors=errors))
+        )
+    return entries
+
+
+def encode_acl(entries: Sequence[AclEntry]) -> bytes:
+    return _LENGTH.pack(len(entries)) + b"".join(
+        _LENGTH.pack(entry.permissions) + string(entry.scheme) + string(entry.identity)
+        for entry in entries
+    )
+
+
+def format_permissions(permissions: int) -> str:
+    """Convert permission bits to letters, such as `cdrwa`."""
+    return "".join(name[0] for name, bit in PERMISSIONS.items() if permissions & bit)
+
+
+def parse_permissions(letters: str) -> int | None:
+    """Convert letters such as `cdrwa` to permission bits. Return None if a letter is unknown."""
+    bits = {name[0]: bit for name, bit in PERMISSIONS.items()}
+    return sum(bits[letter] for letter in set(letters)) if set(letters) <= bits.keys() else None
 
 
 def parse_names(body: bytes) -> list[str]:

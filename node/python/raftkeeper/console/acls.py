@@ -1,40 +1,25 @@
 """Conversion of ACLs between the wire format and the editor's `scheme:id:permissions` lines."""
 
-import struct
 from collections.abc import Sequence
-from typing import Final
 
 from raftkeeper.client import wire
 from raftkeeper.client.admin_models.tree import AclEntry
 
-PERMISSIONS: Final = {"c": 4, "d": 8, "r": 1, "w": 2, "a": 16}
-
-_INT: Final = struct.Struct(">i")
-
 
 def decode_acl(encoded: bytes) -> list[AclEntry]:
     """Decode an ACL with any schemes. Bytes that are not UTF-8 become surrogates."""
-    entries, at = [], 4
-    for _ in range(_INT.unpack_from(encoded)[0]):
-        (bits,) = _INT.unpack_from(encoded, at)
-        scheme, at = wire.take_buffer(encoded, at + 4)
-        identity, at = wire.take_buffer(encoded, at)
-        entries.append(
-            AclEntry(
-                scheme=scheme.decode(errors="surrogateescape"),
-                id=identity.decode(errors="surrogateescape"),
-                permissions="".join(letter for letter, bit in PERMISSIONS.items() if bits & bit),
-            )
-        )
-    return entries
+    return [
+        AclEntry(scheme=scheme, id=identity, permissions=wire.format_permissions(bits))
+        for bits, scheme, identity in wire.decode_acl(encoded, "surrogateescape")
+    ]
 
 
 def encode_acl(entries: Sequence[AclEntry]) -> bytes:
-    return _INT.pack(len(entries)) + b"".join(
-        _INT.pack(sum(PERMISSIONS[letter] for letter in set(entry.permissions)))
-        + wire.string(entry.scheme)
-        + wire.string(entry.id)
-        for entry in entries
+    return wire.encode_acl(
+        [
+            wire.AclEntry(wire.parse_permissions(entry.permissions) or 0, entry.scheme, entry.id)
+            for entry in entries
+        ]
     )
 
 
@@ -54,7 +39,7 @@ def parse_acl(text: str) -> list[AclEntry]:
     for line in filter(None, map(str.strip, text.splitlines())):
         scheme, _, rest = line.partition(":")
         identity, colon, permissions = rest.rpartition(":")
-        if not scheme or not colon or not set(permissions) <= set(PERMISSIONS):
+        if not scheme or not colon or wire.parse_permissions(permissions) is None:
             raise ValueError(
                 f"Invalid ACL entry {line!r}: expected scheme:id:permissions, such as world:anyone:cdrwa."
             )

@@ -27,7 +27,7 @@ REQUEST_TIMEOUT_S: Final = 10.0
 SESSIONS_MAX: Final = 16
 """Maximum number of pooled ZooKeeper sessions. Users with the same identities share a session."""
 
-_SET_ACL, _CHECK, _GET_ALL_CHILDREN_NUMBER, _REMOVE_RECURSIVE = 7, 13, 104, 503
+_CHECK, _REMOVE_RECURSIVE = 13, 503
 _SKIPPED_IN_MULTI: Final = -2
 _INT: Final = struct.Struct(">i")
 _MESSAGES: Final = {
@@ -145,7 +145,7 @@ class Znodes:
         return decode_acl(wire.parse_acl(body)), wire.parse_stat(body)
 
     async def count_descendants(self, path: str) -> int:
-        body = await self._call(wire.path_request(_GET_ALL_CHILDREN_NUMBER, path))
+        body = await self._call(wire.path_request(wire.GET_ALL_CHILDREN_NUMBER, path))
         return int.from_bytes(body, "big")
 
     async def create(self, path: str, data: bytes, acl: Sequence[AclEntry]) -> None:
@@ -156,7 +156,7 @@ class Znodes:
 
     async def write_acl(self, path: str, acl: Sequence[AclEntry], version: int) -> None:
         body = wire.string(path) + encode_acl(acl) + _INT.pack(version)
-        await self._call(wire.request(_SET_ACL, body))
+        await self._call(wire.request(wire.SET_ACL, body))
 
     async def delete(self, path: str, version: int, descendants_max: int) -> None:
         """Delete a subtree atomically.

@@ -4,12 +4,9 @@ from typing import Final
 
 from raftkeeper.cli.output import format_time
 from raftkeeper.client import wire
-from raftkeeper.client.znodes.client import AclEntry
+from raftkeeper.client.wire import AclEntry
 from raftkeeper.client.znodes.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes.session import State
-
-PERMISSIONS: Final = {"create": 4, "delete": 8, "read": 1, "write": 2, "admin": 16}
-"""The bit that represents each ACL permission. In an ACL string, a permission is abbreviated to its first letter."""
 
 ERROR_MESSAGES: Final = {
     wire.NO_NODE: "znode does not exist",
@@ -60,26 +57,22 @@ def describe_stat(stat: wire.Stat) -> dict[str, object]:
 
 def describe_acl_entry(entry: AclEntry) -> str:
     """Format an ACL entry with the permissions spelled out."""
-    names = [name for name, bit in PERMISSIONS.items() if entry.permissions & bit]
-    granted = "all" if len(names) == len(PERMISSIONS) else ",".join(names)
+    names = [name for name, bit in wire.PERMISSIONS.items() if entry.permissions & bit]
+    granted = "all" if len(names) == len(wire.PERMISSIONS) else ",".join(names)
     return f"{entry.scheme}:{entry.identity} {granted}"
-
-
-def format_permissions(permissions: int) -> str:
-    return "".join(name[0] for name, bit in PERMISSIONS.items() if permissions & bit)
 
 
 def parse_acl(text: str) -> list[AclEntry]:
     """Parse comma-separated `scheme:id:permissions` entries. Raise ClientError if one is malformed."""
-    bits = {name[0]: bit for name, bit in PERMISSIONS.items()}
     entries = []
     for item in text.split(","):
         scheme, _, rest = item.partition(":")
         identity, colon, letters = rest.rpartition(":")
-        if not colon or not set(letters) <= bits.keys():
+        permissions = wire.parse_permissions(letters)
+        if not colon or permissions is None:
             raise ClientError(
                 f"invalid ACL entry {item!r}; expected scheme:id:permissions, "
                 "such as world:anyone:cdrwa"
             )
-        entries.append(AclEntry(sum(bits[letter] for letter in set(letters)), scheme, identity))
+        entries.append(AclEntry(permissions, scheme, identity))
     return entries

@@ -7,6 +7,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from raftkeeper.client import wire
+from raftkeeper.client.wire import AclEntry, encode_acl
 from raftkeeper.client.znodes.errors import ConnectionLost, ZnodeError
 from raftkeeper.client.znodes.handshake import ConnectOptions
 from raftkeeper.client.znodes.session import Session, State
@@ -28,12 +29,6 @@ class CreateMode(IntEnum):
     CONTAINER = 4
     TTL = 5
     TTL_SEQUENTIAL = 6
-
-
-class AclEntry(NamedTuple):
-    permissions: int
-    scheme: str
-    identity: str
 
 
 class Event(NamedTuple):
@@ -118,12 +113,7 @@ class Client:
 
     def get_acl(self, path: str) -> tuple[list[AclEntry], wire.Stat]:
         body = self._read(wire.GET_ACL, path)
-        entries, at = [], 4
-        for _ in range(_INT.unpack_from(body)[0]):
-            (permissions,) = _INT.unpack_from(body, at)
-            scheme, identity, at = _take_identity(body, at + 4)
-            entries.append(AclEntry(permissions, scheme, identity))
-        return entries, wire.parse_stat(body)
+        return wire.decode_acl(body, "replace"), wire.parse_stat(body)
 
     def identities(self) -> list[tuple[str, str]]:
         """Return the scheme and user of each identity of this connection."""
@@ -210,13 +200,6 @@ class Client:
     def _client_path(self, path: str) -> str:
         is_inside = f"{path}/".startswith(f"{self._chroot}/")
         return (path.removeprefix(self._chroot) or "/") if is_inside else path
-
-
-def encode_acl(acl: Sequence[AclEntry]) -> bytes:
-    return _INT.pack(len(acl)) + b"".join(
-        _INT.pack(entry.permissions) + wire.string(entry.scheme) + wire.string(entry.identity)
-        for entry in acl
-    )
 
 
 def _nullable(data: bytes | None) -> bytes:

@@ -9,7 +9,8 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from raftkeeper.client import wire
-from raftkeeper.client.znodes.client import ANY_VERSION, AclEntry, Client, encode_acl
+from raftkeeper.client.wire import AclEntry, encode_acl
+from raftkeeper.client.znodes.client import ANY_VERSION, Client
 from raftkeeper.client.znodes.errors import ZnodeError
 
 BATCH: Final = 1000

@@ -289,10 +289,8 @@ def _encode_record(source: ZookeeperSource, loaded: Loaded) -> bytes:
 def _new_tree(users: Sequence[str]) -> StateImport:
     """Return an empty tree whose system znodes are accessible only to the given SASL users."""
     state = new_state("zookeeper", verify_digest=False)
-    entries = (
-        ALL_PERMISSIONS.to_bytes(4) + wire.string("sasl") + wire.string(user) for user in users
-    )
-    acl = state.put_acl(len(users).to_bytes(4) + b"".join(entries))
+    entries = [wire.AclEntry(ALL_PERMISSIONS, "sasl", user) for user in users]
+    acl = state.put_acl(wire.encode_acl(entries))
     state.put_znodes([(path, b"", (0,) * 9 + (acl,)) for path in ("/", ZOOKEEPER, QUOTA)])
     state.finish()
     return state

@@ -175,5 +175,5 @@ def select_for_copy(
 
 def _is_masked(acl: bytes) -> bool:
     """Return whether the ACL's password hashes are masked. Copying such an ACL would lock out its owners."""
-    identities = wire.parse_identities(acl)
+    identities = [(entry.scheme, entry.identity) for entry in wire.decode_acl(acl)]
     return any(scheme == "digest" and name.endswith(MASKED) for scheme, name in identities)
