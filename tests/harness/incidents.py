@@ -26,8 +26,8 @@ from harness.raw_client import RawClient
 from harness.sync_delay import SyncDelay
 from raftkeeper.client import wire
 from raftkeeper.client.admin import Access, AdminError
-from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.health import Health
+from raftkeeper.client.wire import format_hex
 from raftkeeper.diagnostics import Diagnostics
 
 HOSTILE_NAME = "[bold red]<img src=x onerror=alert(1)>\u202egnp.exe"

@@ -12,8 +12,8 @@ from harness.cluster.node import Node
 from harness.polling import wait_until
 from raftkeeper.client import admin_routes as routes
 from raftkeeper.client.admin import AdminError, znode_auth
-from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.admin_models.route import Role
+from raftkeeper.client.wire import format_hex
 
 ALICE_ONLY = [make_digest_acl("alice", "hunter2", all=True)]
 

@@ -9,7 +9,7 @@ from tests.integration.admin_caller import Caller
 from harness.cluster.admin import AdminEnsemble
 from harness.polling import wait_until
 from raftkeeper.client import admin_routes as routes
-from raftkeeper.client.admin_models.fields import format_hex
+from raftkeeper.client.wire import format_hex
 
 pytestmark = pytest.mark.slow
 

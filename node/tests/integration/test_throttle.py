@@ -9,7 +9,7 @@ from harness.cluster.admin import AdminEnsemble
 from harness.raw_client import RawClient
 from raftkeeper.client import admin_routes as routes
 from raftkeeper.client import wire
-from raftkeeper.client.admin_models.fields import format_hex
+from raftkeeper.client.wire import format_hex
 
 SESSION_TIMEOUT_MS = 6_000
 REQUESTS_PER_SECOND = 10

@@ -9,9 +9,9 @@ from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.client import admin_routes as routes
-from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.admin_models.history import HistoryBase, LogQuery, RetainedHistory
 from raftkeeper.client.admin_models.route import NoParameters
+from raftkeeper.client.wire import format_hex
 from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
 from raftkeeper.server.state.history_bases import last_timestamp_ms
 from raftkeeper.server.view import NodeParts

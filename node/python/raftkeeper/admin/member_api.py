@@ -12,7 +12,6 @@ from raftkeeper.admin.node_api import role_without_data
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.client import admin_routes as routes
-from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.admin_models.member import (
     Event,
     EventKind,
@@ -27,6 +26,7 @@ from raftkeeper.client.admin_models.member import (
     Summary,
 )
 from raftkeeper.client.admin_models.route import NoParameters
+from raftkeeper.client.wire import format_hex
 from raftkeeper.server import logs
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.view import NodeParts

@@ -8,7 +8,6 @@ from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.tree_access import TreeAccess
 from raftkeeper.client import admin_routes as routes
-from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.admin_models.tree import (
     AclEntry,
     Child,
@@ -22,7 +21,7 @@ from raftkeeper.client.admin_models.tree import (
     Znode,
     ZnodeQuery,
 )
-from raftkeeper.client.wire import format_permissions
+from raftkeeper.client.wire import format_hex, format_permissions
 
 if TYPE_CHECKING:
     from raftkeeper import _engine

@@ -8,7 +8,7 @@ from typing import Any
 
 from raftkeeper.cli.on_call.text import paragraph
 from raftkeeper.cli.output import format_table, terminal_safe
-from raftkeeper.client.admin_models.fields import format_hex
+from raftkeeper.client.wire import format_hex
 from raftkeeper.history import Actor, Change, Deletion, History, SubtreeRestore, Window
 from raftkeeper.history.model import format_time
 from raftkeeper.wording import count

@@ -380,6 +380,11 @@ def parse_names(body: bytes) -> list[str]:
     return names
 
 
+def format_hex(number: int) -> str:
+    """Format a session ID or zxid as an unsigned hexadecimal string."""
+    return hex(number % (1 << 64))
+
+
 def describe_error(error: int) -> str:
     """Return a description of an error code for the user."""
     return ERRORS.get(error, f"error {error}")

@@ -13,7 +13,7 @@ from markupsafe import Markup
 
 from raftkeeper import wording
 from raftkeeper.client.admin import AdminError
-from raftkeeper.client.admin_models.fields import format_hex
+from raftkeeper.client.wire import format_hex
 from raftkeeper.console import formats
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
 from raftkeeper.console.values import reveal

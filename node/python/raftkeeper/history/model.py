@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final, Literal, Self
 
-from raftkeeper.client.admin_models.fields import format_hex
+from raftkeeper.client.wire import format_hex
 from raftkeeper.wording import parse_duration
 
 LISTED_PATHS_MAX: Final = 100

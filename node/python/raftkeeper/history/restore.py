@@ -24,8 +24,8 @@ from raftkeeper.backup.repository import (
 )
 from raftkeeper.backup.subtree import CONNECT_TIMEOUT_S
 from raftkeeper.client import wire
-from raftkeeper.client.admin_models.fields import format_hex
 from raftkeeper.client.session import ConnectionLost, MigrationError, Server
+from raftkeeper.client.wire import format_hex
 from raftkeeper.history.model import HistoryError, Point, SubtreeRestore, check_path
 from raftkeeper.history.replay import RebuiltState, rebuild, work_directory
 from raftkeeper.history.sources import Source

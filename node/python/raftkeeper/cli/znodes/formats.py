@@ -33,11 +33,6 @@ def describe_error(error: ZnodeError) -> str:
     return f"{error.path}: {message}" if message else str(error)
 
 
-def format_id(number: int) -> str:
-    """Format a zxid or a session ID as unsigned hexadecimal."""
-    return hex(number % (1 << 64))
-
-
 def describe_stat(stat: wire.Stat) -> dict[str, object]:
     """Return the fields of a Stat, for a table or JSON."""
     return {
@@ -48,10 +43,10 @@ def describe_stat(stat: wire.Stat) -> dict[str, object]:
         "acl_version": stat.aversion,
         "created": format_time(stat.ctime),
         "modified": format_time(stat.mtime),
-        "czxid": format_id(stat.czxid),
-        "mzxid": format_id(stat.mzxid),
-        "pzxid": format_id(stat.pzxid),
-        "owner": f"session {format_id(stat.owner)}" if stat.is_ephemeral else "none",
+        "czxid": wire.format_hex(stat.czxid),
+        "mzxid": wire.format_hex(stat.mzxid),
+        "pzxid": wire.format_hex(stat.pzxid),
+        "owner": f"session {wire.format_hex(stat.owner)}" if stat.is_ephemeral else "none",
     }
 
 

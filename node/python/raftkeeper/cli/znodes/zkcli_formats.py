@@ -4,8 +4,8 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from raftkeeper.cli.znodes.formats import format_id
 from raftkeeper.client import wire
+from raftkeeper.client.wire import format_hex
 from raftkeeper.client.znodes.client import Event
 from raftkeeper.client.znodes.errors import ZnodeError
 from raftkeeper.client.znodes.watch_registry import EventType
@@ -59,15 +59,15 @@ def format_event(event: Event) -> list[str]:
 
 def format_stat(stat: wire.Stat) -> list[str]:
     fields = {
-        "cZxid": format_id(stat.czxid),
+        "cZxid": format_hex(stat.czxid),
         "ctime": _format_date(stat.ctime),
-        "mZxid": format_id(stat.mzxid),
+        "mZxid": format_hex(stat.mzxid),
         "mtime": _format_date(stat.mtime),
-        "pZxid": format_id(stat.pzxid),
+        "pZxid": format_hex(stat.pzxid),
         "cversion": stat.cversion,
         "dataVersion": stat.version,
         "aclVersion": stat.aversion,
-        "ephemeralOwner": format_id(stat.owner),
+        "ephemeralOwner": format_hex(stat.owner),
         "dataLength": stat.data_length,
         "numChildren": stat.children,
     }

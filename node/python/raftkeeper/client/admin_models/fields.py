@@ -61,8 +61,3 @@ SessionIds = Annotated[
 ZnodePath = Annotated[
     str, Text("/|(/[^/]+)+", "an absolute path without a trailing slash", PATH_CHARACTERS_MAX)
 ]
-
-
-def format_hex(number: int) -> str:
-    """Format a session ID or zxid as an unsigned hexadecimal string. JSON numbers cannot hold 64 bits."""
-    return f"0x{number & (2**64 - 1):x}"
