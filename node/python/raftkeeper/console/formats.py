@@ -1,7 +1,10 @@
 """The template filters that format numbers, times and paths."""
 
 from datetime import UTC, datetime
+from itertools import islice
 from typing import Final
+
+from raftkeeper.client.paths import ancestors_of
 
 PATH_CHARACTERS_MAX: Final = 120
 CRUMBS_MAX: Final = 8
@@ -34,17 +37,7 @@ def sentence(text: str) -> str:
     return text and text[0].upper() + text[1:] + ("" if text.endswith(".") else ".")
 
 
-def child_path(parent: str, name: str) -> str:
-    return f"{parent.rstrip('/')}/{name}"
-
-
-def parent_path(path: str) -> str:
-    return path.rpartition("/")[0] or "/"
-
-
 def ancestors(path: str) -> list[str]:
     """Return up to CRUMBS_MAX of a path's nearest ancestors for breadcrumbs, outermost first, excluding the root."""
-    found: list[str] = []
-    while (path := parent_path(path)) != "/" and len(found) < CRUMBS_MAX:
-        found.insert(0, path)
-    return found
+    nearest = islice(ancestors_of(path), CRUMBS_MAX)
+    return [ancestor for ancestor in nearest if ancestor != "/"][::-1]

@@ -13,6 +13,7 @@ from markupsafe import Markup
 
 from raftkeeper import wording
 from raftkeeper.client.admin import AdminError
+from raftkeeper.client.paths import child_path, parent_of
 from raftkeeper.client.wire import format_hex
 from raftkeeper.console import formats
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
@@ -28,11 +29,11 @@ log = logging.getLogger(__name__)
 
 FILTERS: Final[dict[str, Callable[..., object]]] = {
     "ancestors": formats.ancestors,
-    "child_path": formats.child_path,
+    "child_path": child_path,
     "duration": wording.duration,
     "hex": format_hex,
     "number": formats.number,
-    "parent_path": formats.parent_path,
+    "parent_path": parent_of,
     "plural": wording.count,
     "sentence": formats.sentence,
     "shorten": formats.shorten,

@@ -8,7 +8,7 @@ from typing import Final
 from raftkeeper.client import wire
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.admin_models.tree import Child
-from raftkeeper.console.formats import child_path
+from raftkeeper.client.paths import child_path
 from raftkeeper.console.znodes import Znodes
 from raftkeeper.diagnostics import Diagnostics
 

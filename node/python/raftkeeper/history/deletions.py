@@ -11,8 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from raftkeeper.client.paths import parent_of
 from raftkeeper.history.model import Change, Deletion
-from raftkeeper.migration.live.walk import parent_of
 
 PAUSE_MS_MAX: Final = 10_000
 """Maximum gap between deletes that still count as one recursive delete. It allows for an election and a reconnect."""

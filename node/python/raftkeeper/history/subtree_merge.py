@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from raftkeeper.client import wire
+from raftkeeper.client.paths import ancestors_of, child_path, parent_of
 from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.history.model import HistoryError, PathList, SubtreeRestore
 from raftkeeper.migration.live import import_format
@@ -16,7 +17,7 @@ from raftkeeper.migration.live.findings import PathReport
 from raftkeeper.migration.live.import_format import DELETE, KEEP_COUNTER, UPDATE_PARENT
 from raftkeeper.migration.live.importer import Importer
 from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader
-from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, parent_of, visit_all
+from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, visit_all
 from raftkeeper.server.system_paths import is_reserved
 
 
@@ -58,11 +59,7 @@ class SubtreeMerge:
 
     async def run(self) -> None:
         """Merge the subtree. Znodes that cannot be read or written are added to `failures`."""
-        ancestors, path = [], self._report.path
-        while path != "/":
-            path = parent_of(path)
-            ancestors.append(path)
-        for path in reversed(ancestors):
+        for path in reversed([*ancestors_of(self._report.path)]):
             await self._prepare_ancestor(path)
         await visit_all(self._walk, self._visit)
 
@@ -269,5 +266,5 @@ def _stamp(path: str, head: ZnodeMetadata) -> int:
 
 
 def _join(parent: str, names: Sequence[str]) -> list[str]:
-    paths = (f"{parent.rstrip('/')}/{name}" for name in names)
+    paths = (child_path(parent, name) for name in names)
     return [path for path in paths if not is_reserved(path)]

@@ -7,9 +7,10 @@ from typing import Final
 from aiohttp import web
 
 from raftkeeper.client import wire
+from raftkeeper.client.paths import child_path, parent_of
 from raftkeeper.console.acls import format_acl, parse_acl
 from raftkeeper.console.context import PageError, read_form, read_integer, read_path, znodes_of
-from raftkeeper.console.formats import child_path, parent_path, sentence, shorten
+from raftkeeper.console.formats import sentence, shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.values import from_editable, to_editable
 from raftkeeper.console.znodes import ZnodeError
@@ -134,7 +135,7 @@ async def delete(request: web.Request) -> web.Response:
         return await _preview_delete(request, f"Nothing was deleted. {sentence(reason)}")
     notice = f"Deleted {shorten(path)}"
     notice += f" and {count(descendants, 'descendant')}." if descendants else "."
-    return redirect(request, link("tree", path=parent_path(path)), notice)
+    return redirect(request, link("tree", path=parent_of(path)), notice)
 
 
 async def _preview_delete(request: web.Request, problem: str) -> web.Response:

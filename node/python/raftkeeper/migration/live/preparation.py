@@ -1,6 +1,7 @@
 """Preflight checks, and the one-off copy that restores a backup into a running ensemble."""
 
 from raftkeeper.client import wire
+from raftkeeper.client.paths import ancestors_of, child_path
 from raftkeeper.client.session import MigrationError, RequestSender, SingleSession
 from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live.findings import Findings, PathReport
@@ -8,7 +9,6 @@ from raftkeeper.migration.live.importer import Guard, Importer
 from raftkeeper.migration.live.ledger import Ledger
 from raftkeeper.migration.live.reading import Dialect, TreeReader
 from raftkeeper.migration.live.tree_copy import TreeCopy
-from raftkeeper.migration.live.walk import parent_of
 from raftkeeper.server.system_paths import RESERVED, ZOOKEEPER, is_reserved
 
 
@@ -36,9 +36,7 @@ async def _find_existing(source: RequestSender, target: RequestSender, root: str
     listed = await TreeReader(target).names(
         [root, ZOOKEEPER] if root == "/" else [root], PathReport()
     )
-    children = (
-        f"{parent.rstrip('/')}/{name}" for parent, names in listed.items() for name in names
-    )
+    children = (child_path(parent, name) for parent, names in listed.items() for name in names)
     others = [
         path.removeprefix(root).lstrip("/")
         for path in children
@@ -94,10 +92,7 @@ async def check_is_empty(source: RequestSender, target: RequestSender, root: str
 
 async def copy_ancestors(source: TreeReader, target: Importer, root: str) -> None:
     """Copy the ancestors of `root` that the target lacks."""
-    ancestors, path = [], root
-    while path != "/":
-        path = parent_of(path)
-        ancestors.append(path)
+    ancestors = list(ancestors_of(root))
     heads = zip(ancestors, await TreeReader(target.session).heads(ancestors), strict=True)
     missing = [path for path, found in heads if not isinstance(found, ZnodeMetadata)]
     await TreeCopy(source, target, root, ledger=Ledger(), findings=Findings()).create(missing)

@@ -8,6 +8,7 @@ lost connection.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from raftkeeper.client import wire
+from raftkeeper.client.paths import child_path, parent_of
 from raftkeeper.client.session import MigrationError
 from raftkeeper.client.wire import ZnodeMetadata
 from raftkeeper.migration.live import import_format
@@ -16,7 +17,7 @@ from raftkeeper.migration.live.import_format import Result
 from raftkeeper.migration.live.importer import Importer, Write
 from raftkeeper.migration.live.ledger import Ledger
 from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, select_for_copy
-from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, parent_of, visit_all
+from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, visit_all
 from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
 
 
@@ -189,7 +190,7 @@ class TreeCopy:
         """Delete the children of `parents` that exist on the target but not in the source."""
         listed = await TreeReader(self._target.session).names(parents, PathReport())
         others = [
-            f"{parent.rstrip('/')}/{name}"
+            child_path(parent, name)
             for parent, found in listed.items()
             for name in set(found).difference(names.get(parent, ()))
         ]

@@ -84,7 +84,3 @@ async def visit_all(
         for task in running:
             task.cancel()
         await asyncio.gather(*running, return_exceptions=True)
-
-
-def parent_of(path: str) -> str:
-    return path.rpartition("/")[0] or "/"
