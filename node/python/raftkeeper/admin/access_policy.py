@@ -16,11 +16,6 @@ def is_command_enabled(whitelist: Collection[str], word: str) -> bool:
     return word in whitelist or "*" in whitelist
 
 
-def is_loopback(address: str) -> bool:
-    """Return whether an IP address is a loopback address, including the IPv4-mapped form."""
-    return ipaddress.ip_address(address.removeprefix("::ffff:")).is_loopback
-
-
 def check_local_request(host: str | None, origin: str | None, allowed: Collection[str]) -> str:
     """Return why a request to a loopback listener must be rejected, or '' if it is acceptable.
 

@@ -6,7 +6,6 @@ and compares the source and target trees again, so that it misses no change.
 """
 
 import asyncio
-import ipaddress
 import ssl
 import struct
 from collections import deque
@@ -16,6 +15,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
 from raftkeeper.client import wire
+from raftkeeper.server.loopback import is_loopback
 
 TIMEOUT_MS: Final = 30_000
 """The session timeout to request. It is long enough to survive a garbage collection pause on a JVM server."""
@@ -133,7 +133,7 @@ class Session(asyncio.Protocol):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
         own, peer = (transport.get_extra_info(name) for name in ("sockname", "peername"))
-        if own and peer and (own[0] == peer[0] or ipaddress.ip_address(peer[0]).is_loopback):
+        if own and peer and (own[0] == peer[0] or is_loopback(peer[0])):
             self.local_server = peer[0], peer[1]
 
     def connection_lost(self, exc: Exception | None) -> None:

@@ -3,7 +3,6 @@
 They are implemented as middleware, so that new routes are protected automatically.
 """
 
-import ipaddress
 import secrets
 from typing import Final
 
@@ -14,6 +13,7 @@ from yarl import URL
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
 from raftkeeper.console.rendering import redirect
 from raftkeeper.console.sign_in import LIFETIME_S
+from raftkeeper.server.loopback import is_loopback
 
 PUBLIC_PAGES: Final = frozenset({"login", "static"})
 READ_ONLY_FORMS: Final = frozenset({"login", "logout", "identity"})
@@ -72,14 +72,6 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
             message = "Changes are disabled until a member accepts the console's admin credentials."
             raise PageError(503, "The console's role is unknown", message)
     return await handler(request)
-
-
-def is_loopback(host: str) -> bool:
-    """Return whether a host name or address always refers to this machine."""
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
 
 
 def read_cookie(request: web.Request) -> str:

@@ -9,7 +9,7 @@ import socket
 from collections.abc import Iterator, Sequence
 
 from raftkeeper.migration.config.members import Member
-from raftkeeper.server.settings.config import is_loopback
+from raftkeeper.server.loopback import is_loopback
 from raftkeeper.server.settings.sources import ConfigError
 
 _CONTAINER_ID = re.compile("[0-9a-f]{12}")

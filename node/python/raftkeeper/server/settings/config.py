@@ -4,7 +4,6 @@ The reference page and `raftkeeper server --help` are generated from these model
 the values. The serving process may import this module only for annotations (see `handover`).
 """
 
-import ipaddress
 from pathlib import Path
 from typing import Literal, Self
 
@@ -12,6 +11,7 @@ from pydantic import Field, computed_field, model_validator
 
 from raftkeeper.server.ensemble.member_bounds import is_address
 from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
+from raftkeeper.server.loopback import is_loopback
 from raftkeeper.server.settings.client_sections import Auth, Client, Features, FourLetter, Session
 from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
@@ -471,14 +471,6 @@ class Config(Section):
                 "overhead"
             )
         return self
-
-
-def is_loopback(listen: str) -> bool:
-    """Return whether the address is a loopback address. `localhost` is the only host name that qualifies."""
-    try:
-        return ipaddress.ip_address(listen).is_loopback
-    except ValueError:
-        return listen == "localhost"
 
 
 def section_models() -> dict[str, type[Section]]:
