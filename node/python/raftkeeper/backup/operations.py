@@ -18,7 +18,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, Self
 
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.backup.inspection import Inspector
@@ -39,6 +39,7 @@ from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.targets import LEFTOVERS, check_empty
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import Identity, SnapshotMeta, StorageError
@@ -227,6 +228,16 @@ class RestoreTarget:
     """The peer address as host:port, or '' for a standalone node."""
     zone: str = ""
     priority: int = 1
+
+    @classmethod
+    def of(cls, settings: Config, data_dir: Path | None, address: str) -> Self:
+        """Describe the member that has `settings`. A given `data_dir` or `address` overrides its setting."""
+        return cls(
+            data_dir or settings.storage.data_dir,
+            address or (settings.peer_address if settings.has_peer_port else ""),
+            settings.ensemble.zone,
+            settings.ensemble.priority,
+        )
 
 
 def restore_member(

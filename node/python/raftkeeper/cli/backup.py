@@ -232,12 +232,7 @@ def _restore_member(
 ) -> dict[str, Any]:
     if bootstrap_only and (reason := _skip_reason(settings)):
         return {"restored": False, "reason": reason}
-    target = RestoreTarget(
-        data_dir or settings.storage.data_dir,
-        address or (settings.peer_address if settings.has_peer_port else ""),
-        settings.ensemble.zone,
-        settings.ensemble.priority,
-    )
+    target = RestoreTarget.of(settings, data_dir, address)
     return restore_member(target, source, skip_if_used=bootstrap_only, progress=progress)
 
 

@@ -34,6 +34,21 @@ from raftkeeper.client.admin import (
 from raftkeeper.server.node_error import EXIT_FAILED
 
 
+def open_admin_client(
+    endpoints: str,
+    token_file: Path | None,
+    ca: Path | None,
+    certificate: Path | None,
+    key: Path | None,
+    *,
+    timeout_s: float,
+) -> AdminClient:
+    """Build an AdminClient from the values of the admin API options."""
+    addresses = parse_addresses(endpoints, "--endpoints")
+    token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
+    return AdminClient(Access(addresses, token, build_tls(ca, certificate, key), timeout_s))
+
+
 def admin_options(default_timeout_s: float) -> OptionGroup:
     """Return the group of command-line options from which an AdminClient is built."""
 
@@ -46,9 +61,7 @@ def admin_options(default_timeout_s: float) -> OptionGroup:
         key: AdminKeyOption = None,
         timeout_s: TimeoutOption = default_timeout_s,
     ) -> AdminClient:
-        addresses = parse_addresses(endpoints, "--endpoints")
-        token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
-        return AdminClient(Access(addresses, token, build_tls(ca, certificate, key), timeout_s))
+        return open_admin_client(endpoints, token_file, ca, certificate, key, timeout_s=timeout_s)
 
     return OptionGroup(build_client)
 

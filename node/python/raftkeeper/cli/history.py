@@ -15,7 +15,6 @@ from raftkeeper import history
 from raftkeeper.backup.operations import RestoreTarget
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
 from raftkeeper.cli.connection import (
-    TOKEN_VARIABLE,
     AdminCaOption,
     AdminCertificateOption,
     AdminKeyOption,
@@ -23,9 +22,9 @@ from raftkeeper.cli.connection import (
     EndpointsOption,
     TimeoutOption,
     TokenFileOption,
-    parse_addresses,
     parse_credentials,
 )
+from raftkeeper.cli.ensemble import open_admin_client
 from raftkeeper.cli.history_text import (
     format_history,
     format_subtree_restore,
@@ -36,11 +35,8 @@ from raftkeeper.cli.node_options import AddressOption, ConfigOption, check_addre
 from raftkeeper.cli.output import fail, print_result, print_text, progress_bar
 from raftkeeper.client.admin import (
     DEFAULT_ENDPOINT,
-    Access,
-    AdminClient,
     AdminError,
     build_tls,
-    read_token,
 )
 from raftkeeper.client.session import Server
 from raftkeeper.history import Deletion, HistoryError, Point, SubtreeRestore
@@ -81,10 +77,8 @@ def _sources(
     key: AdminKeyOption = None,
     timeout_s: TimeoutOption = 60.0,
 ) -> Sources:
-    token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
-    tls = build_tls(ca, certificate, key)
-    access = Access(parse_addresses(endpoints, "--endpoints"), token, tls, timeout_s)
-    ensemble = history.EnsembleSource(AdminClient(access))
+    client = open_admin_client(endpoints, token_file, ca, certificate, key, timeout_s=timeout_s)
+    ensemble = history.EnsembleSource(client)
     given = {
         "--from-data-dir": from_data_dir,
         "--work-dir": work_dir,
@@ -304,7 +298,8 @@ def restore(
     source, work_dir = sources.source, sources.work_dir
     with progress_bar() as progress:
         if to_data_dir:
-            member = _new_member(to_data_dir, config, address)
+            check_address(address)
+            member = RestoreTarget.of(load_config(config, os.environ, {}), to_data_dir, address)
             result = history.restore_data_directory(
                 source, point, member, dry_run=dry_run, work_dir=work_dir, progress=progress
             )
@@ -362,13 +357,6 @@ def _restore_live(
     if not (report.applied or dry_run):
         fail("the restore was canceled, and nothing was changed")
     print_result(history.to_json(report), format_subtree_restore(report), as_json=as_json)
-
-
-def _new_member(data_dir: Path, config: Path | None, address: str) -> RestoreTarget:
-    check_address(address)
-    settings = load_config(config, os.environ, {})
-    address = address or (settings.peer_address if settings.has_peer_port else "")
-    return RestoreTarget(data_dir, address, settings.ensemble.zone, settings.ensemble.priority)
 
 
 def _parse_time(text: str, flag: str) -> Point:
