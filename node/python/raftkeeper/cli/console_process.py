@@ -40,9 +40,11 @@ def enable_admin_api(config: Config) -> dict[str, str]:
         with suppress(FileExistsError):
             make_secret_file(file)
     except OSError as error:
-        raise ConfigError(
-            [f"--console cannot create {file}: {error.strerror}; check storage.data_dir"]
-        ) from error
+        problem = (
+            f"cannot create the admin token file {file}, which --console needs: {error.strerror}; "
+            "set storage.data_dir to a writable directory"
+        )
+        raise ConfigError([problem]) from error
     return {"--admin-token-file": str(file)}
 
 

@@ -189,7 +189,7 @@ def test_toml_syntax_error_includes_the_line_number_if_known(tmp_path: Path) -> 
 
 
 def test_missing_file_raises_config_error(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="cannot be read: No such file"):
+    with pytest.raises(ConfigError, match=r"cannot read the configuration file .*: No such file"):
         load_config(tmp_path / "none.toml", {}, {})
 
 

@@ -122,9 +122,11 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
         text = file.read_text(encoding="utf-8")
         document = tomllib.loads(text)
     except OSError as error:
-        raise ConfigError([f"{file}: cannot be read: {error.strerror}"]) from error
+        raise ConfigError(
+            [f"cannot read the configuration file {file}: {error.strerror}"]
+        ) from error
     except UnicodeDecodeError as error:
-        raise ConfigError([f"{file}: is not UTF-8 text"]) from error
+        raise ConfigError([f"the configuration file {file} is not valid UTF-8"]) from error
     except tomllib.TOMLDecodeError as error:
         if re.search(r"^\s*(tickTime|clientPort|dataDir)\s*=|^\s*<", text, re.MULTILINE):
             reason = (

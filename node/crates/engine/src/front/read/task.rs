@@ -270,8 +270,9 @@ impl ReadContext<'_> {
         if let Some((offset, query)) = sub.watch.filter(|_| !task.is_repeated)
             && let Some(watch) = Watch::after(query, outcome.err())
         {
-            // Register a watch on a virtual znode under /keeper immediately. `catch_up`, which checks for
-            // missed changes, would not find the virtual znode in the tree, and would report a deletion.
+            // A read of an older version defers its watches to `catch_up`, which reports the changes made since.
+            // Watches on virtual znodes under /keeper are not deferred: those znodes are not in the tree, so
+            // `catch_up` would report them as deleted.
             if self.viewer.version.is_none() || matches!(sub.read, Ok(None)) {
                 self.watches.add(self.conn, path_at(body, offset), watch.bit());
             } else {
