@@ -12,6 +12,7 @@ from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 
 from harness.cluster.admin import AdminEnsemble
+from harness.kazoo_client import kazoo_client
 from harness.polling import TIMEOUT_S
 from raftkeeper.backup.operations import create_backup
 from raftkeeper.backup.repository import open_repository
@@ -61,13 +62,8 @@ def stage_deleted_subtree(ensemble: AdminEnsemble, path: str = "/shop") -> Delet
 @contextmanager
 def owner_client(hosts: str) -> Iterator[KazooClient]:
     """Connect a client that may access all znodes of the staged subtree."""
-    client = KazooClient(hosts, timeout=30.0, auth_data=[("digest", f"{USER}:{PASSWORD}")])
-    client.start(TIMEOUT_S)
-    try:
+    with kazoo_client(hosts, auth_data=[("digest", f"{USER}:{PASSWORD}")]) as client:
         yield client
-    finally:
-        client.stop()
-        client.close()
 
 
 def read_subtree(client: KazooClient, root: str) -> Subtree:

@@ -21,6 +21,7 @@ from kazoo.exceptions import KazooException
 from harness.cluster import Node, applied_zxid
 from harness.cluster.admin import AdminEnsemble
 from harness.cluster.node import TOKEN
+from harness.kazoo_client import kazoo_client
 from harness.polling import TIMEOUT_S, wait_until
 from harness.raw_client import RawClient
 from harness.sync_delay import SyncDelay
@@ -130,13 +131,8 @@ class Incidents:
     def client(self, member_id: int = 1, user: str = "") -> Iterator[KazooClient]:
         """Connect a client to one member, authenticated as the digest user `user` if it is given."""
         credentials = [("digest", f"{user}:password")] if user else []
-        client = KazooClient(self.ensemble.hosts(member_id), timeout=30.0, auth_data=credentials)
-        client.start(TIMEOUT_S)
-        try:
+        with kazoo_client(self.ensemble.hosts(member_id), auth_data=credentials) as client:
             yield client
-        finally:
-            client.stop()
-            client.close()
 
     @contextmanager
     def member_down(self) -> Iterator[int]:

@@ -17,6 +17,7 @@ from harness.cluster import four_letter
 from harness.cluster.admin import AdminEnsemble
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client.admin import AdminError
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -32,11 +33,8 @@ def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
 
 @pytest.fixture
 def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
-    client = KazooClient(ensemble.hosts(), timeout=10)
-    client.start(timeout=20)
-    yield client
-    client.stop()
-    client.close()
+    with kazoo_client(ensemble.hosts(), timeout=10) as client:
+        yield client
 
 
 def test_member_list_includes_replication_progress(

@@ -9,10 +9,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 from tests.integration.admin_caller import Caller
 
 from harness.cluster.node import TOKEN, Node
+from harness.kazoo_client import kazoo_client
 from raftkeeper.client import admin_routes as routes
 
 pytestmark = pytest.mark.slow
@@ -38,9 +38,7 @@ checks.not_a_server_error.enabled = false
 def test_generated_requests_get_responses_that_match_the_schema(tmp_path: Path) -> None:
     with Node(tmp_path / "node", admin=True) as node:
         admin = Caller(node)
-        client = KazooClient(node.address, timeout=30)
-        client.start(timeout=60)
-        try:
+        with kazoo_client(node.address) as client:
             client.create("/a/b", b"data", ephemeral=True, makepath=True)
             client.get("/", watch=lambda _: None)
             (tmp_path / "schemathesis.toml").write_text(SETTINGS)
@@ -62,9 +60,6 @@ def test_generated_requests_get_responses_that_match_the_schema(tmp_path: Path) 
                 text=True,
                 check=False,
             )
-        finally:
-            client.stop()
-            client.close()
         assert done.returncode == 0, done.stdout + done.stderr
         # Schemathesis skips the operation that serves the document.
         assert f"Tested: {len(routes.ROUTES) - 1}" in done.stdout

@@ -9,6 +9,7 @@ from kazoo.security import make_digest_acl
 from tests.integration.admin_caller import READER_TOKEN, Caller, write_reader_token
 
 from harness.cluster.node import Node
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client import admin_routes as routes
 from raftkeeper.client.admin import AdminError, znode_auth
@@ -43,11 +44,8 @@ def reader(node: Node) -> Caller:
 
 @pytest.fixture
 def client(node: Node) -> Iterator[KazooClient]:
-    client = KazooClient(node.address, timeout=30, auth_data=[("digest", "alice:hunter2")])
-    client.start(timeout=60)
-    yield client
-    client.stop()
-    client.close()
+    with kazoo_client(node.address, auth_data=[("digest", "alice:hunter2")]) as client:
+        yield client
 
 
 def session_of(client: KazooClient) -> str:

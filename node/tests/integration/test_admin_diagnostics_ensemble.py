@@ -3,10 +3,10 @@
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 from tests.integration.admin_caller import Caller
 
 from harness.cluster.admin import AdminEnsemble
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client import admin_routes as routes
 from raftkeeper.client.wire import format_hex
@@ -34,17 +34,12 @@ def test_admin_api_reports_peer_state_and_keeps_responding_without_a_quorum(
             # Decoding drops fields that the model does not declare. Compare the keys with the raw
             # response to check that the model declares them all.
             assert admin(route).keys() == admin.client.ask(admin.endpoint, "GET", route.path).keys()
-        client = KazooClient(ensemble.hosts(other), timeout=30)
-        client.start(timeout=60)
-        try:
+        with kazoo_client(ensemble.hosts(other)) as client:
             client.create("/owned", ephemeral=True)
             session = format_hex(client.client_id[0])
             wait_until(lambda: admin(routes.SUMMARY).ephemerals, "the member has applied the write")
             assert admin(routes.CLOSE_SESSION, id=session).session.member_id == other
             assert admin.error(routes.ZNODE, path="/owned") == "NO_NODE"
-        finally:
-            client.stop()
-            client.close()
 
         ensemble.nodes[leader].restart()
         wait_until(

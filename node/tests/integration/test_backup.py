@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +20,7 @@ from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.client.admin import Access, AdminClient
@@ -50,18 +51,8 @@ def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
 
 @pytest.fixture
 def client_of() -> Iterator[Any]:
-    clients: list[KazooClient] = []
-
-    def make(hosts: str) -> KazooClient:
-        client = KazooClient(hosts, timeout=10)
-        clients.append(client)
-        client.start(timeout=20)
-        return client
-
-    yield make
-    for client in clients:
-        client.stop()
-        client.close()
+    with ExitStack() as clients:
+        yield lambda hosts: clients.enter_context(kazoo_client(hosts, timeout=10))
 
 
 @contextmanager
@@ -152,11 +143,8 @@ def single(tmp_path: Path) -> Iterator[tuple[Node, str]]:
     port = free_port()
     settings = {"admin_port": port, "admin_token_file": tmp_path / "token"}
     with Node(tmp_path / "node", **settings) as node:
-        client = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
-        client.start(timeout=20)
-        client.create("/kept", b"value")
-        client.stop()
-        client.close()
+        with kazoo_client(node.address) as client:
+            client.create("/kept", b"value")
         yield node, f"127.0.0.1:{port}"
 
 

@@ -8,6 +8,7 @@ from kazoo.client import KazooClient
 from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Ensemble
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper._engine import Engine
 from raftkeeper.raft import EntryKind, Membership
@@ -128,10 +129,5 @@ def test_member_marked_as_diverged_repairs_itself_after_a_restart(
 
 
 def ensemble_has(ensemble: Ensemble, number: int, path: str) -> bool:
-    client = KazooClient(ensemble.hosts(number), timeout=10)
-    client.start()
-    try:
+    with kazoo_client(ensemble.hosts(number), timeout=10) as client:
         return client.exists(path) is not None
-    finally:
-        client.stop()
-        client.close()

@@ -12,10 +12,10 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from kazoo.client import KazooClient
 
 from harness.cluster import Node, four_letter
 from harness.cluster.admin import AdminEnsemble
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.client.admin import AdminError
@@ -212,13 +212,8 @@ def _make_leader(ensemble: MixedEnsemble, number: int) -> None:
 
 
 def _call(ensemble: MixedEnsemble, number: int, method: str, *arguments: object) -> Any:
-    client = KazooClient(ensemble.hosts(number), timeout=10)
-    client.start(timeout=20)
-    try:
+    with kazoo_client(ensemble.hosts(number), timeout=10) as client:
         return getattr(client, method)(*arguments)
-    finally:
-        client.stop()
-        client.close()
 
 
 def _wait_for_level(ensemble: MixedEnsemble, level: int) -> None:

@@ -9,6 +9,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import SystemZookeeperError
 
 from harness.cluster import Ensemble, Node, four_letter
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 
 LIMIT_BYTES = 128 << 20
@@ -39,9 +40,7 @@ def test_memory_limit_rejects_writes_until_data_is_deleted(
     ) as ensemble:
         number = ensemble.leader()
         leader, follower = ensemble.nodes[number], ensemble.nodes[number % 3 + 1]
-        client = KazooClient(ensemble.hosts(number), timeout=40)
-        client.start(60)
-        try:
+        with kazoo_client(ensemble.hosts(number), timeout=40) as client:
             client.create("/fill")
             with pytest.raises(SystemZookeeperError):
                 fill(client)
@@ -67,6 +66,3 @@ def test_memory_limit_rejects_writes_until_data_is_deleted(
             wait_until(
                 lambda: 0 < metric(leader, "resident_memory_bytes") < target, "memory is released"
             )
-        finally:
-            client.stop()
-            client.close()

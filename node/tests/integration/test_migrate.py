@@ -9,14 +9,15 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl, make_digest_acl_credential
 from tests.integration.migration_process import (
+    AUTH,
     DEADLINE_S,
     MigrationProcess,
-    connect,
     populate,
     read_tree,
 )
 
 from harness.cluster import Ensemble, Node
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper.client.session import MigrationError, Server
@@ -46,12 +47,8 @@ def both(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[str, 
 
 @contextmanager
 def client_of(address: str) -> Iterator[KazooClient]:
-    client = connect(address)
-    try:
+    with kazoo_client(address, auth_data=[AUTH]) as client:
         yield client
-    finally:
-        client.stop()
-        client.close()
 
 
 def test_source_changes_are_copied_until_the_cutover(both: tuple[str, str]) -> None:

@@ -3,10 +3,9 @@
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 
 from harness.cluster import Ensemble
-from harness.polling import TIMEOUT_S
+from harness.kazoo_client import kazoo_client
 
 WITHOUT_LINUX = """
 import os, socket, sys
@@ -30,15 +29,10 @@ def test_ensemble_works_without_linux_specific_system_calls(
     (tmp_path / "sitecustomize.py").write_text(WITHOUT_LINUX)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     with Ensemble(tmp_path / "ensemble", size=2) as ensemble:
-        client = KazooClient(ensemble.address)
-        client.start(TIMEOUT_S)
-        try:
+        with kazoo_client(ensemble.address) as client:
             for number in range(20):
                 client.retry(client.ensure_path, f"/parent/{number}")
             assert len(client.get_children("/parent")) == 20
-        finally:
-            client.stop()
-            client.close()
         for node in ensemble.members:
             assert "zk_znode_count" in node.four_letter("mntr")
             metrics = node.http_get("/metrics")

@@ -13,6 +13,7 @@ from kazoo.security import make_digest_acl
 
 from harness.cluster.node import Node
 from harness.console import run_console
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client.session import Server
 from raftkeeper.console.pages.tree import PAGE_SIZE
@@ -69,11 +70,8 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 @pytest.fixture(scope="module")
 def client(node: Node) -> Iterator[KazooClient]:
-    client = KazooClient(node.address, timeout=30)
-    client.start(60)
-    yield client
-    client.stop()
-    client.close()
+    with kazoo_client(node.address) as client:
+        yield client
 
 
 @pytest.fixture(scope="module")
