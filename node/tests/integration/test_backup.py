@@ -3,10 +3,8 @@
 import json
 import os
 import shutil
-import subprocess
-import sys
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -20,6 +18,7 @@ from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from harness.command import run_command
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
@@ -27,25 +26,10 @@ from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.client.wire import EPHEMERAL
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
-COMMAND_TIMEOUT_S = 50.0
-
 
 def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
     """Run a `raftkeeper` command, and return its JSON output and its stderr."""
-    environment: Mapping[str, str] = {
-        **{name: value for name, value in os.environ.items() if "RAFTKEEPER" not in name},
-        "RAFTKEEPER_ADMIN_TOKEN": TOKEN,
-        **variables,
-    }
-    done = subprocess.run(
-        [sys.executable, "-m", "raftkeeper", *map(str, arguments), "--json"],
-        env=environment,
-        capture_output=True,
-        text=True,
-        timeout=COMMAND_TIMEOUT_S,
-        check=False,
-    )
-    assert done.returncode == code, done.stderr
+    done = run_command(*arguments, "--json", code=code, variables=variables)
     return json.loads(done.stdout or "{}"), done.stderr
 
 

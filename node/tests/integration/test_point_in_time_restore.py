@@ -16,7 +16,7 @@ import pytest
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
-from harness.cluster.node import TOKEN
+from harness.command import run_command
 from harness.deleted_subtree import owner_client, read_subtree, stage_deleted_subtree
 from harness.polling import wait_until
 from harness.raw_client import RawClient
@@ -52,17 +52,7 @@ def ensemble(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AdminEnsemble
 
 def run(*arguments: object, code: int = 0, stdin: int = subprocess.DEVNULL) -> str:
     """Run a `raftkeeper` command. Return its output, or its error output if it is expected to fail."""
-    environment = {name: value for name, value in os.environ.items() if "RAFTKEEPER" not in name}
-    done = subprocess.run(
-        [sys.executable, "-m", "raftkeeper", *map(str, arguments)],
-        env=environment | {"RAFTKEEPER_ADMIN_TOKEN": TOKEN},
-        stdin=stdin,
-        capture_output=True,
-        text=True,
-        timeout=100,
-        check=False,
-    )
-    assert done.returncode == code, done.stderr
+    done = run_command(*arguments, code=code, stdin=stdin)
     return done.stderr if code else done.stdout
 
 
