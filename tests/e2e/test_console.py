@@ -6,8 +6,6 @@ import shlex
 import signal
 import subprocess
 import sys
-import urllib.parse
-import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -18,6 +16,7 @@ from e2e.framework.ensemble import Ensemble
 from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider
 from e2e.framework.shell import run
+from harness.console_client import ConsoleClient
 
 TIMEOUT_S = 60
 CONSOLE_PODS = "app.kubernetes.io/component=console"
@@ -32,22 +31,6 @@ SECURED = {
         "clients": [{"podSelector": {"matchLabels": {"app": "load"}}}],
     },
 }
-
-
-class Browser:
-    """An HTTP client that has signed in with a one-time link."""
-
-    def __init__(self, link: str) -> None:
-        self._origin, _, token = link.partition("/login#")
-        self._opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
-        )
-        self._opener.addheaders = [("Origin", self._origin)]
-        self.fetch("/login", urllib.parse.urlencode({"token": token}).encode())
-
-    def fetch(self, path: str, form: bytes | None = None) -> str:
-        with self._opener.open(self._origin + path, form, TIMEOUT_S) as response:
-            return str(response.read().decode())
 
 
 def test_console_works_on_a_secured_cluster_and_without_a_quorum(
@@ -92,7 +75,7 @@ def test_console_works_on_a_secured_cluster_and_without_a_quorum(
 @contextmanager
 def open_console(
     ensemble: Ensemble, provider: Provider, directory: Path
-) -> Iterator[tuple[Browser, "subprocess.Popen[str]"]]:
+) -> Iterator[tuple[ConsoleClient, "subprocess.Popen[str]"]]:
     """Run the plugin with the provider's kubectl, and sign in."""
     kubectl = directory / "kubectl"
     path = os.environ["PATH"]
@@ -111,7 +94,7 @@ def open_console(
             links = (re.match(r"Console: (\S+)", line) for line in plugin.stdout or ())
             link = next(filter(None, links), None)
             assert link, f"the plugin exited with status {plugin.wait()} and printed no link"
-            yield Browser(link[1]), plugin
+            yield ConsoleClient(link[1]), plugin
         finally:
             plugin.terminate()
             plugin.wait(TIMEOUT_S)

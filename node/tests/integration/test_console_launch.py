@@ -3,40 +3,20 @@
 import re
 import signal
 import socket
-import urllib.parse
-import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from harness.cluster import Node
 from harness.cluster.ports import free_port
+from harness.console_client import ConsoleClient
 from harness.polling import wait_until
 from raftkeeper.cli.server import run_server
-
-TIMEOUT_S = 60
 
 
 class NodeWithConsole(Node):
     def command(self) -> list[str]:
         return [*super().command(), "--console"]
-
-
-def sign_in(link: str) -> Callable[[str], str]:
-    """Use a sign-in link, and return a function that fetches a page."""
-    origin, _, token = link.partition("/login#")
-    opener = urllib.request.build_opener(
-        urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
-    )
-    opener.addheaders = [("Origin", origin)]
-
-    def fetch(path: str, form: bytes | None = None) -> str:
-        with opener.open(origin + path, form, TIMEOUT_S) as response:
-            return response.read().decode()
-
-    fetch("/login", urllib.parse.urlencode({"token": token}).encode())
-    return fetch
 
 
 def is_listening(port: int) -> bool:
@@ -51,7 +31,7 @@ def test_console_flag_generates_a_token_and_console_exits_when_the_node_is_kille
     port = free_port()
     with NodeWithConsole(tmp_path, admin_port=free_port(), console_port=port) as node:
         link = wait_until(lambda: re.search(r"Console: (\S+)\n", node.log_path.read_text()))
-        fetch = sign_in(link[1])
+        fetch = ConsoleClient(link[1]).fetch
         wait_until(lambda: "Healthy" in fetch("/"))
         assert "zookeeper" in fetch("/tree?path=/")
         assert (node.data_directory / "admin-token").stat().st_mode & 0o777 == 0o600

@@ -3,7 +3,6 @@
 import html
 import re
 import urllib.error
-import urllib.request
 from collections.abc import Iterator
 from urllib.parse import urlencode
 
@@ -13,6 +12,7 @@ from kazoo.security import make_digest_acl
 
 from harness.cluster.node import Node
 from harness.console import run_console
+from harness.console_client import ConsoleClient
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client.session import Server
@@ -25,12 +25,8 @@ class Visitor:
     """An HTTP client that is signed in to the console. Its methods return the page even for an error status."""
 
     def __init__(self, link: str) -> None:
-        self._origin = link.rpartition("/")[0]
-        self._opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
-        )
-        self._csrf = ""
-        self._csrf = field(self.post("login", "/", token=link), "csrf")
+        self._client = ConsoleClient(link)
+        self._csrf = field(self._client.first_page, "csrf")
 
     def get(self, page: str, **query: str) -> str:
         return self._open(f"{page}?{urlencode(query)}" if query else page, None)
@@ -40,14 +36,13 @@ class Visitor:
         return self._open(f"{page}?{urlencode({'path': path})}", data)
 
     def _open(self, target: str, data: bytes | None) -> str:
-        request = urllib.request.Request(f"{self._origin}/{target}", data, {"Origin": self._origin})
         try:
-            response = self._opener.open(request, timeout=60)
+            return self._client.fetch(f"/{target}", data)
         except urllib.error.HTTPError as error:
             response = error
         with response:
             assert response.status != 500
-            return str(response.read().decode())
+            return response.read().decode()
 
 
 def field(page: str, name: str) -> str:
