@@ -452,8 +452,8 @@ spec:
                     type: integer
                     minimum: 1
                     maximum: 1000000
-                    description: Maximum number of client connections per member.
-                    default: 16000
+                    description: Maximum number of client connections per member. By default, it is derived
+                      from the member's memory limit.
                   linearizableReads:
                     type: boolean
                     description: Make every read observe all previously acknowledged writes, on any member.
@@ -510,7 +510,6 @@ spec:
                 default:
                   minSessionTimeout: 4s
                   maxSessionTimeout: 40s
-                  maxConnections: 16000
                   linearizableReads: false
                   readOnlyMode: false
                   ttlNodes: true
@@ -1737,7 +1736,6 @@ spec:
               keeper:
                 minSessionTimeout: 4s
                 maxSessionTimeout: 40s
-                maxConnections: 16000
                 linearizableReads: false
                 readOnlyMode: false
                 ttlNodes: true

@@ -1103,6 +1103,7 @@ class ClientServer:
         notice_fd: int,
         now_us: int,
         connections_max: int,
+        reconnect_reserve: int,
         connections_per_address_max: int,
         unsent_bytes_max: int,
         unsent_stall_ms: int,
@@ -1120,6 +1121,7 @@ class ClientServer:
             notice_fd: An eventfd or pipe, signaled when there are notices or the last client disconnects.
             now_us: The current time on the clock that is passed to `Engine`.
             connections_max: Maximum number of connections.
+            reconnect_reserve: Number of connections beyond `connections_max` for clients that resume a session.
             connections_per_address_max: Maximum number of connections from one address.
             unsent_bytes_max: Limit on one connection's unsent responses.
             unsent_stall_ms: How long a client may go without reading its responses.

@@ -3,6 +3,7 @@
 import socket
 import struct
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -112,6 +113,21 @@ def test_connections_above_the_per_address_limit_are_rejected(tmp_path: Path) ->
         second.sock.close()
         wait_until(lambda: session_of(node.port) != 0)
         first.sock.close()
+
+
+def test_full_node_accepts_reconnects_but_no_new_sessions(tmp_path: Path) -> None:
+    limits = {"client_connections_max": 16, "client_connections_per_address_max": 0}
+    with Node(tmp_path, **limits) as node, ExitStack() as stack:  # type: ignore[arg-type]
+        assert node.metric("connections_max") == 16
+        assert 'connection_limit_info{source="setting"} 1.0' in node.http_get("/metrics")
+        moving, *_ = [stack.enter_context(RawClient(node.port)).handshake() for _ in range(16)]
+        assert session_of(node.port) == 0
+        (rejection, *_) = wait_until(lambda: node.events("client.rejected"))
+        assert "client.connections_max" in rejection["reason"]
+        resumed = stack.enter_context(RawClient(node.port))
+        resumed.handshake(session=moving.session, password=moving.password)
+        assert resumed.session == moving.session
+        assert resumed.exists("/").error == 0
 
 
 def session_of(port: int) -> int:

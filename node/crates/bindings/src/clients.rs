@@ -66,7 +66,7 @@ impl ClientServer {
     #[new]
     #[pyo3(signature = (
         engine, *, plain_fd, tls_fd, tls, work_fd, notice_fd, now_us, connections_max,
-        connections_per_address_max, unsent_bytes_max, unsent_stall_ms, super_subject, threads = 0
+        reconnect_reserve, connections_per_address_max, unsent_bytes_max, unsent_stall_ms, super_subject, threads = 0
     ))]
     #[allow(clippy::too_many_arguments)] // Python passes these as keyword arguments
     fn new(
@@ -79,6 +79,7 @@ impl ClientServer {
         notice_fd: RawFd,
         now_us: i64,
         connections_max: usize,
+        reconnect_reserve: usize,
         connections_per_address_max: usize,
         unsent_bytes_max: usize,
         unsent_stall_ms: i64,
@@ -88,6 +89,7 @@ impl ClientServer {
         let clock = (Instant::now(), now_us);
         let settings = Settings {
             connections_max,
+            reconnect_reserve,
             connections_per_address_max,
             unsent_bytes_max,
             unsent_stall_us: unsent_stall_ms * 1000,

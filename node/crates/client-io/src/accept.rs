@@ -26,6 +26,8 @@ pub struct Accepted {
     pub ticket: u64,
     /// Whether the connection arrived on the TLS port.
     pub is_tls: bool,
+    /// Whether the connection exceeds the connection limit, and may therefore only resume an existing session.
+    pub must_reconnect: bool,
 }
 
 struct Port {
@@ -122,7 +124,7 @@ fn admit(
     let loads = common.open.iter().map(|open| open.load(Relaxed)).enumerate();
     let thread = loads.min_by_key(|(_, open)| *open).map_or(0, |(thread, _)| thread);
     let admitted = common.limits().admit(peer.ip(), thread, common.now_us());
-    let Admitted { ticket, evicted } = match admitted {
+    let Admitted { ticket, must_reconnect, evicted } = match admitted {
         Ok(admitted) => admitted,
         Err(reason) => {
             common.metrics.rejected.fetch_add(1, Relaxed);
@@ -141,5 +143,5 @@ fn admit(
         common.metrics.handshakes.fetch_add(1, Relaxed);
     }
     common.open[thread].fetch_add(1, Relaxed);
-    dispatch(thread, Mail::Accepted(Accepted { socket, peer, ticket, is_tls }));
+    dispatch(thread, Mail::Accepted(Accepted { socket, peer, ticket, is_tls, must_reconnect }));
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use raftkeeper_engine::front::SocketReport;
 
+use crate::accept::Accepted;
 use crate::limits::{
     COMMAND_STALL_US_MAX, FIRST_BYTES_US_MAX, UNSENT_HIGH_BYTES, UNSENT_LOW_BYTES,
 };
@@ -45,8 +46,10 @@ pub struct Connection {
     pub peer: SocketAddr,
     /// A unique ID that identifies this socket in `ConnectionLimits` and `HandshakeSlots`. Never reused.
     pub ticket: u64,
-    /// Whether the engine has responded to the client's session request.
+    /// Whether the engine has responded to the client's session request, or has verified its session password.
     pub has_session: bool,
+    /// Whether the connection exceeds the connection limit, and may therefore only resume an existing session.
+    pub must_reconnect: bool,
     /// Response bytes that this I/O thread has received from the engine since the last `SocketReport`. Until
     /// their arrival is reported, the engine counts these bytes as in transit in the client memory budget.
     pub arrived_bytes: usize,
@@ -92,12 +95,14 @@ pub enum Next {
 }
 
 impl Connection {
-    pub fn new(stream: Stream, peer: SocketAddr, ticket: u64, is_tls: bool, now_us: i64) -> Self {
+    pub fn new(accepted: Accepted, now_us: i64) -> Self {
+        let Accepted { socket, peer, ticket, is_tls, must_reconnect } = accepted;
         Self {
-            stream,
+            stream: Stream::new(socket),
             peer,
             ticket,
             has_session: false,
+            must_reconnect,
             arrived_bytes: 0,
             reported: (0, 0),
             stage: if is_tls {

@@ -4,6 +4,10 @@
 //! grace period. When the total limit is reached, it may also evict a connection from an address that has
 //! more than twice as many connections as the new client's address. If nothing can be evicted, the new
 //! connection is closed without a response, as in ZooKeeper.
+//!
+//! A reserve of slots beyond the total limit lets clients resume their sessions at a full member. The purpose of a
+//! connection is unknown until its first message, so any connection can get a reserved slot, and the engine closes it
+//! if it requests a new session.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,12 +21,15 @@ struct Slot {
     address: IpAddr,
     thread: usize,
     since_us: i64,
+    is_reserved: bool,
 }
 
 /// The result of admitting a new connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Admitted {
     pub ticket: u64,
+    /// Whether the connection exceeds the total limit, and may therefore only resume an existing session.
+    pub must_reconnect: bool,
     /// The connection that must be closed to make space for the new one, as (I/O thread number, socket ID).
     pub evicted: Option<(usize, u64)>,
 }
@@ -31,6 +38,8 @@ pub struct Admitted {
 #[derive(Debug, Default)]
 pub struct ConnectionLimits {
     total_max: usize,
+    /// The number of slots beyond `total_max` for clients that resume a session.
+    reserve: usize,
     /// Maximum number of connections per client address. 0 means unlimited.
     per_address_max: usize,
     /// The most recently assigned connection ID. IDs increase, so a lower ID means an older connection.
@@ -43,6 +52,12 @@ pub struct ConnectionLimits {
 impl ConnectionLimits {
     pub fn new(total_max: usize, per_address_max: usize) -> Self {
         Self { total_max, per_address_max, ..Self::default() }
+    }
+
+    /// Adds `reserve` slots beyond the total limit for clients that resume a session.
+    pub const fn with_reserve(mut self, reserve: usize) -> Self {
+        self.reserve = reserve;
+        self
     }
 
     /// Admits a new connection that the I/O thread `thread` will serve, evicting another if necessary. If the
@@ -63,24 +78,33 @@ impl ConnectionLimits {
             })?)
         } else if open >= self.total_max {
             let victim = self.victim(from_address + 1, now_us);
-            Some(victim.ok_or_else(|| {
-                format!("too many connections ({open} open): reached client.connections_max")
-            })?)
+            if victim.is_none() && open >= self.total_max + self.reserve {
+                return Err(format!(
+                    "too many connections ({open} open): reached client.connections_max"
+                ));
+            }
+            victim
         } else {
             None
         };
+        // A connection inherits the slot of the one that it evicts. Otherwise new sessions could take over the
+        // reserve by evicting the idle sockets in it.
+        let inherited = victim.and_then(|ticket| self.slots.get(&ticket));
+        let must_reconnect = open >= self.total_max && inherited.is_none_or(|slot| slot.is_reserved);
         let evicted = victim.and_then(|ticket| Some((self.release(ticket)?, ticket)));
         self.last_ticket += 1;
         let ticket = self.last_ticket;
-        self.slots.insert(ticket, Slot { address, thread, since_us: now_us });
+        self.slots.insert(ticket, Slot { address, thread, since_us: now_us, is_reserved: must_reconnect });
         self.all.update(address, ticket, 0, 1);
         self.sessionless.update(address, ticket, 0, 1);
-        Ok(Admitted { ticket, evicted })
+        Ok(Admitted { ticket, must_reconnect, evicted })
     }
 
-    /// Records that a connection has a session.
+    /// Records that a connection has a session, or has presented the password of one.
     pub fn establish(&mut self, ticket: u64) {
-        if let Some(slot) = self.slots.get(&ticket) {
+        if let Some(slot) = self.slots.get_mut(&ticket) {
+            // A client that evicts this connection from an address with too many must be able to open a session.
+            slot.is_reserved = false;
             self.sessionless.update(slot.address, ticket, 1, 0);
         }
     }
@@ -161,6 +185,21 @@ mod tests {
         );
         limits.release(1);
         assert_eq!(evicted(&mut limits, B, 0), Ok(None));
+    }
+
+    #[test]
+    fn slots_beyond_the_total_limit_are_only_for_reconnects() {
+        let mut limits = ConnectionLimits::new(1, 0).with_reserve(1);
+        let must_reconnect = |limits: &mut ConnectionLimits, now_us| {
+            limits.admit(A, 0, now_us).map(|admitted| admitted.must_reconnect).ok()
+        };
+        assert_eq!(must_reconnect(&mut limits, 0), Some(false));
+        limits.establish(1);
+        assert_eq!(must_reconnect(&mut limits, 0), Some(true));
+        assert_eq!(must_reconnect(&mut limits, 0), None);
+        assert_eq!(must_reconnect(&mut limits, SLOT_GRACE_US), Some(true), "evicts an idle socket");
+        limits.establish(3);
+        assert_eq!(must_reconnect(&mut limits, 2 * SLOT_GRACE_US), None);
     }
 
     #[test]

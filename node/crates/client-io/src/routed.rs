@@ -29,6 +29,8 @@ pub type Reason = Cow<'static, str>;
 pub enum Mail {
     /// The engine created a connection for this socket.
     Connected { socket: u32, conn: u64 },
+    /// The client has presented a valid session password, and waits for its session to be attached.
+    Reconnecting { socket: u32, conn: u64 },
     /// The connection was rejected because the node is not serving clients.
     NotServed { socket: u32 },
     /// Output to send to a client. If `is_charged` is set, the bytes count against the client memory budget
@@ -65,8 +67,9 @@ pub enum Broadcast {
 
 /// A request from an I/O thread to the engine.
 pub enum Request {
-    /// Register a new client connection, whose first bytes are `data`.
-    Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, data: Vec<u8> },
+    /// Register a new client connection, whose first bytes are `data`. With `must_reconnect`, it cannot open a new
+    /// session.
+    Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, must_reconnect: bool, data: Vec<u8> },
     /// Process a range of the thread's input buffer. An empty range resumes input that the engine buffered.
     Feed { socket: u32, conn: u64, data: Range<usize> },
     /// Record activity of the connection's client, to keep its session alive.
@@ -159,7 +162,7 @@ impl RoutedEngine {
             Request::Feed { socket, conn, data } => {
                 return self.feed(*socket, *conn, &input[data.clone()], now_us, mail);
             }
-            Request::Connect { socket, peer, identity, data } => {
+            Request::Connect { socket, peer, identity, must_reconnect, data } => {
                 if !self.is_admitting || !self.is_reading {
                     mail.push(Mail::NotServed { socket: *socket });
                     return 0;
@@ -167,6 +170,9 @@ impl RoutedEngine {
                 let conn = self.connect(thread, *socket, peer, now_us);
                 if let Some(Identity { subject, is_super }) = identity {
                     self.front.set_certificate(conn, subject, *is_super);
+                }
+                if *must_reconnect {
+                    self.front.require_reconnect(conn);
                 }
                 mail.push(Mail::Connected { socket: *socket, conn });
                 return self.feed(*socket, conn, data, now_us, mail);
@@ -210,6 +216,8 @@ impl RoutedEngine {
         let moved = data.len() + bytes.len();
         if !bytes.is_empty() {
             mail.push(write_mail(&mut self.front, socket, conn, bytes, &mut 0));
+        } else if self.front.is_reconnecting(conn) {
+            mail.push(Mail::Reconnecting { socket, conn });
         }
         moved
     }

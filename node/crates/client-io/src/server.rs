@@ -24,6 +24,8 @@ use crate::tls::TlsConfig;
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub connections_max: usize,
+    /// The number of connections beyond `connections_max` for clients that resume a session.
+    pub reconnect_reserve: usize,
     /// Maximum number of connections per client address. 0 means unlimited.
     pub connections_per_address_max: usize,
     pub unsent_bytes_max: usize,
@@ -125,7 +127,7 @@ impl Server {
         wakeups: LoopWakeups,
     ) -> io::Result<Self> {
         let limits =
-            ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max);
+            ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max).with_reserve(settings.reconnect_reserve);
         let common = Arc::new(Common {
             settings,
             metrics: Metrics::default(),

@@ -61,7 +61,7 @@ class HttpPort:
         # defeats DNS rebinding.
         self._checks_host = tls is None and is_loopback(sock.getsockname()[0])
         await self._runner.setup()
-        sock.listen(limits.ACCEPT_BACKLOG)
+        sock.listen(limits.HTTP_ACCEPT_BACKLOG)
         sock.setblocking(False)
         self._accepting = asyncio.get_running_loop().create_task(self._accept(sock, tls))
 

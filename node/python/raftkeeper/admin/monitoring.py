@@ -126,7 +126,7 @@ def configuration(view: NodeView) -> dict[str, Value]:
         "dataLogDir": str(data / "log"),
         "dataLogSize": directory_bytes(data / "log"),
         "tickTime": config.session.min_timeout_ms // 2,
-        "maxClientCnxns": config.client.connections_per_address_max,
+        "maxClientCnxns": view.connection_limit.per_address,
         "minSessionTimeout": config.session.min_timeout_ms,
         "maxSessionTimeout": config.session.max_timeout_ms,
         "clientPortListenBacklog": -1,

@@ -134,6 +134,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "outstanding_tls_handshake": connections["handshakes"],
         "unsuccessful_handshake": connections["handshakes_failed"],
         "tls_handshake_exceeded": connections["handshakes_queued"],
+        "connections_max": view.connection_limit.total,
         "connection_slots_evicted": connections["evicted"],
         "engine_lock_wait_seconds_total": connections["engine_lock_wait_us"] / 1_000_000,
         "quorum_size": len(parts.core.membership.voters),

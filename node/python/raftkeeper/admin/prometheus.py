@@ -62,6 +62,7 @@ class NodeCollector(Collector):
         has_lease = parts is not None and not parts.engine.read_only
         yield _scalar("serving", int(has_lease and not view.not_serving()))
         yield _scalar("raftkeeper_info", 1, version=view.version, mode=describe_mode(view))
+        yield _scalar("connection_limit_info", 1, source=view.connection_limit.source)
         if parts is None:
             return
         metrics = monitoring.read_metrics(parts)
@@ -147,6 +148,8 @@ HELP = {
     "client_memory_waits": "Large requests delayed by client.memory_bytes_max",
     "clients_ahead_count": "Clients rejected because they had seen a newer zxid than this member's latest",
     "connection_slots_evicted": "Connections evicted to free a connection or TLS handshake slot for another client",
+    "connection_limit_info": "What determines connections_max, as a label: setting, memory or open_files",
+    "connections_max": "Number of client connections at which this member rejects new sessions",
     "connections_shed": "Connections closed because client.memory_bytes_max was reached or one write triggered too "
     "many watch events",
     "engine_lock_wait_seconds_total": "Time that the event loop has waited for the engine lock",

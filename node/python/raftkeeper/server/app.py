@@ -18,6 +18,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
 from raftkeeper.server.clients import Clients, FourLetterCommands
 from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.connection_limit import establish_connection_limit
 from raftkeeper.server.ensemble.bootstrap import warn_on_member_config_mismatch
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
@@ -26,11 +27,7 @@ from raftkeeper.server.logs import get_logger, report_suppressed, set_up_logging
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.sasl import SaslAuthenticator, open_mechanisms
-from raftkeeper.server.settings.node_settings import (
-    build_settings,
-    build_transport,
-    raise_open_files,
-)
+from raftkeeper.server.settings.node_settings import build_settings, build_transport
 from raftkeeper.server.settings.reloading import ConfigReloader
 from raftkeeper.server.shutdown import StopRequest, drain
 from raftkeeper.server.startup import (
@@ -154,7 +151,7 @@ class Node:
         config, view = self._config, self._view
         view.started_us, view.started_ms = self._clock.now_us(), self._clock.wall_ms()
         stop = StopRequest()
-        connections_max = raise_open_files(config.client.connections_max)
+        view.connection_limit = establish_connection_limit(config.client, view.memory.budget)
         clients = Clients(config, self._clock, view.scheduler)
         surfaces = self._bind_surfaces()
         peer_socket = None
@@ -185,7 +182,7 @@ class Node:
             monitor = asyncio.create_task(
                 view.memory.run(parts.engine, parts.driver.memory_alarm, parts.driver.runner.fail)
             )
-            if await self._serve(parts, connections_max, stop):
+            if await self._serve(parts, stop):
                 await self._run_housekeeping(parts, stop)
             monitor.cancel()
             clients.stop_accepting()
@@ -347,7 +344,7 @@ class Node:
             on_fatal=on_fatal,
         )
 
-    async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
+    async def _serve(self, parts: NodeParts, stop: StopRequest) -> bool:
         """Replay the log and start accepting clients. Return False if stopped before that."""
         asyncio.get_running_loop().add_reader(
             self._wakeups.read_fd, parts.driver.runner.guarded, parts.driver.on_wake
@@ -368,7 +365,7 @@ class Node:
         parts.clients.serve(
             parts.engine,
             self._surfaces.commands(self._view),
-            connections_max=connections_max,
+            limit=self._view.connection_limit,
             work_fd=self._wakeups.write_fd,
         )
         self._view.state = "serving"

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 from raftkeeper._engine import ClientServer, Engine
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
+from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
@@ -100,7 +101,7 @@ class Clients:
         engine: Engine,
         commands: FourLetterCommands,
         *,
-        connections_max: int,
+        limit: ConnectionLimit,
         work_fd: int,
     ) -> None:
         """Start the I/O threads and begin accepting connections.
@@ -108,7 +109,7 @@ class Clients:
         Args:
             engine: The engine that handles requests.
             commands: The four-letter commands.
-            connections_max: The connection limit.
+            limit: The limits on the number of connections.
             work_fd: The descriptor that wakes the event loop.
         """
         client = self._config.client
@@ -124,8 +125,9 @@ class Clients:
             work_fd=work_fd,
             notice_fd=self._notices.write_fd,
             now_us=self._clock.now_us(),
-            connections_max=connections_max,
-            connections_per_address_max=client.connections_per_address_max,
+            connections_max=limit.total,
+            reconnect_reserve=limit.reconnect_reserve,
+            connections_per_address_max=limit.per_address,
             unsent_bytes_max=client.unsent_bytes_max,
             unsent_stall_ms=client.unsent_stall_ms,
             super_subject=self._config.auth.super_subject,
@@ -205,7 +207,7 @@ class Clients:
         sock, self._sockets[slot] = self._sockets[slot], None
         if sock is None:
             return None
-        sock.listen(limits.ACCEPT_BACKLOG)
+        sock.listen(limits.CLIENT_ACCEPT_BACKLOG)
         return sock.detach()
 
     def _close_sockets(self) -> None:

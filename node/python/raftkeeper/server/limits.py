@@ -4,8 +4,14 @@ from typing import Final
 
 # Limits on connections
 
-ACCEPT_BACKLOG: Final = 1024
-"""Listen backlog, large enough for many clients reconnecting while a batch is being applied."""
+CLIENT_ACCEPT_BACKLOG: Final = 65_535
+"""Listen backlog of the client ports. The kernel lowers it to net.core.somaxconn.
+
+All clients of a failed member arrive within a second, and one that finds the backlog full retries only a second later.
+"""
+
+HTTP_ACCEPT_BACKLOG: Final = 1024
+"""Listen backlog of the HTTP and admin ports."""
 
 COMMAND_DRAIN_TIMEOUT_S: Final = 10.0
 """Timeout for sending one chunk of a long HTTP response.

@@ -23,7 +23,7 @@ class StartupResponder:
         self._allows_ruok = "ruok" in whitelist or "*" in whitelist
         self._connections: dict[asyncio.Task[None], socket.socket] = {}
         """Open connections, oldest first."""
-        sock.listen(limits.ACCEPT_BACKLOG)
+        sock.listen(limits.CLIENT_ACCEPT_BACKLOG)
         self._accepting = asyncio.create_task(self._accept(sock))
 
     async def stop(self) -> None:

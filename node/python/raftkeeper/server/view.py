@@ -15,6 +15,7 @@ from raftkeeper.raft import RaftCore
 from raftkeeper.server.audit_log import AuditLog
 from raftkeeper.server.clients import Clients
 from raftkeeper.server.clock import Clock
+from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.log_level import LogLevel
 from raftkeeper.server.memory.budget import read_budget
@@ -82,6 +83,7 @@ class NodeView:
     """Description of corruption in the data directory. If set, the node only reports it and does not serve."""
     http_connections_evicted: int = 0
     """Connections to the HTTP and admin ports that were closed to stay within the connection limit."""
+    connection_limit: ConnectionLimit = field(default_factory=ConnectionLimit)
     state: str = "starting"
     transport: PeerTransport | None = None
     """The peer transport, which exists before the data is loaded."""

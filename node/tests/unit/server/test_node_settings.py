@@ -1,18 +1,15 @@
 """Tests of how the configuration is passed to the serving process and its components."""
 
-import resource
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config, section_models
 from raftkeeper.server.settings.handover import parse_config
-from raftkeeper.server.settings.node_settings import build_transport, raise_open_files
+from raftkeeper.server.settings.node_settings import build_transport
 from raftkeeper.server.settings.recovery_setting import RecoverySetting, parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
@@ -55,17 +52,6 @@ def test_tls_names_restrict_peer_certificates(tmp_path: Path) -> None:
     )._credentials.tls
     assert unrestricted is not None
     assert unrestricted.wrong_name({"subjectAltName": (("DNS", "printer"),)}) == ""
-
-
-def test_client_connection_limit_leaves_spare_descriptors(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(resource, "setrlimit", lambda _what, _limits: None)
-    monkeypatch.setattr(resource, "getrlimit", lambda _what: (1024, 1024))
-    assert raise_open_files(16_000) == 1024 - limits.SPARE_DESCRIPTORS
-    monkeypatch.setattr(resource, "getrlimit", lambda _what: (200, 200))
-    with pytest.raises(NodeError, match="ulimit -n"):
-        raise_open_files(16_000)
 
 
 def test_tls_names_setting_requires_a_certificate() -> None:

@@ -13,6 +13,7 @@ from harness.memory_nodes import FakeClock
 from raftkeeper._engine import Engine
 from raftkeeper.server import limits
 from raftkeeper.server.clients import Clients
+from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.scheduler import Lane, Scheduler
 from raftkeeper.server.settings.config import Config
 
@@ -130,7 +131,7 @@ async def test_four_letter_command_burst_is_scheduled_fairly() -> None:
         work_fd = os.eventfd(0, os.EFD_NONBLOCK)
         stack.callback(os.close, work_fd)
         stack.callback(clients.stop)
-        clients.serve(engine, recorder, connections_max=100, work_fd=work_fd)
+        clients.serve(engine, recorder, limit=ConnectionLimit(100), work_fd=work_fd)
         for lane in Lane:
             scheduler.pause(lane)
         for word, source in commands:

@@ -129,8 +129,8 @@ class KeeperSpec(ApiModel):
     """Minimum session timeout. Shorter timeouts requested by clients are raised to this value."""
     max_session_timeout_ms: Annotated[DurationMs, Field(alias="maxSessionTimeout")] = 40_000
     """Maximum session timeout. Longer timeouts requested by clients are lowered to this value."""
-    max_connections: Annotated[int, Field(ge=1, le=1_000_000)] = 16_000
-    """Maximum number of client connections per member."""
+    max_connections: Annotated[int, Field(ge=1, le=1_000_000)] | None = None
+    """Maximum number of client connections per member. By default, it is derived from the member's memory limit."""
     linearizable_reads: bool = False
     """Make every read observe all previously acknowledged writes, on any member.
 

@@ -138,10 +138,10 @@ def _client(cluster: ClusterContext) -> Section:
         # Do not let members advertise their own client addresses. The operator sets these addresses
         # through the admin API, because a load balancer's address can change while the pod runs.
         "advertise": False,
-        "connections_max": keeper.max_connections,
-        # Effectively disable the per-address connection limit, because many clients can share the
+        "connections_max": keeper.max_connections or 0,
+        # Disable the per-address connection limit, because many clients can share the
         # address of a proxy or a Kubernetes node.
-        "connections_per_address_max": keeper.max_connections,
+        "connections_per_address_max": 0,
         "linearizable_reads": keeper.linearizable_reads,
         "read_only_mode": keeper.read_only_mode,
     }

@@ -24,7 +24,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-1556da2a5c
+  name: zoo-config-bc5190ad60
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -49,8 +49,8 @@ data:
     listen = "::"
     port = 2181
     advertise = false
-    connections_max = 16000
-    connections_per_address_max = 16000
+    connections_max = 0
+    connections_per_address_max = 0
     linearizable_reads = true
     read_only_mode = false
     plaintext = false
@@ -717,7 +717,7 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: 24a7a0ed36
+        raftkeeper.io/revision: 3b8f865d91
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -899,7 +899,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-1556da2a5c
+          name: zoo-config-bc5190ad60
           defaultMode: 292
       - name: admin
         secret:

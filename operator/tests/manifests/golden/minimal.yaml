@@ -22,7 +22,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-64d071598e
+  name: zoo-config-d1e34d12ee
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -47,8 +47,8 @@ data:
     listen = "::"
     port = 2181
     advertise = false
-    connections_max = 16000
-    connections_per_address_max = 16000
+    connections_max = 0
+    connections_per_address_max = 0
     linearizable_reads = false
     read_only_mode = false
 
@@ -251,7 +251,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 22530ced29
+        raftkeeper.io/revision: 5fc7814ae2
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -411,7 +411,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-64d071598e
+          name: zoo-config-d1e34d12ee
           defaultMode: 292
       - name: admin
         secret:

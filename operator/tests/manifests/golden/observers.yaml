@@ -46,7 +46,7 @@ spec:
         team: storage
         raftkeeper.io/zone: observer
       annotations:
-        raftkeeper.io/revision: 24a7a0ed36
+        raftkeeper.io/revision: 3b8f865d91
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -230,7 +230,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-1556da2a5c
+          name: zoo-config-bc5190ad60
           defaultMode: 292
       - name: admin
         secret:

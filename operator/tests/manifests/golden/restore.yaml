@@ -45,7 +45,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 22530ced29
+        raftkeeper.io/revision: 5fc7814ae2
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -205,7 +205,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-64d071598e
+          name: zoo-config-d1e34d12ee
           defaultMode: 292
       - name: admin
         secret:

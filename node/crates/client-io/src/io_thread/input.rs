@@ -151,7 +151,8 @@ impl IoThread {
         if !is_command(&word) {
             let (peer, identity) = (connection.peer, connection.identity.take());
             connection.stage = Stage::Connecting;
-            self.requests.push(Request::Connect { socket, peer, identity, data });
+            let must_reconnect = connection.must_reconnect;
+            self.requests.push(Request::Connect { socket, peer, identity, must_reconnect, data });
             return;
         }
         self.commands = self.commands.wrapping_add(1);

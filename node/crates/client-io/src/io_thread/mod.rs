@@ -286,6 +286,11 @@ impl IoThread {
                     }
                 }
                 Mail::Connected { socket, conn } => self.begin_client(socket, conn),
+                Mail::Reconnecting { socket, conn } => {
+                    if self.is_at(socket, &Stage::Client(conn)) {
+                        self.establish(socket);
+                    }
+                }
                 Mail::NotServed { socket } => {
                     self.cancel_connecting(socket);
                     self.remove(socket, "this node is not serving clients".into());

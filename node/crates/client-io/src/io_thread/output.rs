@@ -14,7 +14,6 @@ use crate::connection::{Connection, Next, Stage};
 use crate::limits::SWEEP_EVERY_US;
 use crate::notices::Notice;
 use crate::routed::{Broadcast, Reason, Request};
-use crate::stream::Stream;
 
 pub const LOST_CONNECTION_SLOT: &str =
     "closed to admit another client because a connection limit was reached";
@@ -23,9 +22,8 @@ const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other client
 impl IoThread {
     /// Registers a newly accepted socket with this thread.
     pub(super) fn adopt(&mut self, accepted: Accepted) {
-        let Accepted { socket, peer, ticket, is_tls } = accepted;
-        let mut connection =
-            Box::new(Connection::new(Stream::new(socket), peer, ticket, is_tls, self.now_us));
+        let ticket = accepted.ticket;
+        let mut connection = Box::new(Connection::new(accepted, self.now_us));
         let number = self.free.pop().unwrap_or_else(|| {
             self.sockets.push(None);
             self.sockets.len() as u32 - 1
@@ -72,10 +70,17 @@ impl IoThread {
         if is_charged {
             connection.arrived_bytes += bytes.len();
         }
-        if !mem::replace(&mut connection.has_session, true) {
+        self.establish(socket);
+        self.queue(socket, &stage, bytes);
+    }
+
+    /// Protects a socket from being evicted as a connection without a session.
+    pub(super) fn establish(&mut self, socket: u32) {
+        if let Some(connection) = self.sockets[socket as usize].as_deref_mut()
+            && !mem::replace(&mut connection.has_session, true)
+        {
             self.common.limits().establish(connection.ticket);
         }
-        self.queue(socket, &stage, bytes);
     }
 
     /// Queues output for a socket, unless the socket has left the protocol stage `stage`.
@@ -253,12 +258,15 @@ impl IoThread {
         match connection.stage {
             Stage::Client(conn) => {
                 self.requests.push(Request::Disconnect { conn });
-                if !reason.is_empty() {
-                    let (peer, reason) = (peer.to_string(), reason.into_owned());
-                    common.notify(Notice::Closed { peer, reason });
-                }
                 connection.stream.send_close_notify();
-                return;
+                // Report a client that the connection limit turned away as rejected, below.
+                if connection.has_session || !connection.must_reconnect {
+                    if !reason.is_empty() {
+                        let (peer, reason) = (peer.to_string(), reason.into_owned());
+                        common.notify(Notice::Closed { peer, reason });
+                    }
+                    return;
+                }
             }
             Stage::Hello { .. } | Stage::Handshake => {
                 common.metrics.handshakes_failed.fetch_add(1, Relaxed);

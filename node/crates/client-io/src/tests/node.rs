@@ -34,6 +34,7 @@ pub struct Node {
 pub fn settings() -> Settings {
     Settings {
         connections_max: 1000,
+        reconnect_reserve: 0,
         connections_per_address_max: 0,
         unsent_bytes_max: 1 << 20,
         unsent_stall_us: 10_000_000,

@@ -32,6 +32,12 @@ impl<F: Ord + Copy, T> FairQueue<F, T> {
         self.items.insert((*tag, self.pushed), (flow, item));
     }
 
+    /// Adds the first item of a flow at no cost, so that it overtakes the flows that `push` has added.
+    pub fn push_first(&mut self, flow: F, item: T) {
+        self.pushed += 1;
+        self.items.insert((self.served_tag, self.pushed), (flow, item));
+    }
+
     /// Returns the item that `pop` would remove.
     pub fn peek(&self) -> Option<&T> {
         self.items.first_key_value().map(|(_, (_, item))| item)

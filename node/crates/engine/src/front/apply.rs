@@ -104,6 +104,7 @@ impl Front {
         self.applying.digest_before = before.filter(|_| !is_finished);
         self.resume_postponed(now_us);
         self.run_passed(now_us);
+        self.admit_new_sessions();
         self.resume_stopped();
         Ok(is_finished)
     }

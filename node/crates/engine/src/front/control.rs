@@ -34,6 +34,7 @@ impl Front {
         self.enforce_budget();
         self.budget.prioritize_overdue(now_us);
         self.begin_turn();
+        self.admit_new_sessions();
         self.resume_stopped();
         self.machine.prune_history();
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
@@ -295,8 +296,8 @@ impl Front {
         }
     }
 
-    /// Returns whether a session lease is running out, so that the next activity report should be sent to the leader
-    /// early.
+    /// Returns whether the next activity report should be sent to the leader early, because a session lease is running
+    /// out or a client is reconnecting.
     pub fn has_urgent_touches(&self) -> bool {
         self.sessions.has_urgent_touches(self.turn.now_us())
     }

@@ -42,7 +42,12 @@ impl Front {
                 "the client's first frame is not a valid ConnectRequest",
             );
         };
-        if let Some(reason) = self.rejection_reason(&request) {
+        // Extend the session before anything can delay or reject the reconnect. The client may succeed elsewhere.
+        let is_owner = self.is_owner(&request);
+        if is_owner {
+            self.sessions.touch_reconnecting(request.session, now_us, self.proposals.is_leading());
+        }
+        if let Some(reason) = self.rejection_reason(id, &request) {
             self.metrics.handshakes_rejected += 1;
             return self.close(id, Action::Close, reason);
         }
@@ -66,10 +71,9 @@ impl Front {
             return self.close(id, Action::Close, reason);
         }
         if request.session == 0 {
-            let body = self.granted_timeout_ms(&request).to_be_bytes();
-            return self.propose_session(id, 0, ops::CREATE_SESSION, &body, now_us);
+            return self.request_new_session(id, self.granted_timeout_ms(&request), now_us);
         }
-        if !self.is_owner(&request) {
+        if !is_owner {
             return self.reject_session(id, "wrong password");
         }
         if request.last_zxid_seen > self.machine.last_zxid() {
@@ -117,14 +121,43 @@ impl Front {
     }
 
     fn reattach_session(&mut self, id: u64, request: &ConnectRequest<'_>, now_us: i64) {
-        let body = self.granted_timeout_ms(request).to_be_bytes();
         self.metrics.sessions_revalidated += 1;
-        self.propose_session(id, request.session, ops::ATTACH_SESSION, &body, now_us);
+        self.await_session(id, ops::ATTACH_SESSION, now_us);
+        let timeout_ms = self.granted_timeout_ms(request);
+        self.propose_session(id, request.session, ops::ATTACH_SESSION, timeout_ms);
+    }
+
+    fn request_new_session(&mut self, id: u64, timeout_ms: i32, now_us: i64) {
+        self.await_session(id, ops::CREATE_SESSION, now_us);
+        if self.new_sessions.admit(id, timeout_ms, &self.connections) {
+            self.propose_session(id, 0, ops::CREATE_SESSION, timeout_ms);
+        }
+    }
+
+    /// Proposes waiting requests for new sessions, as far as earlier ones have completed.
+    pub(super) fn admit_new_sessions(&mut self) {
+        for (id, timeout_ms) in self.new_sessions.take_admitted(&self.connections) {
+            if self.proposals.rejects_writes() {
+                self.close(id, Action::Close, "cannot open a session while writes are rejected");
+            } else {
+                self.propose_session(id, 0, ops::CREATE_SESSION, timeout_ms);
+            }
+        }
+    }
+
+    /// Returns whether a connection has presented a valid session password and waits for its session to be attached.
+    pub fn is_reconnecting(&self, id: u64) -> bool {
+        let opening = self.connections.get(id).filter(|c| c.state == State::Opening);
+        opening.and_then(|c| c.queue.front()).is_some_and(|first| first.op == ops::ATTACH_SESSION)
     }
 
     /// Returns whether the password matches the session. This node may be lagging, so the session's existence is
     /// checked only when the request is applied.
     fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
+        // Before the bootstrap entry is applied there is no secret, so anyone could compute the password.
+        if request.session == 0 || !self.machine.bootstrapped() {
+            return false;
+        }
         let ours = self.machine.password(request.session);
         let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
         passwords_match(ours, request.password)
@@ -137,12 +170,17 @@ impl Front {
         request.timeout_ms.clamp(min_session_timeout_ms, max_session_timeout_ms)
     }
 
-    fn rejection_reason(&self, request: &ConnectRequest<'_>) -> Option<String> {
+    fn rejection_reason(&self, id: u64, request: &ConnectRequest<'_>) -> Option<String> {
         if !self.machine.bootstrapped() {
             return Some("the cluster is not bootstrapped".into());
         }
         if self.connections.is_draining() {
             return Some("the node is being drained".into());
+        }
+        if request.session == 0 && self.connections.get(id).is_some_and(|c| c.must_reconnect) {
+            return Some(
+                "too many connections to open a new session: reached client.connections_max".into(),
+            );
         }
         if let Some(reason) = self.proposals.rejection() {
             return Some(format!("cannot open a session while writes are rejected: {reason}"));
@@ -152,13 +190,18 @@ impl Front {
             .then(|| "client has seen a later zxid than this member, which has lost contact with the leader".into())
     }
 
-    fn propose_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
-        self.sessions.touch_reconnecting(session, now_us, self.proposals.is_leading());
+    /// Makes a connection wait until the request `op` has created or attached its session.
+    fn await_session(&mut self, id: u64, op: i32, now_us: i64) {
         let pending = PendingRequest { xid: 0, op, start_us: now_us, kind: PendingKind::Write };
-        let Some(connection) = self.connections.enqueue(id, pending) else { return };
-        connection.state = State::Opening;
+        if let Some(connection) = self.connections.enqueue(id, pending) {
+            connection.state = State::Opening;
+        }
+    }
+
+    fn propose_session(&mut self, id: u64, session: i64, op: i32, timeout_ms: i32) {
+        let Some(connection) = self.connections.get(id) else { return };
         let header = WriteHeader { conn: id, session, xid: 0, op, auth: connection.auth };
-        self.proposals.push(self.auth.sets_mut(), header, body);
+        self.proposals.push(self.auth.sets_mut(), header, &timeout_ms.to_be_bytes());
     }
 
     /// Rejects a handshake by reporting the session as expired, and closes the connection. The client then has to

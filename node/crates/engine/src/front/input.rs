@@ -44,6 +44,13 @@ impl Front {
         }
     }
 
+    /// Allows a connection to resume a session but not to open a new one. Call it right after `connect`.
+    pub fn require_reconnect(&mut self, id: u64) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.must_reconnect = true;
+        }
+    }
+
     /// Processes bytes read from a socket. Any immediate responses are then available from `take_output`.
     ///
     /// If the responses are large or took long to produce, the remaining input is deferred to the next call, which may

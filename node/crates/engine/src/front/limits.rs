@@ -91,9 +91,12 @@ pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
 /// Maximum total number of connections listed in unacknowledged activity reports, which take 8 MiB at this
 /// limit. Further connections stay queued until the leader acknowledges a report.
 pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
-/// Maximum number of reconnecting or just disconnected sessions in one activity report. The timeouts of sessions beyond
-/// this number are not extended.
-pub const UNATTACHED_TOUCHES_MAX: usize = 4096;
+/// Maximum number of reconnecting or just disconnected sessions that wait for an activity report, which take about
+/// 10 MiB at this limit. The timeouts of sessions beyond this number are not extended.
+pub const UNATTACHED_TOUCHES_MAX: usize = 1 << 18;
+/// Maximum number of proposed requests for new sessions per member. A reconnect waits for at most this many, which are
+/// applied in a few milliseconds. With a round trip of 200 ms, a member still opens 2,500 sessions per second.
+pub const NEW_SESSIONS_IN_FLIGHT_MAX: usize = 1024;
 /// The size of internal requests, such as session expiries, at which the leader stops adding more to its next
 /// entry. This is a soft limit: one tick's expiries, or one request with a long path, may exceed it.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;

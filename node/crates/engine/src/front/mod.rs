@@ -73,6 +73,7 @@ use proposal::Proposals;
 use read::ReadExecutor;
 use read::barriers::Barriers;
 use session::Sessions;
+use session::new_sessions::NewSessions;
 use throttle::Throttles;
 use turn::CurrentTurn;
 use watch::Watches;
@@ -96,6 +97,7 @@ pub struct Front {
     machine: Machine,
     connections: Connections,
     sessions: Sessions,
+    new_sessions: NewSessions,
     watches: Watches,
     auth: Authenticator,
     proposals: Proposals,
@@ -121,6 +123,7 @@ impl Front {
         Self {
             machine: Machine::new(config.origin),
             connections: Connections::default(),
+            new_sessions: NewSessions::default(),
             sessions: Sessions::new(hash),
             watches: Watches::new(hash, config.memory_bytes_max / WATCH_SHARE),
             auth: Authenticator::new(hash),

@@ -28,8 +28,7 @@ const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
 /// Sessions are limited separately from znodes, so that a client can still connect to a full ensemble and
 /// delete data.
 const LIMIT_BYTES_PER_SESSION: u64 = 2048;
-/// The lowest value that the session limit can have, regardless of the state size limit. It is higher than
-/// the default `client.connections_max`.
+/// The lowest value that the session limit can have, regardless of the state size limit.
 pub(super) const SESSIONS_MIN: u64 = 20_000;
 /// The error for a write that is rejected for lack of memory. A full disk causes the same error. QUOTAEXCEEDED is not
 /// used because ClickHouse and Java clients before 3.7 do not recognize it.

@@ -165,8 +165,9 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     for name, setting in numbers.items():
         if name in reader:
             value = reader.number(name, 0)
-            is_unbounded = name == "maxCnxns" and value <= 0
-            translation.put(setting, 1_000_000 if is_unbounded else value, name)
+            # ZooKeeper has no connection limit for 0 or less. The node then accepts as many as its resources allow.
+            is_limit = name in {"maxCnxns", "maxClientCnxns"}
+            translation.put(setting, max(value, 0) if is_limit else value, name)
 
 
 def _put_commands(translation: Translation, reader: SettingReader) -> None:

@@ -40,8 +40,8 @@ It covers the in-memory log, the log writer's copy of it, peer queues and forwar
 STATE_PERCENT: Final = 75
 """Percentage of the remaining memory, after all buffers are subtracted, that the replicated state may use.
 
-The rest covers fragmentation, sessions, the temporary memory of a request, and the kernel's socket
-buffers and dirty pages.
+Half of the rest is for client sockets. The other half covers fragmentation, sessions, the temporary memory of a
+request, and dirty pages.
 """
 
 WARNING_PERCENT: Final = 80
@@ -89,6 +89,11 @@ class MemoryBudget:
     def state_bytes(self) -> int:
         """The largest state size that this member can hold."""
         return max(self._available_bytes, self.limit_bytes // 16)
+
+    @property
+    def sockets_bytes(self) -> int:
+        """The memory for the fixed cost of client connections, in the node and in the kernel."""
+        return self.state_bytes * (100 - STATE_PERCENT) // STATE_PERCENT // 2
 
     @property
     def is_overcommitted(self) -> bool:

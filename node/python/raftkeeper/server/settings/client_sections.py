@@ -66,18 +66,21 @@ class Client(Section):
         "identity in the x509 ACL scheme.",
     )
     connections_max: int = Field(
-        16_000,
-        ge=1,
-        le=1_000_000,
-        description="Maximum number of client connections. Lowered at startup if the open file limit is too low.",
-    )
-    connections_per_address_max: int = Field(
-        12_000,
+        0,
         ge=0,
         le=1_000_000,
-        description="Maximum number of connections from one IP address; 0 for no limit. The "
-        "default is three quarters of the default total limit (client.connections_max), so "
-        "that one misbehaving host cannot lock out the others. ZooKeeper's default is 60.",
+        description="Maximum number of client connections. If 0, the limit is derived from the memory "
+        "limit and the open file limit: about 17,000 with 1 GiB of memory. Any other value is "
+        "lowered at startup if the open file limit is too low. Clients that resume an existing "
+        "session may exceed the limit by an eighth.",
+    )
+    connections_per_address_max: int = Field(
+        -1,
+        ge=-1,
+        le=1_000_000,
+        description="Maximum number of connections from one IP address; 0 for no limit. If -1, the limit "
+        "is three quarters of the total limit (client.connections_max), so that one "
+        "misbehaving host cannot lock out the others. ZooKeeper's default is 60.",
     )
     frame_bytes_max: int = Field(
         0xFFFFF,

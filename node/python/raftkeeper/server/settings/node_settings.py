@@ -1,14 +1,11 @@
 """Component settings derived from the configuration and the process's resource limits."""
 
-import resource
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
@@ -21,11 +18,6 @@ from raftkeeper.server.view import node_version
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
     from raftkeeper.server.settings.ensemble_sections import Peer
-
-log = get_logger(__name__)
-
-MACOS_OPEN_FILES_MAX = 10_240
-"""The value of OPEN_MAX on macOS, where a higher open file limit may be rejected even without a hard limit."""
 
 
 def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
@@ -97,32 +89,3 @@ def build_settings(config: "Config") -> EnsembleSettings:
         enforce_quotas=config.features.enforce_quotas,
         client_address=config.client_address,
     )
-
-
-def raise_open_files(connections_max: int) -> int:
-    """Raise the open file limit as far as needed and allowed.
-
-    Returns:
-        The number of client connections that fit within the limit, at most `connections_max`.
-
-    Raises:
-        NodeError: The limit is too low for a single connection.
-    """
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = connections_max + limits.SPARE_DESCRIPTORS
-    if soft < wanted:
-        allowed = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
-        if sys.platform == "darwin":
-            allowed = max(soft, min(allowed, MACOS_OPEN_FILES_MAX))
-        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
-        soft = allowed
-    fitting = min(connections_max, soft - limits.SPARE_DESCRIPTORS)
-    if fitting < 1:
-        raise NodeError(
-            f"the open file limit (ulimit -n) is {soft}, but the node needs "
-            f"{limits.SPARE_DESCRIPTORS} descriptors in addition to client connections: raise "
-            "it to 1024 or more"
-        )
-    if fitting < connections_max:
-        log.warning("client.connections_max_lowered", configured=connections_max, effective=fitting)
-    return fitting

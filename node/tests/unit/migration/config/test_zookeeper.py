@@ -358,7 +358,7 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
         ("", "JVMFLAGS=-Xmx1g # -Dzookeeper.skipACL=yes", "auth.skip_acl", None),
         ("", "JVMFLAGS=-Djute.maxbuffer=4M", "client.frame_bytes_max", None),
         ("", "JVMFLAGS=-Djute.maxbuffer=020000", "client.frame_bytes_max", 0o20000),
-        ("maxCnxns=-1", "", "client.connections_max", 1_000_000),
+        ("maxCnxns=-1", "", "client.connections_max", 0),
         (
             "server.1=a:1:2;10.0.0.1:2182 server.2=b:1:2;10.0.0.2:2182",
             "",

@@ -169,6 +169,8 @@ pub struct Connection {
     pub suspended: Suspended,
     /// Whether the client's handshake had the readOnly field.
     pub has_read_only: bool,
+    /// Whether the connection exceeds the connection limit, and may therefore only resume an existing session.
+    pub must_reconnect: bool,
     /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
     /// Whether the connection is served in read-only mode, where it cannot write and needs no lease.
@@ -335,6 +337,7 @@ impl Connections {
             pause: Pause::None,
             suspended: Suspended::default(),
             has_read_only: false,
+            must_reconnect: false,
             is_clickhouse_client: false,
             read_only: false,
             session: 0,

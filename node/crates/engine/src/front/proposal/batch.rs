@@ -1,13 +1,15 @@
 //! Collects client writes into batches of bounded size.
 //!
 //! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow per
-//! connection, so a client that sends one write overtakes the backlog of clients that pipeline thousands.
+//! connection, so a client that sends one write overtakes the backlog of clients that pipeline thousands. A reconnect
+//! overtakes the whole backlog, because its session expires if it waits too long.
 
 use crate::auth::AuthId;
 use crate::entry::{BatchBuilder, BatchId};
 use crate::fairness::FairQueue;
 use crate::front::auth::sets::{AuthSetId, AuthSets};
 use crate::front::limits::{BATCH_RESERVE_PARTS, BATCHES_WAITING_MAX};
+use crate::ops;
 
 /// The metadata of a write request.
 #[derive(Clone, Copy, Debug)]
@@ -61,13 +63,20 @@ impl Batches {
     }
 
     pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
-        if !self.has_full_batch() && self.append(sets, header, body) {
+        let is_reconnect = header.op == ops::ATTACH_SESSION;
+        let has_space =
+            if is_reconnect { self.filling.bytes() < self.bytes_max } else { !self.has_full_batch() };
+        if has_space && self.append(sets, header, body) {
             return;
         }
         sets.retain(header.auth);
         let write = QueuedWrite { header, body: body.into() };
         self.backlog_bytes += write.bytes();
-        self.backlog.push(header.conn, write.bytes(), write);
+        if is_reconnect {
+            self.backlog.push_first(header.conn, write);
+        } else {
+            self.backlog.push(header.conn, write.bytes(), write);
+        }
     }
 
     /// Fills the next batch from the backlog. Call it before `finish`.

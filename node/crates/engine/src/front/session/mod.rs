@@ -4,6 +4,7 @@
 
 pub mod creators;
 pub mod lease;
+pub mod new_sessions;
 pub mod touches;
 pub mod tracker;
 
@@ -99,7 +100,7 @@ impl Sessions {
         self.detach(connection);
         self.lease.cancel_check(connection);
         if connection.lease.unreported {
-            self.report_unattached(connection.session, connection.lease.active_us, leading);
+            self.report_disconnect(connection.session, connection.lease.active_us, leading);
         }
     }
 

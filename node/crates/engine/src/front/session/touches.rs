@@ -8,6 +8,9 @@
 //!
 //! Ages are relative, so members' clocks need not agree. Transit time can only extend a session, never shorten it. The
 //! leader reports its own sessions to itself in the same way.
+//!
+//! A session without a connection is reported with a timeout of 0 if its client has just disconnected, and -1 if its
+//! client is reconnecting. Such a record extends the session but renews no lease.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,6 +23,13 @@ use crate::front::limits::{
 use crate::jute::{Malformed, Reader, Writer};
 use crate::machine::Machine;
 
+/// The activity of a session that has no connection to this member. The value replaces the timeout in a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Unattached {
+    Reconnecting = -1,
+    Disconnected = 0,
+}
+
 /// Client activity that this member must report to the leader, or that the leader has not acknowledged yet.
 #[derive(Debug, Default)]
 pub struct Touches {
@@ -29,9 +39,9 @@ pub struct Touches {
     /// The earliest time at which any connection with unreported activity reaches the midpoint of its session
     /// lease. From then on, the next activity report is urgent.
     urgent_us: Option<i64>,
-    /// Activity to report for sessions whose clients are reconnecting or have just disconnected, as (session
-    /// ID, time of activity).
-    unattached: Vec<(i64, i64)>,
+    /// The time of the latest unreported activity of each session whose client is reconnecting or has just
+    /// disconnected. Reconnects sort first.
+    unattached: BTreeMap<(Unattached, i64), i64>,
     /// Reports of client activity that the leader has not acknowledged yet, oldest first.
     in_flight: VecDeque<Report>,
     /// On the leader: sessions whose expiry is proposed but not yet applied, each with the connection that owned it at
@@ -44,9 +54,18 @@ struct Report {
     number: u64,
     /// The connections in this report, as (connection, time of its latest activity).
     activity: Vec<(u64, i64)>,
+    /// The records in this report that were taken from `Touches::unattached`.
+    unattached: Vec<((Unattached, i64), i64)>,
 }
 
 impl Touches {
+    fn queue_unattached(&mut self, key: (Unattached, i64), active_us: i64) {
+        if self.unattached.len() < UNATTACHED_TOUCHES_MAX {
+            let latest_us = self.unattached.entry(key).or_insert(active_us);
+            *latest_us = active_us.max(*latest_us);
+        }
+    }
+
     /// Queues a connection for the next activity report to the leader, if it has activity that the leader has
     /// not acknowledged.
     fn queue(&mut self, connection: &mut Connection) {
@@ -73,24 +92,29 @@ impl Sessions {
         }
     }
 
-    /// Records activity of a session that is reconnecting, so that the leader does not expire the session right after
-    /// the reconnect.
+    /// Records that a client has presented the password of `session`, which extends the session whether or not this
+    /// member accepts the client.
     pub fn touch_reconnecting(&mut self, session: i64, now_us: i64, leading: bool) {
-        self.tracker.touch(session);
-        self.report_unattached(session, now_us, leading);
-    }
-
-    /// Includes a session in the next activity report to the leader, even though the session has no open
-    /// connection to this member.
-    pub fn report_unattached(&mut self, session: i64, active_us: i64, leading: bool) {
-        if !leading && session != 0 && self.touches.unattached.len() < UNATTACHED_TOUCHES_MAX {
-            self.touches.unattached.push((session, active_us));
+        self.tracker.record_reconnect(session, 0);
+        if !leading {
+            self.touches.queue_unattached((Unattached::Reconnecting, session), now_us);
         }
     }
 
-    /// Returns whether a session lease is running out, so that the next activity report should be sent early.
+    /// Includes the last activity of a closed connection in the next activity report to the leader.
+    pub(super) fn report_disconnect(&mut self, session: i64, active_us: i64, leading: bool) {
+        if !leading && session != 0 {
+            self.touches.queue_unattached((Unattached::Disconnected, session), active_us);
+        }
+    }
+
+    /// Returns whether the next activity report should be sent early, because a session lease is running out or a
+    /// client is reconnecting.
     pub fn has_urgent_touches(&self, now_us: i64) -> bool {
-        self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
+        // This member does not know how long a reconnecting session has been idle, so assume that it is about to expire.
+        let first = self.touches.unattached.keys().next();
+        first.is_some_and(|&(kind, _)| kind == Unattached::Reconnecting)
+            || self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
     }
 
     /// Builds the next activity report for the leader. If the report is lost, its connections are included in a later
@@ -111,12 +135,16 @@ impl Sessions {
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
-        for (session, active_us) in touches.unattached.drain(..) {
-            put_touch(&mut out, session, now_us - active_us, 0);
+        let records = |report: &Report| report.activity.len() + report.unattached.len();
+        let free = TOUCHES_IN_FLIGHT_MAX - touches.in_flight.iter().map(records).sum::<usize>();
+        let count = REPORT_SESSIONS_MAX.min(free).min(touches.unreported.len());
+        // Give sessions without a connection their own limit, so that a reconnect storm cannot delay lease renewals.
+        let unattached: Vec<_> = core::iter::from_fn(|| touches.unattached.pop_first())
+            .take(REPORT_SESSIONS_MAX.min(free - count))
+            .collect();
+        for &((kind, session), active_us) in &unattached {
+            put_touch(&mut out, session, now_us - active_us, kind as i32);
         }
-        let in_flight: usize = touches.in_flight.iter().map(|report| report.activity.len()).sum();
-        let capacity = REPORT_SESSIONS_MAX.min(TOUCHES_IN_FLIGHT_MAX - in_flight);
-        let count = capacity.min(touches.unreported.len());
         let mut activity = Vec::with_capacity(count);
         for id in touches.unreported.drain(..count) {
             let Some(connection) = connections.get_mut(id) else { continue };
@@ -126,7 +154,7 @@ impl Sessions {
             activity.push((id, active_us));
         }
         touches.urgent_us = (!touches.unreported.is_empty()).then_some(now_us);
-        touches.in_flight.push_back(Report { number, activity });
+        touches.in_flight.push_back(Report { number, activity, unattached });
         out
     }
 
@@ -146,7 +174,12 @@ impl Sessions {
         for record in records {
             let mut reader = Reader::new(record);
             let (session, age_ms, timeout_ms) = (reader.i64()?, reader.u32()?, reader.i32()?);
-            self.tracker.record_remote_touch(session, i64::from(age_ms) * 1000);
+            let age_us = i64::from(age_ms) * 1000;
+            if timeout_ms == Unattached::Reconnecting as i32 {
+                self.tracker.record_reconnect(session, age_us);
+                continue;
+            }
+            self.tracker.record_remote_touch(session, age_us);
             if !self.may_renew(session, timeout_ms, machine) {
                 grant.put_i64(session);
             }
@@ -201,6 +234,9 @@ impl Sessions {
 
     fn requeue_oldest_report(&mut self, connections: &mut Connections) {
         let Some(report) = self.touches.in_flight.pop_front() else { return };
+        for (key, active_us) in report.unattached {
+            self.touches.queue_unattached(key, active_us);
+        }
         for (id, _) in report.activity {
             if let Some(connection) = connections.get_mut(id) {
                 self.touches.queue(connection);

@@ -19,6 +19,8 @@ struct Entry {
     /// The time of the session's last known activity. If the session has a local connection, that connection may have
     /// recorded later activity.
     touched_us: i64,
+    /// When the client last tried to reconnect with a valid password.
+    reconnecting_us: i64,
     conn: Option<u64>,
     bucket: i64,
     /// When the session was created or last reconnected.
@@ -31,7 +33,10 @@ struct Entry {
 impl Entry {
     fn deadline_us(&self, touched_us: i64, extended_us: i64) -> i64 {
         let former_lease_us = self.opened_us.max(extended_us) + self.former_lifetime_us;
-        former_lease_us.max(touched_us + self.lifetime_us)
+        // Attempts to reconnect extend a session by at most one timeout. Otherwise a client that reaches only
+        // members that cannot serve it would hold its locks indefinitely.
+        let alive_us = self.reconnecting_us.min(touched_us + self.lifetime_us).max(touched_us);
+        former_lease_us.max(alive_us + self.lifetime_us)
     }
 }
 
@@ -83,6 +88,7 @@ impl SessionTracker {
         let entry = Entry {
             lifetime_us,
             touched_us: self.now_us,
+            reconnecting_us: self.now_us,
             conn: None,
             bucket,
             opened_us: self.now_us,
@@ -112,10 +118,10 @@ impl SessionTracker {
         self.wheel.clear();
     }
 
-    /// Records activity of a session that has no local connection yet.
-    pub fn touch(&mut self, session: i64) {
+    /// Records that a session's client tried to reconnect `age_us` ago, to any member.
+    pub fn record_reconnect(&mut self, session: i64, age_us: i64) {
         if let Some(entry) = self.sessions.get_mut(&session) {
-            entry.touched_us = self.now_us;
+            entry.reconnecting_us = entry.reconnecting_us.max(self.now_us.saturating_sub(age_us));
         }
     }
 

@@ -26,6 +26,7 @@ mod ordering;
 mod proposals;
 mod read_only;
 mod reconfig;
+mod reconnects;
 mod robustness;
 mod sasl;
 mod sessions;
