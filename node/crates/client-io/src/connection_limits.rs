@@ -90,11 +90,15 @@ impl ConnectionLimits {
         // A connection inherits the slot of the one that it evicts. Otherwise new sessions could take over the
         // reserve by evicting the idle sockets in it.
         let inherited = victim.and_then(|ticket| self.slots.get(&ticket));
-        let must_reconnect = open >= self.total_max && inherited.is_none_or(|slot| slot.is_reserved);
+        let must_reconnect =
+            open >= self.total_max && inherited.is_none_or(|slot| slot.is_reserved);
         let evicted = victim.and_then(|ticket| Some((self.release(ticket)?, ticket)));
         self.last_ticket += 1;
         let ticket = self.last_ticket;
-        self.slots.insert(ticket, Slot { address, thread, since_us: now_us, is_reserved: must_reconnect });
+        self.slots.insert(
+            ticket,
+            Slot { address, thread, since_us: now_us, is_reserved: must_reconnect },
+        );
         self.all.update(address, ticket, 0, 1);
         self.sessionless.update(address, ticket, 0, 1);
         Ok(Admitted { ticket, must_reconnect, evicted })

@@ -69,7 +69,13 @@ pub enum Broadcast {
 pub enum Request {
     /// Register a new client connection, whose first bytes are `data`. With `must_reconnect`, it cannot open a new
     /// session.
-    Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, must_reconnect: bool, data: Vec<u8> },
+    Connect {
+        socket: u32,
+        peer: SocketAddr,
+        identity: Option<Identity>,
+        must_reconnect: bool,
+        data: Vec<u8>,
+    },
     /// Process a range of the thread's input buffer. An empty range resumes input that the engine buffered.
     Feed { socket: u32, conn: u64, data: Range<usize> },
     /// Record activity of the connection's client, to keep its session alive.

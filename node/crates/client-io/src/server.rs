@@ -127,7 +127,8 @@ impl Server {
         wakeups: LoopWakeups,
     ) -> io::Result<Self> {
         let limits =
-            ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max).with_reserve(settings.reconnect_reserve);
+            ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max)
+                .with_reserve(settings.reconnect_reserve);
         let common = Arc::new(Common {
             settings,
             metrics: Metrics::default(),

@@ -57,7 +57,9 @@ def test_settings_override_the_derived_limits(process: Process) -> None:
     assert limit == ConnectionLimit(80_000, 10_000, 0, "setting")
 
 
-def test_low_open_file_limit_reduces_the_reserve_before_a_configured_limit(process: Process) -> None:
+def test_low_open_file_limit_reduces_the_reserve_before_a_configured_limit(
+    process: Process,
+) -> None:
     open_files = 8100 + limits.SPARE_DESCRIPTORS
     limit = process.start(1024, open_files, connections_max=8000)
     assert limit == ConnectionLimit(8000, 100, 6000, "setting")

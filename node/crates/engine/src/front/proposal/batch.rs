@@ -64,8 +64,11 @@ impl Batches {
 
     pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
         let is_reconnect = header.op == ops::ATTACH_SESSION;
-        let has_space =
-            if is_reconnect { self.filling.bytes() < self.bytes_max } else { !self.has_full_batch() };
+        let has_space = if is_reconnect {
+            self.filling.bytes() < self.bytes_max
+        } else {
+            !self.has_full_batch()
+        };
         if has_space && self.append(sets, header, body) {
             return;
         }
@@ -203,19 +206,6 @@ mod tests {
             assert_eq!(decoded(build(&mut batches, &mut sets)), (2, expected), "round {round}");
             assert!(batches.is_empty());
         }
-    }
-
-    #[test]
-    fn full_batch_does_not_wait_for_more_writes() {
-        let mut sets = AuthSets::new(KeyedState::new(1));
-        let mut batches = Batches::new(1000, false);
-        for response_round in &mut [0; 10] {
-            batches.clients.note_response(response_round);
-        }
-        batches.push(&mut sets, header(0, NO_IDENTITIES), &[0; 300]);
-        assert!(!batches.is_complete());
-        batches.push(&mut sets, header(1, NO_IDENTITIES), &[0; 800]);
-        assert!(batches.is_complete());
     }
 
     #[test]

@@ -119,7 +119,8 @@ fn reconnects_that_exceed_one_report_are_sent_in_the_next() {
     let mut follower = Node::member(2);
     follower.front.set_leader(false, follower.now_us);
     for session in 1..=REPORT_SESSIONS_MAX as i64 + 3 {
-        let client = Client { conn: 0, session, password: follower.front.machine().password(session) };
+        let client =
+            Client { conn: 0, session, password: follower.front.machine().password(session) };
         reconnect(&mut follower, client);
         reconnect(&mut follower, client);
     }
@@ -192,12 +193,13 @@ fn connection_beyond_the_limit_can_resume_a_session_but_not_open_one() {
     let mut node = Node::new();
     let client = node.client();
     node.front.disconnect(client.conn);
-    let [new, resuming] = [(0, [0; 16]), (client.session, client.password)].map(|(id, password)| {
-        let conn = node.front.connect("::1", node.now_us);
-        node.front.require_reconnect(conn);
-        assert_eq!(node.feed_raw(conn, &connect_request(id, password, 10_000)), []);
-        conn
-    });
+    let [new, resuming] =
+        [(0, [0; 16]), (client.session, client.password)].map(|(id, password)| {
+            let conn = node.front.connect("::1", node.now_us);
+            node.front.require_reconnect(conn);
+            assert_eq!(node.feed_raw(conn, &connect_request(id, password, 10_000)), []);
+            conn
+        });
     assert_eq!(node.actions(), [(new, Action::Close)]);
     assert_eq!(connect_response(&node.commit_raw()[&resuming]).1, client.session);
 }
