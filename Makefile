@@ -60,8 +60,6 @@ PYTHON_SOURCES := $(shell find node/python operator/src -name '*.py' 2>/dev/null
 	$(shell find node/python/raftkeeper/console/static node/python/raftkeeper/console/templates -type f) \
 	node/pyproject.toml operator/pyproject.toml
 QUIETLY := --quiet --disable-pip-version-check
-# The load generator is a separate workspace, so that it does not slow down the node's build.
-CARGO_IN_LOAD := --manifest-path bench/load/Cargo.toml --locked
 CARGO_IN_NODE := --manifest-path node/Cargo.toml --locked
 # Selects the virtual environment for maturin and pip.
 IN_VENV := PIP_QUIET=1 VIRTUAL_ENV='$(CURDIR)/$(VENV)' PATH='$(CURDIR)/$(BIN)':"$$PATH"
@@ -256,8 +254,7 @@ test-full: test test-slow ## Run both the quick and the slow tests
 
 .PHONY: test-engine
 test-engine: need-cargo need-cc ## Run the Rust tests
-	cargo test --quiet $(CARGO_IN_NODE) -p raftkeeper-engine -p raftkeeper-client-io
-	cargo test --quiet $(CARGO_IN_LOAD)
+	cargo test --quiet $(CARGO_IN_NODE) -p raftkeeper-engine -p raftkeeper-client-io -p raftkeeper-load
 
 # Skips the model check, which has its own scheduler, and the tests that wait for an injected bug.
 .PHONY: sanitize
@@ -330,7 +327,6 @@ lint: need-rust-checks $(VENV_READY) ## Check formatting and run ruff
 	$(BIN)/ruff check --no-cache .
 	$(BIN)/ruff format --no-cache --check .
 	cargo fmt --manifest-path node/Cargo.toml --all --check
-	cargo fmt --manifest-path bench/load/Cargo.toml --check
 
 .PHONY: types
 types: $(ENGINE_READY) $(OPERATOR_READY) ## Check types with mypy
@@ -343,14 +339,12 @@ stubs: $(ENGINE_READY) ## Check _engine.pyi against the compiled module
 .PHONY: clippy
 clippy: need-rust-checks need-cc $(VENV_READY) ## Run clippy, treating warnings as errors
 	cargo clippy --quiet $(CARGO_IN_NODE) --workspace --all-targets -- -D warnings
-	cargo clippy --quiet $(CARGO_IN_LOAD) --all-targets -- -D warnings
 
 .PHONY: fix
 fix: need-rust-checks $(VENV_READY) ## Format the code and apply safe lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 	cargo fmt --manifest-path node/Cargo.toml --all
-	cargo fmt --manifest-path bench/load/Cargo.toml
 
 ##@ Long-running suites
 
@@ -449,6 +443,6 @@ install-yaml: need-python ## Regenerate install.yaml from the charts
 
 .PHONY: clean
 clean: ## Remove build output, keeping ./data and .toolchain
-	rm -rf $(VENV) node/target bench/load/target build dist .mypy_cache .ruff_cache .hypothesis node/.hypothesis
+	rm -rf $(VENV) node/target build dist .mypy_cache .ruff_cache .hypothesis node/.hypothesis
 	find node operator tests tools -name __pycache__ -prune -exec rm -rf {} +
 	rm -f node/python/raftkeeper/_engine*.so

@@ -2,7 +2,7 @@
 version: 2
 updates:
   - package-ecosystem: cargo
-    directories: [/node, /bench/load]
+    directory: /node
     schedule:
       interval: monthly
     groups:

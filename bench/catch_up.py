@@ -116,15 +116,11 @@ def p99_times(result: CatchUpResult) -> float:
     return median(result.during, "p99_us") / median(result.before, "p99_us")
 
 
-def measure(
-    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
-) -> dict[str, CatchUpResult]:
+def measure(directory: Path, plan: Plan, log: Callable[[str], None]) -> dict[str, CatchUpResult]:
     """Measure each catch-up method on a new ensemble."""
     results = {}
     for method in METHODS:
-        result = results[method.title] = _measure_one(
-            program, directory, method, plan.million_znodes
-        )
+        result = results[method.title] = _measure_one(directory, method, plan.million_znodes)
         log(
             f"{result.znodes:,} znodes behind, {method.title}: caught up in {result.catch_up_s:.1f} s; "
             + ", ".join(
@@ -141,7 +137,7 @@ def measure(
     return results
 
 
-def _measure_one(program: Path, directory: Path, method: Method, znodes: int) -> CatchUpResult:
+def _measure_one(directory: Path, method: Method, znodes: int) -> CatchUpResult:
     ensemble = servers.make_ensemble(method.kind, directory, environment=method.environment)
     with ensemble:
         lagging = next(
@@ -151,12 +147,10 @@ def _measure_one(program: Path, directory: Path, method: Method, znodes: int) ->
         lagging.stop()
         written_bytes_min = COMPACTING_BYTES if method.by_snapshot else 0
         value_bytes = max(VALUE_BYTES, written_bytes_min // znodes)
-        load.preload(program, others, znodes=znodes, value_bytes=value_bytes, root=ROOT)
-        load.preload(
-            program, others, znodes=1000, value_bytes=VALUE_BYTES, root=f"/bench-{VALUE_BYTES}"
-        )
-        load.measure(program, others, CELL, warm_up_s=0.1, measured_s=WARM_UP_S[method.kind])
-        before = [_window(program, others) for _ in range(WINDOWS_BEFORE)]
+        load.preload(others, znodes=znodes, value_bytes=value_bytes, root=ROOT)
+        load.prepare(others, VALUE_BYTES)
+        load.measure(others, CELL, warm_up_s=0.1, measured_s=WARM_UP_S[method.kind])
+        before = [_window(others) for _ in range(WINDOWS_BEFORE)]
         target = max(map(servers.applied_zxid, others.members))
         started = time.monotonic()
         with ThreadPoolExecutor(1) as waiting:
@@ -164,9 +158,9 @@ def _measure_one(program: Path, directory: Path, method: Method, znodes: int) ->
             caught_up = waiting.submit(_wait_for_zxid, lagging, target, started)
             during = []
             while not caught_up.done():
-                during.append(_window(program, others))
+                during.append(_window(others))
         _check_method(method, lagging.directory)
-        after = [_window(program, others) for _ in range(WINDOWS_BEFORE)]
+        after = [_window(others) for _ in range(WINDOWS_BEFORE)]
         return CatchUpResult(znodes, caught_up.result(), before, during, after)
 
 
@@ -181,8 +175,8 @@ def _check_method(method: Method, directory: Path) -> None:
         )
 
 
-def _window(program: Path, others: Others) -> Sample:
-    return load.measure(program, others, CELL, warm_up_s=WINDOW_WARM_UP_S, measured_s=WINDOW_S)
+def _window(others: Others) -> Sample:
+    return load.measure(others, CELL, warm_up_s=WINDOW_WARM_UP_S, measured_s=WINDOW_S)
 
 
 def _wait_for_zxid(member: servers.Server, zxid: int, started: float) -> float:

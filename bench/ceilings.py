@@ -65,7 +65,6 @@ def main() -> None:
         "--write", action="store_true", help="update the table in the documentation"
     )
     is_written: bool = parser.parse_args().write
-    program = load.build()
     build = REPOSITORY / "build"
     build.mkdir(exist_ok=True)
     locked_us = time_under_the_lock()
@@ -82,8 +81,9 @@ def main() -> None:
                 size=nodes,
             ) as ensemble,
         ):
+            load.prepare(ensemble, VALUE_BYTES)
             for operation in operations:
-                cost = measure(program, ensemble, operation, locked_us[operation])
+                cost = measure(ensemble, operation, locked_us[operation])
                 lines.append(row([str(nodes), operation, *cells(cost, nodes)]))
                 print(lines[-1], flush=True)
     table = "\n".join(lines) + "\n"
@@ -101,7 +101,7 @@ def time_under_the_lock() -> dict[str, float]:
     return {operation: int(nanoseconds) / 1000 for operation, nanoseconds in lines}
 
 
-def measure(program: Path, ensemble: Ensemble, operation: str, locked_us: float) -> Cost:
+def measure(ensemble: Ensemble, operation: str, locked_us: float) -> Cost:
     """Send requests of one type to all nodes, and return the CPU time that the nodes' threads spend per request."""
     readings: list[tuple[float, list[dict[str, float]]]] = []
 
@@ -112,7 +112,7 @@ def measure(program: Path, ensemble: Ensemble, operation: str, locked_us: float)
 
     cell = Cell(operation, CONNECTIONS, 1, VALUE_BYTES)
     sample = load.measure(
-        program, ensemble, cell, warm_up_s=WARM_UP_S, measured_s=MEASURED_S, at_edge=take_reading
+        ensemble, cell, warm_up_s=WARM_UP_S, measured_s=MEASURED_S, at_edge=take_reading
     )
     (entries_before, before), (entries_after, after) = readings
     requests = sample.per_second * MEASURED_S

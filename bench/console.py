@@ -43,12 +43,10 @@ def main() -> None:
     parser.add_argument("--children", type=int, default=1_000_000)
     parser.add_argument("--sessions", type=int, default=10_000)
     parser.add_argument("--loads", type=int, default=5, help="how often to load each page")
-    parser.add_argument("--generator", type=Path, help="a built raftkeeper-load executable")
     options = parser.parse_args()
     if min(options.children, options.sessions, options.loads) < 1:
         parser.error("--children, --sessions and --loads must be at least 1")
     _raise_open_files(options.sessions + SPARE_FILES)
-    generator = options.generator or load.build()
 
     with (
         tempfile.TemporaryDirectory() as directory,
@@ -57,7 +55,9 @@ def main() -> None:
     ):
         _create_children(ensemble, options.children)
         with (
-            _hold_sessions(generator, ensemble, options.sessions),
+            load.idle_sessions(
+                ensemble, sessions=options.sessions, seconds=HOLD_S, timeout_ms=SESSION_TIMEOUT_MS
+            ),
             run_console(ensemble.nodes[1]) as next_link,
         ):
             terms = _terms(ensemble)
@@ -99,20 +99,6 @@ def _create_children(ensemble: AdminEnsemble, count: int) -> None:
     if created != count:
         sys.exit(f"only {created:,} of {count:,} children were created:\n{ensemble.log_tail()}")
     wait_until(lambda: all(map(ensemble.caught_up, ensemble.nodes)), "all members have caught up")
-
-
-@contextmanager
-def _hold_sessions(generator: Path, ensemble: AdminEnsemble, count: int) -> Iterator[None]:
-    with load.idle_sessions(
-        generator,
-        ensemble,
-        sessions=count,
-        seconds=HOLD_S,
-        timeout_ms=SESSION_TIMEOUT_MS,
-        wait=False,
-    ) as records:
-        next(records)
-        yield
 
 
 @contextmanager

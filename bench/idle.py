@@ -35,38 +35,37 @@ class IdleResult:
         return (self.resident_with - self.resident_before) / self.sessions
 
 
-def measure(
-    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
-) -> dict[str, IdleResult]:
+def measure(directory: Path, plan: Plan, log: Callable[[str], None]) -> dict[str, IdleResult]:
     results = {}
     for kind in servers.KINDS:
-        results[kind] = _measure_one(program, directory, kind, plan)
+        results[kind] = _measure_one(directory, kind, plan)
         log(f"{plan.idle_sessions:,} idle sessions on {kind}: {results[kind]}")
     return results
 
 
-def _measure_one(program: Path, directory: Path, kind: str, plan: Plan) -> IdleResult:
+def _measure_one(directory: Path, kind: str, plan: Plan) -> IdleResult:
     with servers.make(kind, directory) as peer:
         before = processes.resident_bytes(peer.pid)
+        opening = time.monotonic()
         with load.idle_sessions(
-            program,
-            peer,
-            sessions=plan.idle_sessions,
-            seconds=plan.idle_s,
-            timeout_ms=TIMEOUT_MS,
-        ) as records:
-            opened = next(records)
-            cpu_s, began = processes.cpu_seconds(peer.pid), time.monotonic()
-            done = next(records)
-            cpu_s, lasted_s = processes.cpu_seconds(peer.pid) - cpu_s, time.monotonic() - began
-            resident = processes.resident_bytes(peer.pid)
+            peer, sessions=plan.idle_sessions, seconds=plan.idle_s, timeout_ms=TIMEOUT_MS
+        ) as running:
+            open_s = time.monotonic() - opening
+            readings: list[tuple[float, int]] = []
+            result = running.wait(
+                at_edge=lambda: readings.append(
+                    (processes.cpu_seconds(peer.pid), processes.resident_bytes(peer.pid))
+                )
+            )
+        (cpu_before_s, _), (cpu_after_s, resident) = readings
+        cpu_s = cpu_after_s - cpu_before_s
         return IdleResult(
-            sessions=opened["sessions"],
-            open_s=opened["seconds_to_open"],
-            cpu_share=cpu_s / lasted_s,
-            cpu_us_per_ping=cpu_s * 1e6 / max(done["pongs"], 1),
+            sessions=plan.idle_sessions,
+            open_s=open_s,
+            cpu_share=cpu_s / result.seconds,
+            cpu_us_per_ping=cpu_s * 1e6 / max(result.completed, 1),
             resident_before=before,
             resident_with=resident,
-            pong_p99_us=done["pong_us"]["p99"],
-            lost=done["lost_connections"],
+            pong_p99_us=result.latency.percentile_us(99),
+            lost=sum(result.lost_connections.values()),
         )

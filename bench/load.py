@@ -1,23 +1,23 @@
-"""Runs the load generator and measures the servers' CPU time."""
+"""Runs the load generator of `raftkeeper bench` and measures the servers' CPU time."""
 
 from __future__ import annotations
 
-import json
-import os
-import subprocess
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 import processes
 from plan import Cell
-from servers import REPOSITORY
 
-CRATE = REPOSITORY / "bench" / "load"
-BUILD_DEADLINE_S = 600.0
-LOAD_DEADLINE_S = 600.0
+from raftkeeper.bench import datasets, runs
+from raftkeeper.bench.options import Dataset, Load, Servers, Tls, Workload
+from raftkeeper.bench.results import Result
+
+ZNODES = 1000
+"""The number of znodes that the read and write workloads use. They all fit in the caches of both servers."""
+TIMEOUT_S = 120.0
 
 
 class Target(Protocol):
@@ -32,13 +32,25 @@ class Target(Protocol):
         """The processes whose CPU time is measured."""
 
 
-class LoadError(Exception):
-    """The load generator failed. The message includes its error output."""
+@dataclass(frozen=True, slots=True)
+class Measurement:
+    """The result of a run and the servers' CPU time. Add measurements to merge them."""
+
+    result: Result
+    server_cpu_s: float
+    """User and system CPU time during the window, summed over all threads and server processes."""
+
+    def __add__(self, other: Measurement) -> Measurement:
+        return Measurement(self.result + other.result, self.server_cpu_s + other.server_cpu_s)
+
+    @property
+    def cpu_us_per_operation(self) -> float:
+        return self.server_cpu_s * 1e6 / max(self.result.completed, 1)
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One measurement of one workload on one server."""
+    """The summary of one measurement of one workload on one server."""
 
     per_second: float
     p50_us: float
@@ -54,27 +66,54 @@ class Sample:
     errors: int
 
 
-def build() -> Path:
-    """Build the load generator if necessary and return the path of the executable."""
-    subprocess.run(
-        [
-            "cargo",
-            "build",
-            "--quiet",
-            "--release",
-            "--locked",
-            "--manifest-path",
-            CRATE / "Cargo.toml",
-        ],
-        check=True,
-        timeout=BUILD_DEADLINE_S,
+def prepare(peer: Target, value_bytes: int = 100, *, tls: Tls | None = None) -> None:
+    """Create the znodes that `run` and `measure` use for this value size."""
+    datasets.preload(_servers(peer, tls), _dataset(value_bytes))
+
+
+def preload(
+    peer: Target,
+    *,
+    znodes: int,
+    value_bytes: int,
+    root: str,
+    first: int = 0,
+    creates_per_request: int = 1,
+) -> float:
+    """Create the znodes numbered from `first` up to `znodes`, and return the elapsed seconds."""
+    started = time.monotonic()
+    datasets.preload(
+        _servers(peer),
+        Dataset(root, znodes, value_bytes),
+        first=first,
+        creates_per_request=creates_per_request,
     )
-    target = Path(os.environ.get("CARGO_TARGET_DIR", CRATE / "target"))
-    return target / "release" / "raftkeeper-load"
+    return time.monotonic() - started
+
+
+def run(
+    peer: Target,
+    load: Load,
+    *,
+    value_bytes: int = 100,
+    tls: Tls | None = None,
+    at_edge: Callable[[], None] = lambda: None,
+) -> Measurement:
+    """Apply a load to servers on which `prepare` has run.
+
+    `at_edge` is called at the start and at the end of the measurement window.
+    """
+    cpu_s: list[float] = []
+
+    def read_cpu() -> None:
+        at_edge()
+        cpu_s.append(processes.cpu_seconds(*peer.pids))
+
+    result = runs.run(_servers(peer, tls), _dataset(value_bytes), load, at_edge=read_cpu)
+    return Measurement(result, cpu_s[1] - cpu_s[0])
 
 
 def measure(
-    program: Path,
     peer: Target,
     cell: Cell,
     *,
@@ -82,102 +121,42 @@ def measure(
     measured_s: float,
     at_edge: Callable[[], None] = lambda: None,
 ) -> Sample:
-    """Run one benchmark workload against servers that already hold its znodes.
-
-    `at_edge` is called at the start and at the end of the measurement window.
-    """
-    arguments = {
-        "op": cell.op,
-        "connections": cell.connections,
-        "depth": cell.depth,
-        "value-bytes": cell.value_bytes,
-        "warm-up": warm_up_s,
-        "seconds": measured_s,
-        "root": f"/bench-{cell.value_bytes}",
-    }
-    edges: list[tuple[float, float]] = []
-    with _running(program, "run", peer, arguments) as (process, records):
-        for record in records:
-            if "window" in record:
-                at_edge()
-                servers_s = processes.cpu_seconds(*peer.pids)
-                edges.append((servers_s, processes.cpu_seconds(process.pid)))
-                continue
-            return _sample(record, edges, measured_s)
-    raise LoadError(f"{cell.title}: the load generator exited without a result")
-
-
-def preload(program: Path, peer: Target, *, znodes: int, value_bytes: int, root: str) -> float:
-    """Create znodes as fast as possible and return the elapsed seconds."""
-    arguments = {"znodes": znodes, "value-bytes": value_bytes, "root": root}
-    with _running(program, "preload", peer, arguments) as (_, records):
-        for record in records:
-            return float(record["seconds"])
-    raise LoadError("the preload exited without a result")
-
-
-@contextmanager
-def idle_sessions(
-    program: Path,
-    peer: Target,
-    *,
-    sessions: int,
-    seconds: float,
-    timeout_ms: int,
-    wait: bool = True,
-) -> Iterator[Iterator[dict[str, Any]]]:
-    """Open idle sessions, and yield an iterator over the load generator's reports.
-
-    There are two reports: one when all sessions are open, and one at the end of the run. If `wait`
-    is false, leaving the context stops the load generator before `seconds` have passed.
-    """
-    arguments = {"connections": sessions, "seconds": seconds, "timeout-ms": timeout_ms}
-    with _running(program, "idle", peer, arguments, wait=wait) as (_, records):
-        yield records
-
-
-def _sample(record: dict[str, Any], edges: list[tuple[float, float]], measured_s: float) -> Sample:
-    (server_opens, load_opens), (server_closes, load_closes) = edges
-    server_s = server_closes - server_opens
-    latency = record["latency_us"]
+    """Run a closed-loop workload like `run`, and summarize the measurement."""
+    load = Load(
+        Workload(cell.op),
+        cell.connections,
+        depth=cell.depth,
+        warm_up_s=warm_up_s,
+        measured_s=measured_s,
+    )
+    measured = run(peer, load, value_bytes=cell.value_bytes, at_edge=at_edge)
+    result = measured.result
     return Sample(
-        per_second=record["per_second"],
-        p50_us=latency["p50"],
-        p99_us=latency["p99"],
-        p99_9_us=latency["p99_9"],
-        max_us=latency["max"],
-        silence_ms=record["longest_silence_ms"],
-        cpu_us_per_request=server_s * 1e6 / max(record["requests"], 1),
-        server_cpus=server_s / measured_s,
-        load_cpus=(load_closes - load_opens) / measured_s,
-        errors=sum(record["errors"].values()) + record["lost_connections"],
+        per_second=result.per_second,
+        p50_us=result.latency.percentile_us(50),
+        p99_us=result.latency.percentile_us(99),
+        p99_9_us=result.latency.percentile_us(99.9),
+        max_us=result.latency.max_us,
+        silence_ms=result.longest_silence_ms,
+        cpu_us_per_request=measured.cpu_us_per_operation,
+        server_cpus=measured.server_cpu_s / measured_s,
+        load_cpus=result.generator_cpus,
+        errors=result.failures,
     )
 
 
-@contextmanager
-def _running(
-    program: Path, mode: str, peer: Target, arguments: dict[str, object], *, wait: bool = True
-) -> Iterator[tuple[subprocess.Popen[str], Iterator[dict[str, Any]]]]:
-    command = [str(program), mode, "--hosts", peer.address]
-    for name, value in arguments.items():
-        command += [f"--{name}", str(value)]
-    process = subprocess.Popen(
-        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, bufsize=1
-    )
-    assert process.stdout is not None
-    assert process.stderr is not None
-    try:
-        yield process, map(json.loads, process.stdout)
-        if not wait and process.poll() is None:
-            return
-        process.stdout.read()
-        if process.wait(LOAD_DEADLINE_S) != 0:
-            raise LoadError(f"{' '.join(command)}: {process.stderr.read().strip()}")
-    except (StopIteration, ValueError) as error:
-        raise LoadError(f"{' '.join(command)}: {process.stderr.read().strip()}") from error
-    finally:
-        if process.poll() is None:
-            process.kill()
-            process.wait()
-        process.stdout.close()
-        process.stderr.close()
+def idle_sessions(
+    peer: Target, *, sessions: int, seconds: float, timeout_ms: int
+) -> AbstractContextManager[runs.Run]:
+    """Open sessions that only send pings, until `seconds` have passed or the context exits."""
+    servers = Servers(peer.address, timeout_s=TIMEOUT_S, session_timeout_ms=timeout_ms)
+    load = Load(Workload.IDLE, sessions, warm_up_s=0, measured_s=seconds)
+    return runs.start(servers, Dataset("/"), load)
+
+
+def _servers(peer: Target, tls: Tls | None = None) -> Servers:
+    return Servers(peer.address, tls=tls, timeout_s=TIMEOUT_S)
+
+
+def _dataset(value_bytes: int) -> Dataset:
+    return Dataset(f"/bench-{value_bytes}", ZNODES, value_bytes)

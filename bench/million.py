@@ -36,21 +36,19 @@ class MillionResult:
     resident_restarted: int
 
 
-def measure(
-    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
-) -> dict[str, MillionResult]:
+def measure(directory: Path, plan: Plan, log: Callable[[str], None]) -> dict[str, MillionResult]:
     """Measure the servers sequentially, so that they do not compete for memory."""
     results = {}
     for kind in servers.KINDS:
-        results[kind] = _measure_one(program, directory, kind, plan.million_znodes)
+        results[kind] = _measure_one(directory, kind, plan.million_znodes)
         log(f"{plan.million_znodes:,} znodes on {kind}: {results[kind]}")
     return results
 
 
-def _measure_one(program: Path, directory: Path, kind: str, znodes: int) -> MillionResult:
+def _measure_one(directory: Path, kind: str, znodes: int) -> MillionResult:
     with servers.make(kind, directory, java_heap=servers.HEAP_LARGE) as peer:
         empty = processes.resident_bytes(peer.pid)
-        preload_s = load.preload(program, peer, znodes=znodes, value_bytes=VALUE_BYTES, root=ROOT)
+        preload_s = load.preload(peer, znodes=znodes, value_bytes=VALUE_BYTES, root=ROOT)
         time.sleep(SETTLE_S)
         full = processes.resident_bytes(peer.pid)
         heap = servers.live_heap_bytes(peer.pid) if kind == "zookeeper" else None

@@ -16,7 +16,6 @@ from typing import Any
 
 import catch_up
 import idle
-import load
 import machine
 import million
 import report
@@ -26,7 +25,7 @@ from rich.console import Console
 from rich.markdown import Markdown
 from servers import REPOSITORY
 
-PARTS: dict[str, Callable[[Path, Path, Plan, Callable[[str], None]], Any]] = {
+PARTS: dict[str, Callable[[Path, Plan, Callable[[str], None]], Any]] = {
     "throughput": throughput.measure,
     "ensemble": throughput.measure_ensembles,
     "behind": catch_up.measure,
@@ -45,8 +44,6 @@ def main() -> int:
     console = Console() if sys.stdout.isatty() else Console(width=WIDTH_WITHOUT_TERMINAL)
     directory: Path = arguments.directory
     directory.mkdir(parents=True, exist_ok=True)
-    console.print("building the load generator")
-    program = load.build()
     started = time.monotonic()
 
     def log(line: str) -> None:
@@ -61,7 +58,7 @@ def main() -> int:
     figures: dict[str, Any] = {}
     for part in selected:
         date = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())
-        figures[report.FIELDS[part]] = PARTS[part](program, directory, plan, log)
+        figures[report.FIELDS[part]] = PARTS[part](directory, plan, log)
         parts[part] = report.Measured.by(plan, date=date, command=command, machine=described)
     result = report.Report(parts=parts, **figures)
     console.print(Markdown(report.render_markdown(result)))

@@ -14,9 +14,6 @@ from plan import VALUE_BYTES, Cell, Plan
 
 Server = servers.Server | servers.Ensemble
 
-ZNODES = 1000
-"""The number of znodes that the read and write workloads use. They all fit in the caches of both servers."""
-
 
 @dataclass(frozen=True, slots=True)
 class CellResult:
@@ -31,24 +28,19 @@ class CellResult:
         return self.medians["raftkeeper"].per_second / self.medians["zookeeper"].per_second
 
 
-def measure(
-    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
-) -> list[CellResult]:
+def measure(directory: Path, plan: Plan, log: Callable[[str], None]) -> list[CellResult]:
     """Measure the plan's standalone workloads on one server of each type."""
     peers = {kind: servers.make(kind, directory) for kind in servers.KINDS}
-    return _measure_cells(program, peers, plan.cells, plan, log)
+    return _measure_cells(peers, plan.cells, plan, log)
 
 
-def measure_ensembles(
-    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
-) -> list[CellResult]:
+def measure_ensembles(directory: Path, plan: Plan, log: Callable[[str], None]) -> list[CellResult]:
     """Measure the plan's ensemble workloads on one ensemble of each type."""
     peers = {kind: servers.make_ensemble(kind, directory) for kind in servers.KINDS}
-    return _measure_cells(program, peers, plan.ensemble_cells, plan, log)
+    return _measure_cells(peers, plan.ensemble_cells, plan, log)
 
 
 def _measure_cells(
-    program: Path,
     peers: Mapping[str, Server],
     cells: Sequence[Cell],
     plan: Plan,
@@ -58,9 +50,9 @@ def _measure_cells(
     try:
         for peer in peers.values():
             peer.start()
-            _prepare(program, peer, plan)
+            _prepare(peer, plan)
         for number, cell in enumerate(cells, 1):
-            result = _measure_cell(program, peers, cell, plan)
+            result = _measure_cell(peers, cell, plan)
             results.append(result)
             log(f"{number}/{len(cells)} {cell.title}: {_in_short(result)}")
     finally:
@@ -69,23 +61,20 @@ def _measure_cells(
     return results
 
 
-def _prepare(program: Path, peer: Server, plan: Plan) -> None:
+def _prepare(peer: Server, plan: Plan) -> None:
     for value_bytes in VALUE_BYTES:
-        root = f"/bench-{value_bytes}"
-        load.preload(program, peer, znodes=ZNODES, value_bytes=value_bytes, root=root)
+        load.prepare(peer, value_bytes)
     share_s = plan.server_warm_up_s / 3
     for op in ("get", "create", "mixed"):
         cell = Cell(op, 30, 16, VALUE_BYTES[0])
-        load.measure(program, peer, cell, warm_up_s=0.1, measured_s=share_s)
+        load.measure(peer, cell, warm_up_s=0.1, measured_s=share_s)
 
 
-def _measure_cell(program: Path, peers: Mapping[str, Server], cell: Cell, plan: Plan) -> CellResult:
+def _measure_cell(peers: Mapping[str, Server], cell: Cell, plan: Plan) -> CellResult:
     turns: dict[str, list[Sample]] = {kind: [] for kind in peers}
     for _ in range(plan.turns):
         for kind, peer in peers.items():
-            sample = load.measure(
-                program, peer, cell, warm_up_s=plan.warm_up_s, measured_s=plan.measured_s
-            )
+            sample = load.measure(peer, cell, warm_up_s=plan.warm_up_s, measured_s=plan.measured_s)
             turns[kind].append(sample)
     medians = {kind: _median(samples) for kind, samples in turns.items()}
     return CellResult(cell, medians, turns)

@@ -21,9 +21,7 @@ runs:
         rustup toolchain install stable --profile minimal --component clippy,rustfmt,llvm-tools
     - uses: Swatinem/rust-cache@v2
       with:
-        workspaces: |
-          node
-          bench/load
+        workspaces: node
     - if: inputs.programs != ''
       uses: mamba-org/setup-micromamba@v2
       with:

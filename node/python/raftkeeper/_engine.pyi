@@ -1503,3 +1503,98 @@ class Histogram:
     """The mean of the values, or 0 if the histogram is empty."""
     def quantile(self, share: float) -> int:
         """Return the upper bound of the bucket that contains the quantile `share`, which is between 0 and 1."""
+
+# The load generator of `raftkeeper bench`
+
+@final
+class LoadTls:
+    """The TLS configuration of the load generator's connections.
+
+    Args:
+        authorities: The trusted CA certificates, in PEM.
+        identity: The client's certificate chain and private key, in PEM.
+
+    Raises:
+        ValueError: A certificate or the key is missing or invalid.
+    """
+
+    def __new__(cls, authorities: bytes, identity: tuple[bytes, bytes] | None) -> Self: ...
+
+@final
+class LoadConnection:
+    """A connection that acts as a blocking socket until a `LoadRun` takes it over. Its calls release the GIL.
+
+    Args:
+        fd: A connected socket. It is duplicated, so the caller closes the original.
+        tls: The TLS configuration, or None for a plain connection.
+        host: The name that the server's certificate must have.
+        timeout_s: The time after which `sendall` and `recv` raise TimeoutError.
+    """
+
+    def __new__(cls, fd: int, tls: LoadTls | None, host: str, timeout_s: float) -> Self: ...
+    def sendall(self, data: bytes) -> None: ...
+    def recv(self, size: int) -> bytes: ...
+
+@final
+class LoadPlan:
+    """The parameters of a run, as described in `raftkeeper.bench.options`. Paths include the chroot.
+
+    The workload "preload" creates the dataset's znodes from `first_znode` up to `znodes`. Other
+    workloads create their znodes below `scratch`.
+
+    Raises:
+        ValueError: A parameter is out of range.
+    """
+
+    def __new__(
+        cls,
+        *,
+        workload: str,
+        dataset: str,
+        scratch: str,
+        first_znode: int,
+        znodes: int,
+        value_bytes: int,
+        creates_per_request: int,
+        connections: int,
+        threads: int,
+        depth: int,
+        rate: float | None,
+        warm_up_s: float,
+        measured_s: float,
+        drain_s: float,
+        response_timeout_s: float,
+        seed: int,
+        keep: bool,
+    ) -> Self: ...
+    def directories(self) -> list[str]:
+        """Return the znodes that must exist below `dataset` or `scratch` before the run, parents first."""
+
+@final
+class LoadRun:
+    """Applies a load on its own threads, which never take the GIL. They exit when this object is deleted.
+
+    Args:
+        plan: The load to apply.
+        connections: One connection with an open session for each connection of the plan.
+        ping_interval_s: The time between two pings of a session.
+    """
+
+    def __new__(
+        cls, plan: LoadPlan, connections: Sequence[LoadConnection], ping_interval_s: float
+    ) -> Self: ...
+    def elapsed_s(self) -> float:
+        """Return the time since the warm-up started."""
+
+    def completed(self) -> int:
+        """Return the number of successful operations so far, including the warm-up."""
+
+    def stop(self) -> None:
+        """End the measurement window now. The threads still drain, clean up and close their sessions."""
+
+    def is_finished(self) -> bool: ...
+    def join(self) -> dict[str, Any]:
+        """Wait for the threads, and return the fields of `raftkeeper.bench.results.Result`.
+
+        Histograms map nanoseconds to counts, and `lost_connections` lists (connection number, reason) pairs.
+        """

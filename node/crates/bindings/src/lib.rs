@@ -9,6 +9,7 @@ mod errors;
 mod histogram;
 mod inspector;
 mod inspector_results;
+mod load;
 mod log;
 mod log_writer;
 mod message_stream;
@@ -40,6 +41,10 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<histogram::Histogram>()?;
     module.add_class::<inspector::Inspector>()?;
     module.add_class::<inspector::UsageScan>()?;
+    module.add_class::<load::LoadConnection>()?;
+    module.add_class::<load::LoadPlan>()?;
+    module.add_class::<load::LoadRun>()?;
+    module.add_class::<load::LoadTls>()?;
     module.add_class::<log_writer::LogWriter>()?;
     module.add_class::<message_stream::MessageStream>()?;
     module.add_class::<peer_messages::FrameReader>()?;

@@ -1,54 +1,31 @@
-//! Latency histogram with three significant digits, in constant memory.
+//! A latency histogram with three significant digits, in bounded memory.
 
-/// The largest latency that the histogram tracks, one hour. Larger latencies are recorded as this value.
-const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
+use std::time::Duration;
+
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// A latency histogram that records nanoseconds and reports microseconds.
+#[derive(Clone)]
 pub struct Histogram(hdrhistogram::Histogram<u64>);
 
-impl Histogram {
-    pub fn new() -> Self {
-        let inner = hdrhistogram::Histogram::new_with_max(LATENCY_NS_MAX, SIGNIFICANT_DIGITS);
-        Self(inner.expect("the bounds are valid"))
-    }
-
-    pub fn record(&mut self, ns: u64) {
-        self.0.saturating_record(ns);
-    }
-
-    pub fn merge(&mut self, other: &Self) {
-        self.0.add(&other.0).expect("all histograms have the same bounds");
-    }
-
-    pub fn count(&self) -> u64 {
-        self.0.len()
-    }
-
-    pub fn mean_us(&self) -> f64 {
-        self.0.mean() / 1e3
-    }
-
-    pub fn max_us(&self) -> f64 {
-        self.0.max() as f64 / 1e3
-    }
-
-    /// Returns the latency at `quantile`, which is between 0 and 1.
-    pub fn percentile_us(&self, quantile: f64) -> f64 {
-        self.0.value_at_quantile(quantile) as f64 / 1e3
+impl Default for Histogram {
+    #[expect(clippy::expect_used, reason = "the precision is a valid constant")]
+    fn default() -> Self {
+        Self(hdrhistogram::Histogram::new(SIGNIFICANT_DIGITS).expect("the precision is valid"))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl Histogram {
+    pub fn record(&mut self, duration: Duration) {
+        // The histogram grows on demand, so recording cannot fail.
+        let _ = self.0.record(duration.as_nanos() as u64);
+    }
 
-    #[test]
-    fn histogram_reports_percentiles_in_microseconds() {
-        let mut histogram = Histogram::new();
-        (1..=1000_u64).for_each(|us| histogram.record(us * 1000));
-        assert!((histogram.percentile_us(0.5) - 500.0).abs() < 1.0);
-        assert!((histogram.percentile_us(0.99) - 990.0).abs() < 1.0);
-        assert!((histogram.max_us() - 1000.0).abs() < 1.0);
+    pub fn merge(&mut self, other: &Self) {
+        let _ = self.0.add(&other.0);
+    }
+
+    /// Returns the upper bound in nanoseconds and the sample count of each non-empty bucket.
+    pub fn buckets(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.0.iter_recorded().map(|bucket| (bucket.value_iterated_to(), bucket.count_at_value()))
     }
 }

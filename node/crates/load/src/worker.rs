@@ -1,216 +1,190 @@
-//! A closed-loop worker thread that keeps `depth` requests outstanding on each of its connections.
-//!
-//! Latency is measured from writing a request to the send buffer until reading its response. Only responses within the
-//! measurement window count.
+//! The event loop of one thread: applies the load, waits for unfinished operations, and closes the sessions.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 
-use mio::{Events, Poll};
+use rustix::time::{ClockId, clock_gettime};
 
-use crate::channel::{Channel, Scratch};
-use crate::histogram::Histogram;
-use crate::pipeline;
-use crate::preload;
-use crate::workload::Workload;
+use crate::arrivals::Arrivals;
+use crate::channel::Channel;
+use crate::measurements::{Measurements, Recorder};
+use crate::plan::{Kind, Plan};
+use crate::poller::Poller;
+use crate::random::Random;
+use crate::session::Session;
 
-const EVENTS_PER_TURN: usize = 1024;
-/// The resolution at which the longest period without any response is measured.
-pub const SLOT: Duration = Duration::from_millis(10);
-/// How long to wait for outstanding responses after the window closes.
-const DRAIN_MAX: Duration = Duration::from_mins(1);
+/// The interval of the work that is not driven by events: pings, timeouts, progress and stop requests.
+const TICK: Duration = Duration::from_millis(20);
+/// Limits the arrivals between two polls, so that responses are read even if the generator falls behind.
+const ARRIVALS_PER_TURN: usize = 1024;
+const READ_BYTES: usize = 256 << 10;
 
-/// The measurement window, shared by all threads.
-#[derive(Clone, Copy)]
-pub struct Window {
-    pub from: Instant,
-    pub until: Instant,
+/// The state that a run shares with its threads.
+#[derive(Default)]
+pub struct Control {
+    /// Ends the measurement window early.
+    pub stop: AtomicBool,
+    /// Ends the threads without closing their sessions.
+    pub abort: AtomicBool,
+    /// The number of successful operations so far.
+    pub progress: AtomicU64,
 }
 
-pub struct Measured {
-    pub latency: Histogram,
-    pub errors: BTreeMap<i32, u64>,
-    pub lost_connections: usize,
-    /// The number of responses in each 10 ms interval (`SLOT`) of the measurement window.
-    pub slots: Vec<u32>,
-}
-
-struct Session {
-    workload: Workload,
-    outstanding: VecDeque<Instant>,
-    next_xid: i32,
-    alive: bool,
-}
-
-pub struct Worker {
-    poll: Poll,
-    channels: Vec<Channel>,
+pub struct Worker<'a> {
+    plan: &'a Plan,
+    control: &'a Control,
+    poller: Poller,
     sessions: Vec<Session>,
-    depth: usize,
+    arrivals: Option<Arrivals>,
+    recorder: Recorder,
+    started: Instant,
+    next_tick: Instant,
+    ping_interval: Duration,
+    pings: u64,
+    ready: Vec<usize>,
+    buffer: Vec<u8>,
 }
 
-impl Worker {
+impl<'a> Worker<'a> {
+    /// Prepares thread number `thread`, which serves `channels`. Each channel comes with its connection number.
     pub fn new(
-        channels: Vec<Channel>,
-        workloads: Vec<Workload>,
-        depth: usize,
-    ) -> Result<Self, String> {
-        let mut worker = Self {
-            poll: Poll::new().map_err(|error| error.to_string())?,
-            channels,
-            sessions: workloads.into_iter().map(Session::new).collect(),
-            depth,
-        };
-        pipeline::register(&worker.poll, &mut worker.channels)?;
-        Ok(worker)
-    }
-
-    /// Sends requests until the measurement window closes, then waits for the outstanding responses.
-    pub fn measure(&mut self, window: Window) -> Result<Measured, String> {
-        let mut measured = Measured::new(window);
-        let mut events = Events::with_capacity(EVENTS_PER_TURN);
-        let mut scratch = Scratch::new();
-        for index in 0..self.channels.len() {
-            self.refill(index, window.until, &mut measured);
+        plan: &'a Plan,
+        control: &'a Control,
+        thread: usize,
+        channels: Vec<(usize, Channel)>,
+        started: Instant,
+        ping_interval: Duration,
+    ) -> io::Result<Self> {
+        let poller = Poller::new()?;
+        let mut sessions = Vec::with_capacity(channels.len());
+        for (number, channel) in channels {
+            poller.register(channel.make_nonblocking()?, sessions.len())?;
+            sessions.push(Session::new(plan, number, channel, started));
         }
-        while self.has_outstanding() {
-            pipeline::wait(&mut self.poll, &mut events, Duration::from_millis(100))?;
-            let now = Instant::now();
-            if now > window.until + DRAIN_MAX {
-                return Err("timed out waiting for responses at the end of the run".into());
-            }
-            for event in &events {
-                let index = event.token().0;
-                self.receive(index, window, &mut scratch, &mut measured);
-                self.refill(index, window.until, &mut measured);
-            }
-        }
-        Ok(measured)
-    }
-
-    /// Deletes the znodes that this worker created, if `clean` is set, and closes the sessions. Fails if a connection
-    /// was lost.
-    pub fn finish(&mut self, clean: bool) -> Result<(), String> {
-        if self.sessions.iter().any(|session| !session.alive) {
-            return Err(
-                "cannot delete the znodes that this run created: connections were lost".into()
-            );
-        }
-        let xid = self.sessions.iter().map(|session| session.next_xid).max().unwrap_or(1);
-        let mut next_xid = xid;
-        if clean {
-            let sessions = &mut self.sessions;
-            let count = pipeline::drive(
-                &mut self.poll,
-                &mut self.channels,
-                xid,
-                &[],
-                |index, out, xid| sessions[index].workload.put_clean(out, xid),
-            )?;
-            next_xid += count as i32;
-        }
-        preload::close(&mut self.poll, &mut self.channels, next_xid)
-    }
-
-    fn has_outstanding(&self) -> bool {
-        self.sessions.iter().any(|session| session.alive && !session.outstanding.is_empty())
-    }
-
-    fn receive(
-        &mut self,
-        index: usize,
-        window: Window,
-        scratch: &mut Scratch,
-        measured: &mut Measured,
-    ) {
-        let session = &mut self.sessions[index];
-        if !session.alive {
-            return;
-        }
-        let mut now = None;
-        let outcome = self.channels[index].receive(scratch, |reply| {
-            // Read the clock once, because these responses arrived together.
-            let now = *now.get_or_insert_with(Instant::now);
-            let expected = session.next_xid - session.outstanding.len() as i32;
-            let Some(sent) = session.outstanding.pop_front().filter(|_| reply.xid == expected)
-            else {
-                return Err(format!("response with xid {} is out of order", reply.xid));
-            };
-            measured.record(window, sent, now, reply.error);
-            Ok(())
+        let arrivals = plan.rate.map(|rate| {
+            let share = rate * sessions.len() as f64 / plan.connections as f64;
+            let random = Random::new(plan.seed, (plan.connections + thread) as u64);
+            Arrivals::new(share, sessions.len(), random, started)
         });
-        if let Err(reason) = outcome {
-            session.mark_lost(self.channels[index].number, &reason, measured);
-        }
+        let from = started + plan.warm_up;
+        Ok(Self {
+            plan,
+            control,
+            poller,
+            sessions,
+            arrivals,
+            recorder: Recorder::new(from, from + plan.measured, plan.rate.is_some()),
+            started,
+            next_tick: started,
+            ping_interval,
+            pings: 0,
+            ready: Vec::new(),
+            buffer: vec![0; READ_BYTES],
+        })
     }
 
-    /// Sends requests until `depth` of them are outstanding. Sends nothing after the deadline `until`.
-    fn refill(&mut self, index: usize, until: Instant, measured: &mut Measured) {
-        let session = &mut self.sessions[index];
-        let channel = &mut self.channels[index];
-        if !session.alive {
-            return;
+    pub fn run(mut self) -> io::Result<Measurements> {
+        self.sessions.iter_mut().for_each(|session| session.send(self.plan, &mut self.recorder));
+        self.run_until(|worker| Some(worker.recorder.from.min(worker.recorder.until)))?;
+        let cpu_before = thread_cpu();
+        self.run_until(|worker| Some(worker.recorder.until))?;
+        self.recorder.measurements.cpu = thread_cpu().saturating_sub(cpu_before);
+        self.run_until(|worker| {
+            let is_busy =
+                worker.next_arrival().is_some() || worker.sessions.iter().any(Session::is_busy);
+            is_busy.then(|| worker.recorder.until + worker.plan.drain)
+        })?;
+
+        let Recorder { from, until, ref mut measurements, .. } = self.recorder;
+        measurements.duration = until.saturating_duration_since(from);
+        let missed = self.arrivals.take().map_or(0, |arrivals| arrivals.remaining(from, until));
+        measurements.offered += missed;
+        measurements.dropped += missed;
+        for session in &mut self.sessions {
+            session.finish(&mut self.recorder);
+            session.send(self.plan, &mut self.recorder);
         }
-        let now = Instant::now();
-        if now <= until {
-            while session.outstanding.len() < self.depth {
-                session.workload.put_next(&mut channel.outgoing, session.next_xid);
-                session.outstanding.push_back(now);
-                session.next_xid += 1;
+        // The response timeout of each session bounds this wait.
+        self.run_until(|worker| {
+            worker.sessions.iter().any(Session::is_open).then(|| Instant::now() + TICK)
+        })?;
+        Ok(self.recorder.measurements)
+    }
+
+    /// Handles events until `end` returns a time in the past or `None`.
+    fn run_until(&mut self, end: impl Fn(&Self) -> Option<Instant>) -> io::Result<()> {
+        while !self.control.abort.load(Relaxed) {
+            let now = Instant::now();
+            let Some(end) = end(self).filter(|end| now < *end) else {
+                break;
+            };
+            self.poller.wait(self.next_arrival(), TICK.min(end - now), &mut self.ready)?;
+            for index in &self.ready {
+                let session = &mut self.sessions[*index];
+                session.receive(&mut self.buffer, &mut self.recorder);
+                session.send(self.plan, &mut self.recorder);
+            }
+            let now = Instant::now();
+            self.start_arrivals(now);
+            if now >= self.next_tick {
+                self.tick(now);
             }
         }
-        if let Err(error) = channel.flush() {
-            session.mark_lost(channel.number, &error.to_string(), measured);
-        }
-    }
-}
-
-impl Session {
-    fn new(workload: Workload) -> Self {
-        Self { workload, outstanding: VecDeque::new(), next_xid: 1, alive: true }
+        Ok(())
     }
 
-    fn mark_lost(&mut self, number: usize, reason: &str, measured: &mut Measured) {
-        if self.alive {
-            eprintln!("raftkeeper-load: connection {number}: {reason}");
-            self.alive = false;
-            self.outstanding.clear();
-            measured.lost_connections += 1;
-        }
-    }
-}
-
-impl Measured {
-    fn new(window: Window) -> Self {
-        let slots = (window.until - window.from).as_millis() / SLOT.as_millis();
-        Self {
-            latency: Histogram::new(),
-            errors: BTreeMap::new(),
-            lost_connections: 0,
-            slots: vec![0; slots as usize + 1],
-        }
+    fn next_arrival(&self) -> Option<Instant> {
+        self.arrivals.as_ref().map(Arrivals::next_time).filter(|time| *time < self.recorder.until)
     }
 
-    fn record(&mut self, window: Window, sent: Instant, now: Instant, error: i32) {
-        if now < window.from || now > window.until {
+    fn start_arrivals(&mut self, now: Instant) {
+        let Some(arrivals) = &mut self.arrivals else {
             return;
+        };
+        let limit = now.min(self.recorder.until);
+        self.ready.clear();
+        for (scheduled, index) in
+            std::iter::from_fn(|| arrivals.pop_due(limit)).take(ARRIVALS_PER_TURN)
+        {
+            self.recorder.offered(scheduled, now);
+            self.sessions[index].schedule(self.plan, scheduled, &mut self.recorder);
+            self.ready.push(index);
         }
-        self.latency.record((now - sent).as_nanos() as u64);
-        let slot = ((now - window.from).as_millis() / SLOT.as_millis()) as usize;
-        self.slots[slot] += 1;
-        if error != 0 {
-            *self.errors.entry(error).or_default() += 1;
+        for index in &self.ready {
+            self.sessions[*index].send(self.plan, &mut self.recorder);
         }
     }
 
-    pub fn merge(&mut self, other: &Self) {
-        self.latency.merge(&other.latency);
-        self.lost_connections += other.lost_connections;
-        for (code, count) in &other.errors {
-            *self.errors.entry(*code).or_default() += count;
+    fn tick(&mut self, now: Instant) {
+        self.next_tick = now + TICK;
+        self.control.progress.fetch_add(std::mem::take(&mut self.recorder.progress), Relaxed);
+        for session in &mut self.sessions {
+            session.check_timeout(self.plan.response_timeout, now, &mut self.recorder);
         }
-        for (mine, theirs) in self.slots.iter_mut().zip(&other.slots) {
-            *mine += theirs;
+        self.send_pings(now);
+        let has_work =
+            if self.plan.kind == Kind::Preload { Session::is_busy } else { Session::is_open };
+        if self.control.stop.load(Relaxed) || !self.sessions.iter().any(has_work) {
+            self.recorder.until = self.recorder.until.min(now);
         }
     }
+
+    /// Pings each session once per interval, spreading the pings evenly over the interval.
+    fn send_pings(&mut self, now: Instant) {
+        let count = self.sessions.len() as u64;
+        let intervals = (now - self.started).div_duration_f64(self.ping_interval);
+        let due = (intervals * count as f64) as u64;
+        for ping in self.pings.max(due.saturating_sub(count))..due {
+            let session = &mut self.sessions[(ping % count) as usize];
+            session.ping(Instant::now(), &mut self.recorder);
+            session.send(self.plan, &mut self.recorder);
+        }
+        self.pings = due;
+    }
+}
+
+fn thread_cpu() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }

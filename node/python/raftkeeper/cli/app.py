@@ -49,6 +49,7 @@ SECTIONS = {
         "member": Entry("List, add, remove and drain members.", "ensemble on_call.members"),
         "leader": Entry("Transfer leadership.", "ensemble"),
         "snapshot": Entry("Create and download snapshots.", "ensemble"),
+        "bench": Entry("Measure the throughput and latency of an ensemble.", "bench"),
     },
     "Diagnose an incident": {
         "console": Entry("Serve the web console and print a sign-in link.", "console"),

@@ -4,7 +4,7 @@ import socket
 import struct
 from contextlib import ExitStack
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from raftkeeper.client import wire
 from raftkeeper.client.znodes.errors import ClientError
@@ -15,6 +15,13 @@ if TYPE_CHECKING:
 DEFAULT_PORT: Final = 2181
 HANDSHAKE_FRAME_BYTES_MAX: Final = 64 * 1024
 NO_SESSION: Final = wire.ConnectResponse(0, 0, wire.NO_PASSWORD)
+
+
+class Stream(Protocol):
+    """The methods of a blocking socket that the handshake uses."""
+
+    def sendall(self, data: bytes, /) -> None: ...
+    def recv(self, size: int, /) -> bytes: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,22 +80,33 @@ def connect(
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if options.tls is not None:
             connection = cleanup.enter_context(_start_tls(options.tls, connection, endpoint[0]))
-        request = wire.connect_frame(
-            options.session_timeout_ms,
-            previous.session,
-            previous.password,
-            last_zxid,
-            read_only=options.allows_read_only,
-        )
-        try:
-            response = wire.parse_connect_response(_exchange(connection, request))
-            if response.timeout_ms > 0:
-                for scheme, credential in options.identities:
-                    _authenticate(connection, scheme, credential)
-        except struct.error as error:
-            raise ConnectionError("the server sent a malformed response") from error
+        response = open_session(connection, options, previous, last_zxid)
         cleanup.pop_all()
     return connection, response
+
+
+def open_session(
+    connection: Stream,
+    options: ConnectOptions,
+    previous: wire.ConnectResponse = NO_SESSION,
+    last_zxid: int = 0,
+) -> wire.ConnectResponse:
+    """Create or resume a session on an open connection, and authenticate. Fails like `connect`."""
+    request = wire.connect_frame(
+        options.session_timeout_ms,
+        previous.session,
+        previous.password,
+        last_zxid,
+        read_only=options.allows_read_only,
+    )
+    try:
+        response = wire.parse_connect_response(exchange(connection, request))
+        if response.timeout_ms > 0:
+            for scheme, credential in options.identities:
+                _authenticate(connection, scheme, credential)
+    except struct.error as error:
+        raise ConnectionError("the server sent a malformed response") from error
+    return response
 
 
 def _start_tls(context: "ssl.SSLContext", connection: socket.socket, host: str) -> socket.socket:
@@ -102,22 +120,22 @@ def _start_tls(context: "ssl.SSLContext", connection: socket.socket, host: str) 
         ) from error
 
 
-def _authenticate(connection: socket.socket, scheme: str, credential: str) -> None:
+def _authenticate(connection: Stream, scheme: str, credential: str) -> None:
     if scheme == wire.SASL_SCHEME:
         is_accepted = _authenticate_with_sasl(connection, credential)
     else:
-        response = _exchange(connection, wire.auth_frame(scheme, credential))
+        response = exchange(connection, wire.auth_frame(scheme, credential))
         is_accepted = wire.parse_response(response).error == wire.OK
     if not is_accepted:
         raise ClientError(f"the server rejected the {scheme} credentials")
 
 
-def _authenticate_with_sasl(connection: socket.socket, credential: str) -> bool:
+def _authenticate_with_sasl(connection: Stream, credential: str) -> bool:
     from raftkeeper.client.sasl import PasswordLogin
 
     def step(xid: int, token: bytes) -> bytes:
         frame = wire.request_frame(xid, wire.SASL, wire.buffer(token))
-        response = wire.parse_response(_exchange(connection, frame))
+        response = wire.parse_response(exchange(connection, frame))
         return response.data() if response.error == wire.OK else b""
 
     login = PasswordLogin(credential)
@@ -125,7 +143,8 @@ def _authenticate_with_sasl(connection: socket.socket, credential: str) -> bool:
     return bool(challenge) and login.verify(step(2, login.respond(challenge)))
 
 
-def _exchange(connection: socket.socket, frame: bytes) -> bytes:
+def exchange(connection: Stream, frame: bytes) -> bytes:
+    """Send one frame, and return the payload of the next frame that the server sends."""
     connection.sendall(frame)
     length = int.from_bytes(_receive(connection, 4), "big")
     if length > HANDSHAKE_FRAME_BYTES_MAX:
@@ -133,7 +152,7 @@ def _exchange(connection: socket.socket, frame: bytes) -> bytes:
     return _receive(connection, length)
 
 
-def _receive(connection: socket.socket, size: int) -> bytes:
+def _receive(connection: Stream, size: int) -> bytes:
     received = b""
     while len(received) < size:
         chunk = connection.recv(size - len(received))

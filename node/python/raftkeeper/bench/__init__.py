@@ -1,0 +1,1 @@
+"""The load generator behind `raftkeeper bench`. It works with any ZooKeeper-compatible server."""

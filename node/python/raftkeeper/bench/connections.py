@@ -1,0 +1,137 @@
+"""Opens the sessions that carry the load, and the client that sets up and cleans up."""
+
+import resource
+import socket
+import ssl
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from raftkeeper._engine import LoadConnection, LoadTls
+from raftkeeper.bench.errors import BenchError
+from raftkeeper.bench.options import Servers, Tls
+from raftkeeper.client import wire
+from raftkeeper.client.admin import AdminError, build_tls
+from raftkeeper.client.znodes import handshake
+from raftkeeper.client.znodes.client import Client
+
+CONCURRENT_HANDSHAKES: Final = 40
+"""Lets a server commit many sessions with one fsync, and fits ZooKeeper's listen backlog of 50."""
+SPARE_DESCRIPTORS: Final = 300
+
+
+class OpenSession(NamedTuple):
+    """A connection with an authenticated session."""
+
+    connection: LoadConnection
+    address: str
+    timeout_ms: int
+    """The session timeout that the server granted."""
+
+
+def connect_options(servers: Servers) -> handshake.ConnectOptions:
+    """Return the options for a blocking client. Raise BenchError if a TLS file is invalid."""
+    context = None
+    if tls := servers.tls:
+        try:
+            context = build_tls(tls.ca, tls.certificate, tls.key) or ssl.create_default_context()
+        except AdminError as error:
+            raise BenchError(str(error)) from error
+    return handshake.ConnectOptions(
+        servers.addresses,
+        servers.identities,
+        context,
+        servers.timeout_s,
+        servers.session_timeout_ms,
+    )
+
+
+@contextmanager
+def open_client(servers: Servers) -> Iterator[Client]:
+    """Yield a blocking client that sees all writes committed before this call."""
+    with closing(Client(connect_options(servers))) as client:
+        client.sync("/")
+        yield client
+
+
+def open_sessions(servers: Servers, count: int) -> list[OpenSession]:
+    """Open sessions round-robin on the servers. Each one sees all writes committed before this call.
+
+    Raises:
+        ClientError: A session could not be opened. The others have been closed.
+    """
+    _raise_open_files_limit(count)
+    options = handshake.ConnectOptions(
+        servers.addresses, servers.identities, None, servers.timeout_s, servers.session_timeout_ms
+    )
+    endpoints = options.endpoints()
+    tls = _load_tls(servers.tls) if servers.tls else None
+    futures: list[Future[OpenSession]] = []
+    with ThreadPoolExecutor(CONCURRENT_HANDSHAKES) as pool:
+        try:
+            for number in range(count):
+                futures.append(pool.submit(_open, options, endpoints[number % len(endpoints)], tls))  # noqa: PERF401  the handler needs the partial list
+            return [future.result() for future in futures]
+        except BaseException:
+            pool.shutdown(cancel_futures=True)
+            for future in futures:
+                if not future.cancelled() and future.exception() is None:
+                    with suppress(OSError):
+                        future.result().connection.sendall(
+                            wire.request_frame(1, wire.CLOSE_SESSION)
+                        )
+            raise
+
+
+def _open(
+    options: handshake.ConnectOptions, endpoint: tuple[str, int], tls: LoadTls | None
+) -> OpenSession:
+    host, port = endpoint
+    address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    try:
+        with socket.create_connection(endpoint, options.timeout_s) as plain:
+            connection = LoadConnection(plain.fileno(), tls, host, options.timeout_s)
+        timeout_ms = handshake.open_session(connection, options).timeout_ms
+        if timeout_ms <= 0:
+            raise BenchError(f"{address} rejected a new session")
+        # The server may not have applied the setup yet, if that went through another server.
+        handshake.exchange(connection, wire.request_frame(1, wire.SYNC, wire.string("/")))
+    except OSError as error:
+        is_dropped = isinstance(error, ConnectionError) and not isinstance(
+            error, ConnectionRefusedError
+        )
+        raise BenchError(
+            f"cannot open a session on {address}: {error.strerror or error}",
+            "the server may limit the connections per client address (maxClientCnxns)"
+            if is_dropped
+            else "",
+        ) from error
+    return OpenSession(connection, address, timeout_ms)
+
+
+def _load_tls(tls: Tls) -> LoadTls:
+    ca = tls.ca or ssl.get_default_verify_paths().cafile
+    if ca is None:
+        raise BenchError("this system has no default CA file", "specify one with --ca")
+    try:
+        identity = None
+        if tls.certificate:
+            identity = tls.certificate.read_bytes(), (tls.key or tls.certificate).read_bytes()
+        return LoadTls(Path(ca).read_bytes(), identity)
+    except (OSError, ValueError) as error:
+        raise BenchError(f"cannot load the TLS certificates: {error}") from error
+
+
+def _raise_open_files_limit(connections: int) -> None:
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    needed = connections + SPARE_DESCRIPTORS
+    if soft != resource.RLIM_INFINITY and soft < needed:
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))
+        except (OSError, ValueError) as error:
+            raise BenchError(
+                f"{connections:,} connections need {needed:,} open files, but the limit is {hard:,}",
+                "use fewer connections, or raise the limit with `ulimit -n`",
+            ) from error

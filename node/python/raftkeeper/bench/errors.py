@@ -1,0 +1,27 @@
+"""The error of the load generator, and explanations of the servers' error codes."""
+
+from typing import Final
+
+from raftkeeper.client import wire
+from raftkeeper.client.znodes.errors import ClientError
+
+_THROTTLED: Final = -127
+_EXPLANATIONS: Final = {
+    wire.NO_AUTH: "permission denied by the ACL (NOAUTH)",
+    wire.NODE_EXISTS: "the znode already exists",
+    wire.NOT_READ_ONLY: "the server is read-only",
+    _THROTTLED: "the server throttled the request (THROTTLEDOP); reduce the load",
+}
+
+
+class BenchError(ClientError):
+    """A benchmark could not be set up or cleaned up. `hint` suggests a fix."""
+
+    def __init__(self, message: str, hint: str = "") -> None:
+        super().__init__(message)
+        self.hint = hint
+
+
+def explain(error: int) -> str:
+    """Return a description of a ZooKeeper error code."""
+    return _EXPLANATIONS.get(error) or wire.describe_error(error)

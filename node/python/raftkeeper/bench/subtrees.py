@@ -1,0 +1,95 @@
+"""Creates and deletes the benchmark's own znodes. Paths are relative to the chroot."""
+
+import secrets
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Final
+
+from raftkeeper.bench.connections import open_client
+from raftkeeper.bench.errors import BenchError, explain
+from raftkeeper.bench.options import Servers
+from raftkeeper.client import wire
+from raftkeeper.client.znodes.client import Client
+from raftkeeper.client.znodes.errors import ClientError, ZnodeError
+from raftkeeper.client.znodes.subtree import BATCH, child_path, delete_all, list_subtree
+
+DELETE_ATTEMPTS: Final = 3
+"""Deletion is repeated because the writes of a lost connection may still be applied after the listing."""
+
+
+def unique_path(parent: str, prefix: str) -> str:
+    return child_path(parent, f"{prefix}-{secrets.token_hex(6)}")
+
+
+@contextmanager
+def temporary_subtree(servers: Servers, root: str, *, keep: bool = False) -> Iterator[str]:
+    """Create a znode with a unique name below `root`, yield its path, and then delete its subtree.
+
+    `root` and its ancestors are created if necessary. Those that were created here are deleted as
+    well, unless another client has added children to them.
+
+    Raises:
+        ClientError: The znode could not be created, or the subtree could not be deleted.
+    """
+    path = unique_path(root, "run")
+    created: list[str] = []
+    try:
+        with open_client(servers) as client:
+            _create_with_ancestors(client, path, created)
+        yield path
+    finally:
+        if created and not keep:
+            delete_subtree(servers, path, [parent for parent in created[::-1] if parent != path])
+
+
+def create_znodes(client: Client, server_paths: Sequence[str]) -> None:
+    """Create empty znodes in order, unless they exist. These paths include the chroot."""
+    for first in range(0, len(server_paths), BATCH):
+        paths = server_paths[first : first + BATCH]
+        requests = [wire.request(wire.CREATE, wire.create_body(path, b"")) for path in paths]
+        for path, response in zip(paths, client.send_idempotent(requests), strict=True):
+            if response.error not in {wire.OK, wire.NODE_EXISTS}:
+                raise _creation_failed(path, response.error)
+
+
+def delete_subtree(servers: Servers, path: str, parents: Sequence[str] = ()) -> None:
+    """Delete a subtree, and then each of `parents` that is empty.
+
+    Raises:
+        BenchError: The deletion failed or was interrupted. The message names what is left.
+    """
+    try:
+        with open_client(servers) as client:
+            for _ in range(DELETE_ATTEMPTS - 1):
+                with suppress(ZnodeError):
+                    delete_all(client, list_subtree(client, path))
+                    break
+            else:
+                if client.exists(path):
+                    delete_all(client, list_subtree(client, path))
+            for parent in parents:
+                with suppress(ZnodeError):
+                    client.delete(parent)
+    except (ClientError, KeyboardInterrupt) as error:
+        raise BenchError(
+            f"cleanup failed, so {path} is left on the servers: {str(error) or 'interrupted'}",
+            f"delete it with `raftkeeper delete --recursive {path}`",
+        ) from error
+
+
+def _create_with_ancestors(client: Client, path: str, created: list[str]) -> None:
+    """Create `path` and its missing ancestors, and append each new znode to `created`."""
+    parent = path.rpartition("/")[0]
+    if parent and not client.exists(parent):
+        _create_with_ancestors(client, parent, created)
+    try:
+        created.append(client.create(path, b""))
+    except ZnodeError as error:
+        if error.error != wire.NODE_EXISTS:
+            raise _creation_failed(client.server_path(path), error.error) from error
+
+
+def _creation_failed(path: str, error: int) -> BenchError:
+    reason = "its parent does not exist" if error == wire.NO_NODE else explain(error)
+    hint = "authenticate with --auth, or choose another --root" if error == wire.NO_AUTH else ""
+    return BenchError(f"cannot create {path}: {reason}", hint)

@@ -1,0 +1,187 @@
+"""The `bench` command."""
+
+import signal
+import sys
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+
+from raftkeeper.bench.options import OPEN_LOOP_DEPTH, Dataset, Load, Servers, Tls, Workload
+from raftkeeper.bench.results import Progress, Result
+from raftkeeper.cli import bench_report
+from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
+from raftkeeper.cli.connection import (
+    DEFAULT_SERVERS,
+    AuthOption,
+    CaOption,
+    CertificateOption,
+    KeyOption,
+    ServersOption,
+    TimeoutOption,
+)
+from raftkeeper.cli.output import print_result, print_text, progress_bar
+from raftkeeper.cli.znodes.paths import resolve_path
+from raftkeeper.cli.znodes.table import build_options
+from raftkeeper.client.znodes.errors import ClientError
+from raftkeeper.server.node_error import EXIT_FAILED
+
+if TYPE_CHECKING:
+    from raftkeeper.bench.runs import Run
+
+EXIT_INTERRUPTED: Final = 128 + signal.SIGINT
+SECONDS_MAX: Final = 24 * 3600
+RATE_MAX: Final = 10_000_000
+VALUE_BYTES_MAX: Final = 1_000_000
+
+commands = Commands(errors=(ClientError,))
+
+
+def build_servers(
+    *,
+    servers: ServersOption = DEFAULT_SERVERS,
+    auth: AuthOption = None,
+    ca: CaOption = None,
+    certificate: CertificateOption = None,
+    key: KeyOption = None,
+    timeout_s: TimeoutOption = 10.0,
+) -> Servers:
+    """Validate the connection options like the znode commands, and return them as `Servers`."""
+    options = build_options(servers=servers, auth=auth, ca=ca, certificate=certificate, key=key)
+    tls = Tls(ca, certificate, key) if options.tls else None
+    return Servers(servers, options.identities, tls, timeout_s)
+
+
+def build_load(
+    *,
+    workload: Annotated[
+        Workload,
+        typer.Option(
+            "--workload",
+            "-w",
+            metavar="NAME",
+            help="get, set, create, list, rw (70% get, 30% set), mixed (90% reads), clickhouse "
+            "(inserts into replicated tables) or idle (only pings).",
+        ),
+    ] = Workload.MIXED,
+    rate: Annotated[
+        float | None,
+        typer.Option(
+            metavar="PER_SECOND",
+            help="Start this many operations per second, at random times (open loop). Default: "
+            "start an operation whenever one finishes (closed loop).",
+        ),
+    ] = None,
+    connections: Annotated[
+        int, typer.Option(min=1, metavar="N", help="Number of sessions, spread over the servers.")
+    ] = 30,
+    depth: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            metavar="N",
+            help="Maximum operations in flight per connection. Default: 1, or "
+            f"{OPEN_LOOP_DEPTH} with --rate.",
+        ),
+    ] = None,
+    duration: Annotated[
+        float,
+        typer.Option(min=0.1, max=SECONDS_MAX, metavar="SECONDS", help="Time to measure."),
+    ] = 10.0,
+    warm_up: Annotated[
+        float,
+        typer.Option(
+            min=0, max=SECONDS_MAX, metavar="SECONDS", help="Time under load before measuring."
+        ),
+    ] = 2.0,
+    threads: Annotated[
+        int, typer.Option(min=1, metavar="N", help="Number of threads that generate the load.")
+    ] = 1,
+    keep: Annotated[
+        bool, typer.Option("--keep", help="Do not delete the benchmark's znodes at the end.")
+    ] = False,
+) -> Load:
+    """Validate the options that describe the load, and return them as `Load`."""
+    if rate is not None and not 0 < rate <= RATE_MAX:
+        raise typer.BadParameter(
+            f"{rate:g} is not above 0 and at most {RATE_MAX:,}", param_hint="--rate"
+        )
+    if rate is not None and workload is Workload.IDLE:
+        raise typer.BadParameter("the idle workload has no rate", param_hint="--rate")
+    return Load(workload, connections, rate, depth, warm_up, duration, threads=threads, keep=keep)
+
+
+@commands.add(
+    "bench",
+    "--server zk-1:2181,zk-2:2181,zk-3:2181",
+    "--workload set --rate 2000 --duration 60",
+    "--workload get --connections 100 --depth 16 --threads 2",
+    "--workload clickhouse --rate 200 --json",
+)
+def bench(
+    *,
+    load: Annotated[Load, OptionGroup(build_load)],
+    znodes: Annotated[
+        int, typer.Option(min=1, metavar="N", help="Number of znodes that gets and sets use.")
+    ] = 1000,
+    value_bytes: Annotated[
+        int, typer.Option(min=0, max=VALUE_BYTES_MAX, metavar="N", help="Size of each value.")
+    ] = 100,
+    root: Annotated[
+        str, typer.Option(metavar="PATH", help="Parent of the benchmark's temporary subtree.")
+    ] = "/raftkeeper-bench",
+    as_json: JsonOption = False,
+    servers: Annotated[Servers, OptionGroup(build_servers)],
+) -> None:
+    """Measure the throughput and latency of an ensemble.
+
+    Works with any ZooKeeper-compatible server. The benchmark uses only a new znode below --root, and
+    deletes it at the end. Ctrl-C ends the measurement early. Without --rate, the load saturates the
+    servers and slows down their other clients.
+
+    The exit code is 1 if a request failed or a connection was lost.
+    """
+    # Import the generator lazily, because it loads the native module.
+    from raftkeeper.bench import datasets, runs, subtrees
+
+    # Clean up when a container is stopped, too.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep) as path:
+        dataset = Dataset(path, znodes, value_bytes)
+        if load.keep:
+            print_text(f"The benchmark's znodes are kept in {path}.", file=sys.stderr)
+        if load.workload.uses_dataset:
+            with progress_bar() as show:
+                datasets.preload(
+                    servers, dataset, on_progress=lambda done: show("Creating znodes", done, znodes)
+                )
+        with runs.start(servers, dataset, load) as running:
+            result, is_interrupted = _follow(running, load)
+            # Print before the cleanup, so that the result survives if the cleanup fails.
+            print_result(
+                bench_report.describe(load, dataset, result, is_interrupted=is_interrupted),
+                bench_report.format_report(load, result, is_interrupted=is_interrupted),
+                as_json=as_json,
+            )
+            sys.stdout.flush()
+    if is_interrupted or result.failures:
+        raise typer.Exit(EXIT_INTERRUPTED if is_interrupted else EXIT_FAILED)
+
+
+def _follow(running: "Run", load: Load) -> tuple[Result, bool]:
+    """Show the progress of a run. Return its result, and whether it was interrupted."""
+    with progress_bar() as show:
+
+        def on_progress(progress: Progress) -> None:
+            measured_s = progress.elapsed_s - load.warm_up_s
+            if measured_s < 0:
+                show("Warming up", int(progress.elapsed_s * 1000), int(load.warm_up_s * 1000))
+            elif measured_s < load.measured_s:
+                show("Measuring", int(measured_s * 1000), int(load.measured_s * 1000))
+            else:
+                show("Finishing", 0, 0)
+
+        try:
+            return running.wait(on_progress=on_progress), False
+        except KeyboardInterrupt:
+            show("Stopping", 0, 0)
+            return running.stop(), True
