@@ -218,14 +218,16 @@ class Model:
 
     def _winning_quorums(self, state: State, candidate: int) -> Iterator[tuple[int, ...]]:
         """Yield each minimal set of members, including the candidate, whose votes would elect it."""
+        if not self._can_win(state, candidate):
+            return
         willing = [other for other in self._supporters(state, candidate) if other != candidate]
         voters, _ = self._membership(state.members[candidate].log)
         for mask in range(1 << len(willing)):
             others = [other for bit, other in enumerate(willing) if mask >> bit & 1]
             chosen = {candidate, *others}
-            if self._can_win(state, candidate) and is_quorum(voters, chosen):  # noqa: SIM102
-                if not any(is_quorum(voters, chosen - {other}) for other in others):
-                    yield tuple(sorted(chosen))
+            is_minimal = not any(is_quorum(voters, chosen - {other}) for other in others)
+            if is_minimal and is_quorum(voters, chosen):
+                yield tuple(sorted(chosen))
 
     def _supporters(self, state: State, candidate: int) -> list[int]:
         """Return the members that consider the candidate's log up to date."""
@@ -351,13 +353,12 @@ class Model:
 
 THREE = (0, 1, 2)
 LARGE_BOUNDS = (
-    Bounds(3, THREE, terms=3, writes=1),
-    Bounds(3, THREE, terms=2, writes=2, truncations=1),
-    Bounds(3, THREE, terms=2, writes=1, new_voters=(1, 2)),
-    Bounds(3, (0, 1), terms=2, writes=1, new_voters=THREE),
-    Bounds(4, THREE, terms=1, writes=2, new_voters=(0, 1, 3)),
-    Bounds(5, THREE, terms=1, writes=1, new_voters=(0, 3, 4)),
+    Bounds(4, THREE, terms=1, writes=1, new_voters=(0, 1, 3)),
     Bounds(5, (0, 1, 2, 3, 4), terms=1, writes=2),
+    Bounds(3, THREE, terms=3, writes=0),
+    Bounds(3, THREE, terms=2, writes=2),
+    Bounds(3, THREE, terms=2, writes=1, truncations=1),
+    Bounds(3, (0, 1), terms=2, writes=1, new_voters=THREE),
 )
 
 

@@ -11,6 +11,8 @@ only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is a
     campaign M / tick M 3         start an election / advance by three ticks
     timeout M 7                   set the election timeout
     propose M text / read M 7     propose an entry / request a linearizable read with token 7
+    forward M X text              propose an entry on leader M that the clients of X are waiting for
+    confirm M 7                   ask a quorum to confirm the leadership of M, with token 7
     change M add A | promote X | remove X | replace X Y | members V L | priority X P | raise L
                                   change the membership
     transfer M X                  transfer leadership to X, or to the best voter if X is 0
@@ -209,6 +211,14 @@ class ClusterScenario:
 
     def do_propose(self, words: list[str]) -> list[str]:
         return [f"index {self._core(words).propose(' '.join(words[1:]).encode())}"]
+
+    def do_forward(self, words: list[str]) -> list[str]:
+        payload = " ".join(words[2:]).encode()
+        return [f"index {self._core(words).propose(payload, [int(words[1])])}"]
+
+    def do_confirm(self, words: list[str]) -> list[str]:
+        self._core(words).confirm_leadership(int(words[1]))
+        return []
 
     def do_read(self, words: list[str]) -> list[str]:
         self._core(words).read_index(int(words[1]))

@@ -1,6 +1,7 @@
 """Clients for simulations of the Raft core alone, which propose unique payloads and request reads.
 
-A write counts as acknowledged when the node that proposed it applies that entry.
+A write counts as acknowledged when the node that proposed it applies that entry. In half of the
+seeds, followers also wait for writes. They then get commit offers, and may acknowledge a write first.
 """
 
 from typing import TYPE_CHECKING
@@ -22,6 +23,8 @@ class CoreClients:
     def __init__(self, world: "World") -> None:
         self._world = world
         self._rng = world.rng.stream("clients")
+        self._forwarding_rng = world.rng.stream("forwarded")
+        self._has_forwarded_writes = self._forwarding_rng.happens(500)
         self._count = 0
         self._token = 0
         self._waiting: dict[tuple[int, int], tuple[int, int]] = {}
@@ -58,7 +61,7 @@ class CoreClients:
             del self._reads[token]
 
     def applied(self, machine: "Machine", entry: Entry) -> None:
-        """Acknowledge the write that `machine` proposed at this entry's index, unless another entry replaced it."""
+        """Acknowledge the write that `machine` waits for at this entry's index, unless another entry replaced it."""
         waiting = self._waiting.pop((machine.number, entry.index), None)
         if waiting is None or waiting[0] != entry.term:
             return
@@ -84,9 +87,17 @@ class CoreClients:
         machine.loop.soon(self._propose, machine, node, payload)
 
     def _propose(self, machine: "Machine", node: CoreNode, payload: bytes) -> None:
-        index = node.propose(payload)
+        followers = [
+            other
+            for other in self._world.running()
+            if self._has_forwarded_writes
+            and other is not machine
+            and self._forwarding_rng.happens(500)
+        ]
+        index = node.propose(payload, [follower.member for follower in followers])
         if index is not None:
-            self._waiting[machine.number, index] = (node.core.term, self._count)
+            for waiting in (machine, *followers):
+                self._waiting[waiting.number, index] = (node.core.term, self._count)
 
     def _read(self) -> None:
         world, rng = self._world, self._rng

@@ -152,12 +152,12 @@ class CoreNode:
         self.core.leader_unreachable(member)
         self.process_ready()
 
-    def propose(self, payload: bytes) -> int | None:
+    def propose(self, payload: bytes, awaited_by: list[int]) -> int | None:
         """Propose a payload and return its log index, or None if this node cannot accept proposals now."""
         full = self.writer.full or self.writer.available_bytes < len(payload)
         if full or not self.core.may_propose:
             return None
-        index = self.core.propose(payload)
+        index = self.core.propose(payload, awaited_by)
         self.loop.soon(self.process_ready)
         return index
 

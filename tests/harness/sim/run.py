@@ -11,7 +11,7 @@ import structlog
 
 from harness.sim import core_node, full_node  # noqa: F401 - registers the mutations
 from harness.sim.failure import SimFailure
-from harness.sim.mutations import node, responses  # noqa: F401 - registers the mutations
+from harness.sim.mutations import commit_offers, node, responses  # noqa: F401 - registers the mutations
 from harness.sim.mutations.core import MUTATIONS, injected
 from harness.sim.options import draw_options
 from harness.sim.world import World

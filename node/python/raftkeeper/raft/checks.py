@@ -4,7 +4,7 @@
 is about to rely on. Core-level simulations and the tests call it after every step.
 
 The numbers are stable identifiers and imply no order. Invariants 12 to 15 concern only the log and
-are in `RaftLog.check`. The next free number is 29.
+are in `RaftLog.check`. The next free number is 31.
 """
 
 from raftkeeper.raft.core import RaftCore
@@ -113,6 +113,14 @@ def _check_leader(core: RaftCore) -> None:
     invariant(
         not leaving or leader.change_open,
         "20: a leader replicates to a non-member only during its removal",
+    )
+    invariant(
+        not (leader.partners and leader.change_open),
+        "29: a leader has no partners during a membership change",
+    )
+    invariant(
+        not leader.reads.uncommitted or leader.reads.uncommitted[0][0] > core.commit_index,
+        "30: a confirmed read is granted as soon as its index is committed",
     )
     for member, progress in leader.followers.items():
         invariant(

@@ -18,6 +18,7 @@ from raftkeeper.raft.messages import (
     NO_MEMBER,
     Append,
     AppendReply,
+    CommitOffer,
     DiskRead,
     Entry,
     HardState,
@@ -40,6 +41,7 @@ from raftkeeper.raft.messages import (
 )
 from raftkeeper.raft.options import InitialState, RaftConfig
 from raftkeeper.raft.progress import FollowerStatus
+from raftkeeper.raft.reads import LeadershipCheck
 from raftkeeper.raft.ready import Ready, SnapshotMeta
 
 
@@ -173,6 +175,7 @@ class RaftCore(Elections):
         if message.to != self.config.member_id:
             return
         had_ready, self.may_have_ready = self.may_have_ready, True
+        is_new_term = message.term > self.term
         if message.term != self.term and not self._accepts_term(message):
             return
         # The cases are ordered by how often the messages occur.
@@ -185,6 +188,11 @@ class RaftCore(Elections):
                     self.may_have_ready = self.leader.on_append_reply(message) or had_ready
                     if self.leader.step_down_due:
                         self._resign(self.leader)
+            case CommitOffer():
+                follower = self.follower
+                follower.offered_index = max(follower.offered_index, message.up_to)
+                # An offer usually arrives before the local fsync completes, and then causes no work.
+                self.may_have_ready = follower.commit_offered() or had_ready or is_new_term
             case Heartbeat():
                 self._on_leader_contact(message.sender)
                 self.follower.on_heartbeat(message)
@@ -221,8 +229,8 @@ class RaftCore(Elections):
 
         Args:
             payload: The encoded batch. Opaque to Raft.
-            awaited_by: Followers whose clients are waiting for this batch. They are notified as
-                soon as it commits.
+            awaited_by: Followers whose clients are waiting for this batch. They are sent a commit
+                offer as early as possible.
             in_stream: True if another proposal follows shortly. Commit notices for the other
                 followers are then piggybacked on the next append, until `release_notices` is
                 called.
@@ -247,6 +255,8 @@ class RaftCore(Elections):
             for member in awaited_by:
                 if member in leader.followers:
                     leader.followers[member].await_commit(index)
+                    if member in leader.partners:
+                        leader.last_awaited_by_partner = index
         return index
 
     def release_notices(self) -> None:
@@ -315,6 +325,22 @@ class RaftCore(Elections):
         self.may_have_ready = True
         (self.leader or self.follower).reads.waiting.append(token)
 
+    def confirm_leadership(self, token: int) -> None:
+        """Request a quorum's confirmation that this member is still the leader.
+
+        Unlike `read_index`, this does not wait for offered entries to commit. The index in the
+        grant is therefore not sufficient for a linearizable read.
+
+        Args:
+            token: Identifies the request. It is returned exactly once, in `Ready.reads` or
+                `Ready.reads_failed`.
+
+        Raises:
+            NotLeader: This member is not the leader.
+        """
+        (self.leader or self._raise_not_leader()).reads.waiting.append(LeadershipCheck(token))
+        self.may_have_ready = True
+
     def entries_read(self, disk_read: DiskRead, entries: Iterable[Entry]) -> None:
         """Complete a read from `Ready.disk_reads`.
 
@@ -354,7 +380,7 @@ class RaftCore(Elections):
             return
         self._persisted_number = number
         was_behind = self.candidate is not None and not self.is_log_durable
-        hard_state = None
+        hard_state, persisted_before = None, self.persisted_index
         while self._persisting and self._persisting[0][0] <= number:
             _, newer, last_index = self._persisting.popleft()
             hard_state = newer or hard_state
@@ -368,9 +394,13 @@ class RaftCore(Elections):
         if self.leader is not None:
             if self.persisted_index > self.commit_index:
                 self.leader.advance_commit()
+            if self.leader.last_awaited_by_partner > persisted_before:
+                self.leader.appends_due = self.may_have_ready = True
             if self.leader.step_down_due:
                 self._resign(self.leader)
-        elif was_behind and self.is_log_durable and self.candidate and self.role is Role.CANDIDATE:
+        elif self.follower.offered_index > self.commit_index:
+            self.follower.commit_offered()
+        if was_behind and self.is_log_durable and self.candidate and self.role is Role.CANDIDATE:
             # Send the vote requests that were deferred until the log was durable.
             self.candidate.ask_for_votes()
             self.may_have_ready = True

@@ -170,6 +170,7 @@ class Elections(RaftState):
     def _enter_term(self, term: Term, vote: MemberId) -> None:
         self.term, self.vote = term, vote
         self._yields = 0
+        self.follower.offered_index = 0
         self.backoff.on_new_term()
 
     def _become_follower(self, term: Term, leader_id: MemberId) -> None:

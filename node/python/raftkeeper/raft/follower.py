@@ -2,6 +2,9 @@
 
 Append replies are queued in `messages_after_persist`, so they are sent only once the entries they
 acknowledge are durable. A committed entry is never removed.
+
+A follower learns of commits from appends and heartbeats, or commits entries itself when the leader
+has sent it a commit offer (see replication.py).
 """
 
 from raftkeeper.raft.election_timer import ElectionTimer
@@ -27,7 +30,15 @@ from raftkeeper.raft.state import RaftState
 class Follower:
     """The state of the follower role. It stays valid across leader changes, so it lives as long as the core."""
 
-    __slots__ = ("_acknowledged_commit", "_state", "fetch", "fetch_due", "reads", "timer")
+    __slots__ = (
+        "_acknowledged_commit",
+        "_state",
+        "fetch",
+        "fetch_due",
+        "offered_index",
+        "reads",
+        "timer",
+    )
 
     def __init__(self, state: RaftState) -> None:
         self._state = state
@@ -39,6 +50,8 @@ class Follower:
         """The snapshot fetch in progress, or None."""
         self.fetch_due = False
         """Whether the next Ready must tell the caller to start the snapshot fetch in `fetch`."""
+        self.offered_index: Index = 0
+        """The highest index that the current term's leader has offered to commit, or 0 if there is none."""
         self._acknowledged_commit: Index = 0
         """The highest commit index received in a heartbeat.
 
@@ -86,6 +99,17 @@ class Follower:
             state.messages.append(
                 HeartbeatReply(me, heartbeat.sender, state.term, heartbeat.sequence)
             )
+
+    def commit_offered(self) -> bool:
+        """Commit the offered entries that are durable locally. Return whether the commit index advanced."""
+        state = self._state
+        index = min(self.offered_index, state.persisted_index)
+        # The offer refers to the leader's log. Only a last entry from the current term proves that
+        # the local log matches it.
+        if index <= state.commit_index or state.log.last_term != state.term:
+            return False
+        state.commit(index)
+        return True
 
     def on_snapshot_offer(self, offer: SnapshotOffer) -> None:
         """Start fetching the leader's snapshot if it is needed.

@@ -96,7 +96,7 @@ class Leader(Replication):
     def begin_reads(self) -> None:
         """Start a round of heartbeats that confirms leadership for the waiting linearizable reads."""
         self.sequence += 1
-        self.reads.begin_round(self.sequence)
+        self.reads.begin_round(self.sequence, self.offered_index)
         if self.reads.rounds:
             self._send_heartbeats()
 
@@ -135,6 +135,8 @@ class Leader(Replication):
         state.commit(index)
         if self.followers:
             self.appends_due = True
+        if self.reads.uncommitted:
+            self.reads.grant_committed()
         if self.change_open:
             self._advance_change()
 
@@ -169,10 +171,13 @@ class Leader(Replication):
                 return
             self.change_open = False
             self.drop_removed_followers()
-            me = self._state.config.member_id
+            me, membership = self._state.config.member_id, self._state.membership
+            self.partners = frozenset(
+                member for member in self.followers if has_quorum(membership, (me, member))
+            )
             # Re-check pending reads, which may have been waiting for a member that is now removed.
             self.reads.confirm(me, 0)
-            self.step_down_due = not self._state.membership.may_vote(me)
+            self.step_down_due = not membership.may_vote(me)
 
     def leave_joint_membership(self) -> None:
         """Append the final membership of a joint change, in which the outgoing voters no longer count."""

@@ -225,6 +225,18 @@ class Removed(NamedTuple):
     term: Term
 
 
+class CommitOffer(NamedTuple):
+    """Permission to commit the entries of the sender's log up to `up_to`, once they are durable on the receiver.
+
+    The receiver may not have these entries yet, and the sender may not have committed them. See ADR 27.
+    """
+
+    sender: MemberId
+    to: MemberId
+    term: Term
+    up_to: Index
+
+
 Message: TypeAlias = (
     PreVoteRequest
     | PreVoteReply
@@ -239,6 +251,7 @@ Message: TypeAlias = (
     | ReadRequest
     | ReadReply
     | Removed
+    | CommitOffer
 )
 """Any Raft message that one member can send to another."""
 
@@ -256,6 +269,7 @@ MESSAGES: tuple[type[Message], ...] = (
     ReadRequest,
     ReadReply,
     Removed,
+    CommitOffer,
 )
 """All Raft message types. A type's position in this tuple is its tag on the wire, so only append to it."""
 

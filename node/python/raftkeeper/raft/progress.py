@@ -139,7 +139,7 @@ class Progress:
         self.match_index: Index = 0
         self.next_index = next_index
         self.sent_commit: Index = 0
-        """The highest commit index sent to the follower."""
+        """The highest commit index sent or offered to the follower."""
         self.first_awaited: Index = 0
         self.last_awaited: Index = 0
         """The index of the last entry that the follower's clients are waiting for.

@@ -1,16 +1,19 @@
 """Linearizable reads without a log entry (ReadIndex, Raft thesis section 6.4).
 
 A read must see every write that was acknowledged before the read arrived. The leader has all such
-writes, but cannot respond immediately, for two reasons:
+writes, but cannot respond immediately, for three reasons:
 
 1.  It may have been deposed without knowing it, and a new leader may have acknowledged newer
     writes. So a quorum must confirm its leadership *after* the read arrived; an election could have
     followed any earlier confirmation.
 2.  A new leader has every committed entry, but its commit index may be behind its predecessor's
     until it commits an entry in its own term.
+3.  A follower may have committed entries that the leader has offered to it (ADR 27). So the read
+    index covers every offer. The leader waits until it has committed that index itself, because its
+    successor could discard the entries, and the index might then never be applied.
 
-    read arrives ──► record the commit index ──► send heartbeats ──► a quorum replies ──► grant
-                     (once 2. is satisfied)      (with a new round number)
+    read arrives ──► record the read index ──► send heartbeats ──► a quorum replies ──► grant
+                     (once 2. is satisfied)    (with a new round number)                (once committed)
 
 A granted read is served once the state machine has applied the recorded index. All reads that
 arrive between two Readys share one round, and rounds are pipelined. A sole voter is its own quorum.
@@ -18,6 +21,7 @@ A follower requests the index from the leader and serves the read from its own s
 """
 
 from collections import deque
+from itertools import chain
 from typing import NamedTuple, TypeAlias
 
 from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
@@ -25,14 +29,21 @@ from raftkeeper.raft.messages import Index, MemberId, ReadGrant, ReadReply, Read
 from raftkeeper.raft.quorum import has_quorum
 from raftkeeper.raft.state import RaftState
 
-Read: TypeAlias = int | ReadRequest
-"""A pending linearizable read: either the token of a local read, or a follower's `ReadRequest`."""
+
+class LeadershipCheck(NamedTuple):
+    """A local request that needs only confirmed leadership, and so does not wait for the read index to commit."""
+
+    token: int
+
+
+Read: TypeAlias = int | ReadRequest | LeadershipCheck
+"""A pending request: the token of a local read, a follower's `ReadRequest`, or a `LeadershipCheck`."""
 
 WAITING_READS_MAX = 4096
 """The number of waiting reads at which a leader drops followers' read requests.
 
 Followers repeat their requests with every heartbeat, so without a limit they would accumulate for
-as long as hung disks keep a new leader from committing its first entry.
+as long as hung disks keep the leader from committing its first entry or an offered one.
 """
 
 
@@ -51,7 +62,7 @@ class LeaderReads:
     requests.
     """
 
-    __slots__ = ("_confirmed", "_state", "rounds", "waiting")
+    __slots__ = ("_confirmed", "_state", "rounds", "uncommitted", "waiting")
 
     def __init__(self, state: RaftState) -> None:
         self._state = state
@@ -59,16 +70,18 @@ class LeaderReads:
         """Reads that are waiting for the next round of leadership confirmation."""
         self.rounds: deque[ReadRound] = deque()
         """The heartbeat rounds that a quorum has not confirmed yet, oldest first."""
+        self.uncommitted: deque[tuple[Index, Read]] = deque()
+        """Confirmed reads whose read index is not committed yet, each with that index, in ascending order."""
         self._confirmed: dict[MemberId, int] = {}
 
     def on_request(self, request: ReadRequest) -> None:
         """Queue a follower's read request for the next round of leadership confirmation, unless the queue is full."""
-        if len(self.waiting) < WAITING_READS_MAX:
+        if len(self.waiting) + len(self.uncommitted) < WAITING_READS_MAX:
             self.waiting.append(request)
 
-    def begin_round(self, sequence: int) -> None:
+    def begin_round(self, sequence: int, offered_index: Index) -> None:
         """Assign all waiting reads to a new round of heartbeats that confirms leadership."""
-        read_index = self._state.commit_index
+        read_index = max(self._state.commit_index, offered_index)
         self.rounds.append(ReadRound(sequence, read_index, tuple(self.waiting)))
         self.waiting.clear()
         self.confirm(self._state.config.member_id, sequence)
@@ -88,20 +101,34 @@ class LeaderReads:
                 return
             self.rounds.popleft()
             for read in first.reads:
-                self._grant(read, first.read_index)
+                if isinstance(read, LeadershipCheck):
+                    self._grant(read, self._state.commit_index)
+                elif first.read_index <= self._state.commit_index:
+                    self._grant(read, first.read_index)
+                else:
+                    self.uncommitted.append((first.read_index, read))
+
+    def grant_committed(self) -> None:
+        """Grant the confirmed reads whose read index is now committed."""
+        while self.uncommitted and self.uncommitted[0][0] <= self._state.commit_index:
+            index, read = self.uncommitted.popleft()
+            self._grant(read, index)
 
     def fail(self) -> None:
         """Fail all local reads, because leadership has ended. Followers fail or retry their own reads."""
-        for reads in (self.waiting, *(waiting.reads for waiting in self.rounds)):
-            self._state.reads_failed += [read for read in reads if isinstance(read, int)]
+        uncommitted = [read for _, read in self.uncommitted]
+        for read in chain(self.waiting, *(waiting.reads for waiting in self.rounds), uncommitted):
+            if not isinstance(read, ReadRequest):
+                self._state.reads_failed.append(read if isinstance(read, int) else read.token)
 
     def _grant(self, read: Read, index: Index) -> None:
         state = self._state
-        if isinstance(read, int):
-            state.reads_granted.append(ReadGrant(read, index))
-        else:
+        if isinstance(read, ReadRequest):
             me = state.config.member_id
             state.messages.append(ReadReply(me, read.sender, state.term, read.context, index))
+        else:
+            token = read if isinstance(read, int) else read.token
+            state.reads_granted.append(ReadGrant(token, index))
 
 
 class _Forwarded:

@@ -12,7 +12,7 @@ and a notice costs about as much as an append. With one client, notices took a q
 time. Without any notices, a follower's client would wait for its response until the next write or
 heartbeat.
 
-So under a steady load, the leader sends notices only to followers whose clients are waiting for the
+So under a steady load, the leader notifies only the followers whose clients are waiting for the
 entry. The others learn of the commit from the next append. The batcher detects a steady load, and
 calls `RaftCore.release_notices` if no append follows. Notices are only an optimization, since Raft
 tolerates the loss of any message.
@@ -20,8 +20,22 @@ tolerates the loss of any message.
     leader     append 7 ──► 7 commits ──► append 8, commit=7 ──► 8 commits ──► no further append
     follower                no message    applies 7              no message    notice: applies 8
 
-See Raft, section 5.3, where appends and heartbeats carry the commit index. Deferred notices are our
-addition.
+Commit offers
+-------------
+A notice follows the follower's acknowledgement, so a write at a follower would take two round
+trips. A follower whose clients are waiting therefore gets a *commit offer* instead, which lets it
+commit entries as soon as they are durable on its own disk. The commit index can be offered to any
+follower. A follower that forms a quorum with the leader is a *partner*, and is offered every entry
+that is durable on the leader:
+
+    leader     append 7 ──► fsync ──► offer 7                            ──► 7 commits
+    partner            append 7 ──► fsync ──► 7 commits, acknowledgement ──┘
+
+A partner can thus respond to a write before the leader knows that it is committed. reads.py
+accounts for that, and ADR 27 explains why it is safe.
+
+See Raft, section 5.3, where appends and heartbeats carry the commit index. Deferred notices and
+commit offers are our additions.
 """
 
 from collections.abc import Iterable
@@ -30,6 +44,7 @@ from raftkeeper.raft.errors import invariant, raise_violation
 from raftkeeper.raft.messages import (
     Append,
     AppendReply,
+    CommitOffer,
     DiskRead,
     Entry,
     Heartbeat,
@@ -67,14 +82,24 @@ class Replication:
         """Whether there may be appends or commit index updates to send."""
         self.holds_notices = False
         """Whether commit index updates are deferred for followers whose clients are not waiting for an entry."""
+        self.partners: frozenset[MemberId] = frozenset()
+        """The followers that each form a quorum with this leader.
+
+        It is empty until an entry from this term is committed, and during a membership change.
+        """
+        self.last_awaited_by_partner: Index = 0
+        """The last entry that a partner's clients are waiting for. An offer is due when it becomes durable."""
+        self.offered_index: Index = 0
+        """The highest index offered in this term. A follower may already have committed it."""
         self.update_followers()
 
     def update_followers(self) -> None:
-        """Start tracking new members, probing from the end of the log.
+        """Adopt a new membership: suspend offers to partners, and probe new members from the end of the log.
 
         A member that is being removed keeps receiving entries until its removal commits. Otherwise
         it would never learn of its removal and would campaign forever.
         """
+        self.partners = frozenset()
         config, next_index = self._state.config, self._state.log.last_index + 1
         for member in sorted(self._state.members - self.followers.keys()):
             self.followers[member] = Progress(next_index, config.window_count, config.window_bytes)
@@ -101,16 +126,12 @@ class Replication:
                 self._probe(member, progress)
             if progress.state is SNAPSHOT:
                 self._offer_snapshot(member, progress)
+            if progress.last_awaited > progress.sent_commit:
+                self._offer_commit(member, progress)
             if (
-                progress.sent_commit < commit_index
+                not self.holds_notices
+                and progress.sent_commit < commit_index
                 and progress.sent_commit < progress.match_index
-                and (
-                    not self.holds_notices
-                    or (
-                        progress.first_awaited <= commit_index
-                        and progress.last_awaited > progress.sent_commit
-                    )
-                )
             ):
                 self._notify_commit(member, progress)
 
@@ -118,6 +139,17 @@ class Replication:
         """Stop deferring commit index updates to followers."""
         self.holds_notices = False
         self.appends_due = True
+
+    def _offer_commit(self, member: MemberId, progress: Progress) -> None:
+        """Send a commit offer, if it would cover another entry that the follower's clients are waiting for."""
+        state = self._state
+        index = state.commit_index
+        if member in self.partners and state.persisted_index > index:
+            index = state.persisted_index
+        if index > progress.sent_commit and index >= progress.first_awaited:
+            progress.sent_commit = index
+            self.offered_index = max(self.offered_index, index)
+            state.messages.append(CommitOffer(state.config.member_id, member, state.term, index))
 
     def _notify_commit(self, member: MemberId, progress: Progress) -> None:
         """Send a follower the commit index, capped at its match index."""
@@ -135,9 +167,7 @@ class Replication:
         advanced = progress.accepted(match_index)
         self.match[reply.sender] = progress.match_index
         if progress.state is REPLICATE:
-            notice_due = progress.sent_commit < state.commit_index and (
-                not self.holds_notices or progress.last_awaited > progress.sent_commit
-            )
+            notice_due = progress.sent_commit < state.commit_index and not self.holds_notices
             if notice_due or progress.next_index <= state.log.last_index:
                 self.appends_due = True
         else:

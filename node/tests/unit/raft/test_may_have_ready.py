@@ -5,7 +5,7 @@ If the flag is not set although the core has pending work, that work is delayed 
 
 from tests.unit.raft.ensemble import core_of, ensemble
 
-from raftkeeper.raft import Append, AppendReply, Heartbeat, RaftCore, Ready, TimeoutNow
+from raftkeeper.raft import Append, AppendReply, CommitOffer, Heartbeat, RaftCore, Ready, TimeoutNow
 
 
 def leader(**limits: int) -> RaftCore:
@@ -63,14 +63,27 @@ def test_ack_that_frees_the_inflight_window_produces_a_ready() -> None:
     assert [entry.payload for entry in message.entries] == [b"b"]
 
 
-def test_waiting_follower_is_notified_of_commit_after_a_late_ack() -> None:
+def test_persisting_an_awaited_entry_produces_a_commit_offer() -> None:
     core = leader()
     index = core.propose(b"a", [3], in_stream=True)
     core.persisted(take(core).number)
+    assert take(core).messages == (CommitOffer(1, 3, core.term, index),)
     acknowledge(core, 2, index)
     assert not take(core).messages
     acknowledge(core, 3, index)
-    assert take(core).messages == (Heartbeat(1, 3, core.term, index, 0),)
+    assert not core.may_have_ready
+
+
+def test_commit_offer_produces_a_ready_only_if_it_commits_an_entry() -> None:
+    core = core_of(ensemble(), 2)
+    core.step(CommitOffer(1, 2, core.term, core.last_index + 1))
+    assert not core.may_have_ready
+
+
+def test_commit_offer_from_a_later_term_produces_a_ready() -> None:
+    core = core_of(ensemble(), 2)
+    core.step(CommitOffer(3, 2, core.term + 1, core.last_index + 1))
+    assert take(core).hard_state is not None
 
 
 def test_heartbeat_acknowledgement_confirms_a_read_index_request() -> None:

@@ -6,6 +6,7 @@ from tests.unit.raft.ensemble import core_of, ensemble
 from raftkeeper.raft import (
     Append,
     AppendReply,
+    CommitOffer,
     DiskRead,
     Entry,
     FollowerState,
@@ -80,9 +81,10 @@ def notices(core: RaftCore) -> list[tuple[int, int]]:
     """Return the (receiver, commit index) of each message in the next Ready that announces a new commit index."""
     messages = core.ready().messages
     return [
-        (notice.to, notice.commit)
+        (notice.to, notice.up_to if isinstance(notice, CommitOffer) else notice.commit)
         for notice in messages
-        if isinstance(notice, Heartbeat) and not notice.sequence
+        if isinstance(notice, CommitOffer)
+        or (isinstance(notice, Heartbeat) and not notice.sequence)
     ]
 
 

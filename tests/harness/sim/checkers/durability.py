@@ -83,6 +83,8 @@ class Durability(Checker):
         """The memberships in each machine's log."""
         self._before: dict[int, Membership] = {}
         """The membership that each machine had when its commit index last advanced."""
+        self._highest_commit = 0
+        """The highest commit index of any member."""
         self._heartbeats: dict[int, tuple[int, int, int]] = {}
         """The (term, sequence number, commit index) of the latest heartbeat sent to each member.
 
@@ -157,18 +159,25 @@ class Durability(Checker):
         now = core.membership
         previous = self._before.get(machine.number, now)
         self._before[machine.number] = now
-        if core.role is not Role.LEADER:
-            return
         index, term = core.commit_index, core.term_at(core.commit_index)
+        is_first = index > self._highest_commit
+        self._highest_commit = max(self._highest_commit, index)
+        # A follower that commits an entry first has acted on a commit offer, and needs a quorum too.
+        if core.role is not Role.LEADER and not is_first:
+            return
         if term is None or index <= core.first_index - 1:
             return
         holders = {member for member, disk in self._disks.items() if disk.holds(index, term)}
         # The leader may have committed the entry just before or just after a membership change, so
         # accept a quorum of either membership.
         newest = self._configs[machine.number][-1][1]
-        if not any(is_quorum(membership, holders) for membership in (newest, previous)):
+        memberships = [newest, previous]
+        if core.role is not Role.LEADER:
+            # An offer remains valid if a membership change follows the offered entries.
+            memberships.append(core.membership_at(index))
+        if not any(is_quorum(membership, holders) for membership in memberships):
             self.fail(
-                f"{machine.name}, leader of term {core.term}, committed entry {index}, but only "
+                f"{machine.name}, {core.role.value} in term {core.term}, committed entry {index}, but only "
                 f"members {sorted(holders)} of {describe(newest)} have it on disk"
             )
 

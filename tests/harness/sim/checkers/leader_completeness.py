@@ -4,10 +4,10 @@ Also checks the rule that ensures it: a leader counts replicas only for entries 
 (section 5.4.2).
 """
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from harness.sim.checkers.base import Checker
-from raftkeeper.raft import RaftCore, Role
+from raftkeeper.raft import CommitOffer, RaftCore, Role
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -21,20 +21,33 @@ class LeaderCompleteness(Checker):
 
     def __init__(self) -> None:
         self._marks: dict[int, tuple[int, int]] = {}
-        """The (index, term) of the last entry that each term's leader committed."""
+        """The (index, term) of the last entry that any member committed in each term."""
         self._elected_at: dict[int, int] = {}
 
     def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
-        if core.role is not Role.LEADER:
-            return
         term = core.term_at(core.commit_index)
         if term is None:
             return
-        self._marks[core.term] = (core.commit_index, term)
+        # Followers count too, because a commit offer lets them commit before the leader does.
+        mark = (core.commit_index, term)
+        self._marks[core.term] = max(mark, self._marks.get(core.term, mark))
+        if core.role is not Role.LEADER:
+            return
         if term != core.term and self._elected_at[machine.number] != self.world.loop.steps:
             self.fail(
                 f"{machine.name}, leader of term {core.term}, committed entry "
                 f"{core.commit_index} from term {term} without a later entry from its own term"
+            )
+
+    def sent(self, machine: "Machine", message: Any) -> None:
+        if not isinstance(message, CommitOffer) or machine.node is None:
+            return
+        # The follower may commit any prefix of the offer, which could end in an earlier term.
+        core = machine.node.core
+        if message.up_to > core.commit_index and core.term_at(core.commit_index) != message.term:
+            self.fail(
+                f"{machine.name}, leader of term {message.term}, offered entry {message.up_to} "
+                "before committing an entry from its own term"
             )
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
@@ -45,6 +58,6 @@ class LeaderCompleteness(Checker):
             if core.term_at(index) != term:
                 self.fail(
                     f"{machine.name} leads term {core.term} with term {core.term_at(index)} at "
-                    f"entry {index}, but the leader of term {committed_in} committed term "
+                    f"entry {index}, but a member in term {committed_in} committed term "
                     f"{term} there"
                 )

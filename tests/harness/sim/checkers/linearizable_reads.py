@@ -3,14 +3,17 @@
 from typing import TYPE_CHECKING
 
 from harness.sim.checkers.base import Checker
-from raftkeeper.raft import RaftCore
+from raftkeeper.raft import RaftCore, Ready
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
 class LinearizableReads(Checker):
-    """Checks that no read is served at an index below the highest commit index at the time it was requested."""
+    """Checks that no read is served at an index below any member's commit index at the time it was requested.
+
+    It also checks that the granted index is committed. Otherwise the read could wait forever.
+    """
 
     def __init__(self) -> None:
         self._last = 0
@@ -19,6 +22,11 @@ class LinearizableReads(Checker):
 
     def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
         self._last = max(self._last, core.commit_index)
+
+    def ready(self, machine: "Machine", ready: Ready) -> None:
+        # `committed` is called only after the step, but the same step may already grant a read.
+        if machine.node is not None:
+            self._last = max(self._last, machine.node.core.commit_index)
 
     def read_requested(self, token: int) -> None:
         # A retried read is checked against the commit index at the time of its first request.
@@ -31,6 +39,8 @@ class LinearizableReads(Checker):
                 f"{machine.name} was granted a read at entry {index}, but entry {requested} was "
                 "already committed when it was requested"
             )
+        if index > self._last:
+            self.fail(f"{machine.name} was granted a read at entry {index}, which is not committed")
         self._granted[token] = index
 
     def read_served(self, token: int, index: int) -> None:

@@ -30,20 +30,20 @@ class Barriers:
         """Start a read barrier for the client requests that are waiting for one."""
         token = self._engine.take_barrier()
         if token is not None:
-            self._read_index(token)
+            self._request(token)
 
     def start(self, on_passed: OnPassed, *, wait_for_apply: bool = True) -> None:
         """Start a read barrier for the node itself. `on_passed` gets the result, possibly before this call returns.
 
-        If `wait_for_apply` is false, the barrier passes as soon as a quorum has confirmed the
-        leader.
+        If `wait_for_apply` is false, the barrier passes as soon as a quorum has confirmed that this
+        member is the leader.
         """
         if len(self._pending) >= limits.INTERNAL_BARRIERS_MAX:
             on_passed(False)
             return
         self._last_own -= 1
         self._pending[self._last_own] = (on_passed, wait_for_apply)
-        self._read_index(self._last_own)
+        self._request(self._last_own, leadership_only=not wait_for_apply)
 
     def on_grants(self, grants: tuple[ReadGrant, ...]) -> None:
         """Handle barriers for which the core has confirmed a read index."""
@@ -69,7 +69,7 @@ class Barriers:
         """Retry the latest failed client barrier if a leader is known."""
         if self._failed and self._core.leader_id:
             token, self._failed = self._failed, 0
-            self._read_index(token)
+            self._request(token)
 
     def pass_applied(self) -> None:
         """Complete the internal barriers whose index has been applied."""
@@ -79,9 +79,12 @@ class Barriers:
         for on_passed in passed:
             on_passed(True)
 
-    def _read_index(self, token: int) -> None:
+    def _request(self, token: int, *, leadership_only: bool = False) -> None:
         try:
-            self._core.read_index(token)
+            if leadership_only:
+                self._core.confirm_leadership(token)
+            else:
+                self._core.read_index(token)
         except NotLeader:
             self._on_failed(token)
 

@@ -184,6 +184,9 @@ class FakeCore:
             raise NotLeader(NO_MEMBER)
         self.asked.append(token)
 
+    def confirm_leadership(self, token: int) -> None:
+        self.read_index(token)
+
     def step(self, message: Message) -> None:
         self.stepped.append(message)
 

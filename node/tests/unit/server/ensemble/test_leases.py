@@ -27,7 +27,7 @@ class Member:
             leader_id=leader_id,
             term=6,
             commit_index=9,
-            read_index=self.rounds.append,
+            confirm_leadership=self.rounds.append,
         )
         peering: Any = SimpleNamespace(links=self.links, has_others=True, may_serve=True)
         self.barriers = Barriers(self.engine, core)
