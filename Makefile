@@ -274,9 +274,9 @@ test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Run the operator's tests
 	cd operator && $(PYTEST) $(PARALLEL) $(SELECT_OPERATOR)
 
 .PHONY: test-harness
-test-harness: $(ENGINE_READY) ## Test the e2e framework itself, without a cluster
+test-harness: $(ENGINE_READY) $(OPERATOR_READY) ## Test the e2e framework itself, without a cluster
 	cd tests/e2e && $(PYTEST)
-	cd bench && $(PYTEST) failover/test_failover.py
+	cd bench && $(PYTEST) failover
 
 # Starts a temporary Docker engine if none is running, which requires root.
 .PHONY: test-images
@@ -380,6 +380,10 @@ soak: $(NEEDS) $(ENGINE_READY) ## Check for memory leaks under load (30 minutes)
 .PHONY: failover
 failover: $(NEEDS) need-java $(ENGINE_READY) ## Compare failover time with ZooKeeper
 	cd bench && $(CURDIR)/$(BIN)/python -m failover --docs ../docs/internals $(ARGS)
+
+.PHONY: bench-availability
+bench-availability: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Measure the downtime of upgrades and failures (5 minutes, requires root)
+	cd bench && $(CURDIR)/$(BIN)/python -m failover.availability --docs ../docs/internals $(ARGS)
 
 .PHONY: bench
 bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper (30 minutes)

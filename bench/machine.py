@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import platform
 import subprocess
+import time
 from pathlib import Path
 
 from servers import REPOSITORY
@@ -28,6 +29,15 @@ def describe(data_directory: Path) -> dict[str, str]:
 def commit(checkout: Path) -> str:
     """Return the commit of a checkout, with the suffix `-dirty` if it has uncommitted changes."""
     return _first_line(["git", "-C", str(checkout), "describe", "--always", "--dirty"])
+
+
+def provenance(command: str) -> str:
+    """Return a sentence for a generated page that states the date, the command, the commit and the machine."""
+    return (
+        f"Measured on {time.strftime('%Y-%m-%d', time.gmtime())} with `{command}` at commit {commit(REPOSITORY)}, on "
+        f"{os.cpu_count()} x {_processor()} ({platform.system()} {platform.release()}, "
+        f"load average {os.getloadavg()[0]:.1f} at the start)."
+    )
 
 
 def _processor() -> str:

@@ -14,8 +14,9 @@ from pathlib import Path
 from harness.cluster import SERVERS, Ensemble
 
 from .measure import Gaps, Transfers, measure_freezes, measure_kills, measure_transfers
-from .partition import PartitionError, measure_partitions
+from .partition import measure_partitions
 from .report import render
+from .testbed_process import MeasurementError
 
 KINDS = ("raftkeeper", "zookeeper")
 BLOCK = 10
@@ -69,7 +70,7 @@ def main() -> int:
     if arguments.only != "zookeeper":
         try:
             partitions = measure_partitions(arguments.partitions)
-        except PartitionError as error:
+        except MeasurementError as error:
             failed = True
             print(f"partition measurement failed: {error}", file=sys.stderr)
     page = render(kills, freezes, partitions, transfers, "make failover")

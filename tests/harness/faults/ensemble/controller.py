@@ -7,14 +7,14 @@ import json
 import os
 import secrets
 import sys
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Any
 
 import aiohttp
 
 from harness.polling import WaitTimeoutError, async_wait_until
 
-from .node import SlotNode
+from .node import FAULT_TEST_SETTINGS, SlotNode
 from .recorder import Recorder
 from .testbed import Testbed
 
@@ -38,7 +38,14 @@ class Ensemble:
     `members` holds the slots of current and joining members.
     """
 
-    def __init__(self, testbed: Testbed, recorder: Recorder, http: aiohttp.ClientSession) -> None:
+    def __init__(
+        self,
+        testbed: Testbed,
+        recorder: Recorder,
+        http: aiohttp.ClientSession,
+        settings: Mapping[str, object] = FAULT_TEST_SETTINGS,
+    ) -> None:
+        """Configure the nodes without starting them. `settings` holds additional command-line flags for every node."""
         self.testbed = testbed
         self.recorder = recorder
         token_file = testbed.directory / "token"
@@ -49,7 +56,8 @@ class Ensemble:
         secret_file = testbed.directory / "secret"
         secret_file.write_text(f"{secrets.token_hex(32)}\n")
         self.nodes = {
-            slot: SlotNode(testbed, slot, token_file, secret_file) for slot in testbed.slots
+            slot: SlotNode(testbed, slot, token_file, secret_file, settings)
+            for slot in testbed.slots
         }
         self.members: set[int] = set()
         self.serving: set[int] = set()
@@ -192,6 +200,15 @@ class Ensemble:
             raise UnhealthyError(f"raftkeeper {' '.join(words)}: {err.decode().strip()}")
         result: dict[str, Any] = json.loads(out)
         return result
+
+    async def post(self, slot: int, path: str, body: Mapping[str, object]) -> dict[str, Any]:
+        """Send a POST request to one node's admin API, and return the JSON response."""
+        url = f"http://{self.nodes[slot].admin_address}{path}"
+        timeout = aiohttp.ClientTimeout(total=ADMIN_DEADLINE_S)
+        async with self._http.post(url, json=body, timeout=timeout) as response:
+            if response.status != 200:
+                raise UnhealthyError(f"POST {url}: {response.status} {await response.text()}")
+            return dict(await response.json())
 
     async def join(self, slot: int) -> int:
         """Start an empty node, add it as a learner, wait until it has caught up, and return its member ID."""

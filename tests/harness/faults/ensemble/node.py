@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -16,21 +17,30 @@ from .testbed import Testbed, address_of
 CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
 STOP_TIMEOUT_S = 20.0
-# Take snapshots often, so that members have to catch up from a snapshot after an outage, and so
-# that some kills interrupt a snapshot.
-SNAPSHOT_EVERY_ENTRIES = 3_000
-# Segments are small, because a full disk is noticed only after the two preallocated segments are
-# used up.
-SEGMENT_BYTES = 1 << 20
-# A segment must be at least four times as large as the frame and batch limits combined.
-FRAME_BYTES_MAX = 64 << 10
-BATCH_BYTES_MAX = 128 << 10
+FAULT_TEST_SETTINGS: Mapping[str, object] = {
+    # Take snapshots often, so that members have to catch up from a snapshot after an outage, and so
+    # that some kills interrupt a snapshot.
+    "snapshot_every_entries": 3_000,
+    # Segments are small, because a full disk is noticed only after the two preallocated segments are
+    # used up.
+    "storage_segment_bytes": 1 << 20,
+    # A segment must be at least four times as large as the frame and batch limits combined.
+    "client_frame_bytes_max": 64 << 10,
+    "storage_batch_bytes_max": 128 << 10,
+}
 
 
 class SlotNode(Node):
     """A node of the fault testbed. After its disk is wiped, it rejoins under a new member ID."""
 
-    def __init__(self, testbed: Testbed, slot: int, token_file: Path, secret_file: Path) -> None:
+    def __init__(
+        self,
+        testbed: Testbed,
+        slot: int,
+        token_file: Path,
+        secret_file: Path,
+        settings: Mapping[str, object],
+    ) -> None:
         super().__init__(testbed.directory / f"node{slot}", port=CLIENT_PORT)
         self.slot = slot
         self.host = address_of(slot)
@@ -53,10 +63,7 @@ class SlotNode(Node):
             "peer_address": self.peer_address,
             "peer_secret_file": secret_file,
             "storage_data_dir": self.data_directory,
-            "storage_segment_bytes": SEGMENT_BYTES,
-            "storage_batch_bytes_max": BATCH_BYTES_MAX,
-            "client_frame_bytes_max": FRAME_BYTES_MAX,
-            "snapshot_every_entries": SNAPSHOT_EVERY_ENTRIES,
+            **settings,
         }
 
     def boot(self, *, founders: tuple[int, ...] = ()) -> None:

@@ -173,8 +173,11 @@ class Testbed:
             for other in map(address_of, others)
             for rule in (f"-A INPUT -s {other} -j DROP", f"-A OUTPUT -d {other} -j DROP")
         ]
-        table = "\n".join(("*filter", *rules, "COMMIT", ""))
-        run(*self.inside(slot), "iptables-restore", "-w", "--noflush", stdin=table)
+        self._add_rules_atomically(slot, rules)
+
+    def isolate(self, slot: int) -> None:
+        """Drop all packets to and from one node, including those of its clients, as if its zone had lost power."""
+        self._add_rules_atomically(slot, ["-A INPUT -j DROP", "-A OUTPUT -j DROP"])
 
     def heal(self) -> None:
         """Remove all packet filters."""
@@ -197,6 +200,10 @@ class Testbed:
 
     def _sync_delay(self, slot: int) -> SyncDelay:
         return SyncDelay(self.directory / f"sync_delay{slot}")
+
+    def _add_rules_atomically(self, slot: int, rules: Sequence[str]) -> None:
+        table = "\n".join(("*filter", *rules, "COMMIT", ""))
+        run(*self.inside(slot), "iptables-restore", "-w", "--noflush", stdin=table)
 
     def _build_network(self, slot: int) -> None:
         namespace, outer, inner = namespace_of(slot), f"out{slot}", f"in{slot}"
