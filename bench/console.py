@@ -6,7 +6,6 @@ ensemble holds an election.
 """
 
 import argparse
-import resource
 import shutil
 import statistics
 import sys
@@ -34,8 +33,6 @@ HOLD_S = 3600.0
 """How long the idle sessions are kept open. The load generator is stopped sooner, once all pages are measured."""
 PAGE_TIMEOUT_MS = 120_000
 TARGET_MS = 300
-SPARE_FILES = 300
-"""File descriptors that the load generator needs in addition to its sessions."""
 
 
 def main() -> None:
@@ -46,7 +43,6 @@ def main() -> None:
     options = parser.parse_args()
     if min(options.children, options.sessions, options.loads) < 1:
         parser.error("--children, --sessions and --loads must be at least 1")
-    _raise_open_files(options.sessions + SPARE_FILES)
 
     with (
         tempfile.TemporaryDirectory() as directory,
@@ -70,13 +66,6 @@ def main() -> None:
     if problems:
         sys.exit("\n".join(problems))
     print("\nNo elections and no browser errors.")
-
-
-def _raise_open_files(needed: int) -> None:
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if needed > files_max:
-        sys.exit(f"the sessions need `ulimit -Hn` of {needed}; it is {files_max}")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
 
 
 def _child_name(number: int) -> str:

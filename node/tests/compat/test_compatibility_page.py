@@ -7,6 +7,7 @@ from tests.compat.compatibility_page import HERE, PAGE, list_rows, make_page, re
 NOT_ABOUT_SOFTWARE = {
     "test_authentication.py",
     "test_audit_log.py",
+    "test_bench.py",
     "test_translation.py",
     "test_compatibility_page.py",
 }

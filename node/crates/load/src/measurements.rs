@@ -120,11 +120,12 @@ impl Recorder {
     }
 
     pub fn unfinished(&mut self, scheduled: Instant, now: Instant) {
-        if self.contains(scheduled) {
+        if !self.is_open_loop {
+            // Count those from the warm-up too, because a stalled closed loop starts no others.
             self.measurements.unfinished += 1;
-            if self.is_open_loop {
-                self.measurements.latency.record(now - scheduled);
-            }
+        } else if self.contains(scheduled) {
+            self.measurements.unfinished += 1;
+            self.measurements.latency.record(now - scheduled);
         }
     }
 

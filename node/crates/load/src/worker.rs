@@ -17,6 +17,8 @@ use crate::session::Session;
 
 /// The interval of the work that is not driven by events: pings, timeouts, progress and stop requests.
 const TICK: Duration = Duration::from_millis(20);
+/// A tick that is this late means that the process was suspended.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Limits the arrivals between two polls, so that responses are read even if the generator falls behind.
 const ARRIVALS_PER_TURN: usize = 1024;
 const READ_BYTES: usize = 256 << 10;
@@ -41,6 +43,8 @@ pub struct Worker<'a> {
     recorder: Recorder,
     started: Instant,
     next_tick: Instant,
+    /// The start of the run, or the last time that the process resumed after being suspended.
+    running_since: Instant,
     ping_interval: Duration,
     pings: u64,
     ready: Vec<usize>,
@@ -78,6 +82,7 @@ impl<'a> Worker<'a> {
             recorder: Recorder::new(from, from + plan.measured, plan.rate.is_some()),
             started,
             next_tick: started,
+            running_since: started,
             ping_interval,
             pings: 0,
             ready: Vec::new(),
@@ -158,10 +163,16 @@ impl<'a> Worker<'a> {
     }
 
     fn tick(&mut self, now: Instant) {
+        if now - self.next_tick > PAUSE_MIN {
+            self.running_since = now;
+        }
         self.next_tick = now + TICK;
         self.control.progress.fetch_add(std::mem::take(&mut self.recorder.progress), Relaxed);
-        for session in &mut self.sessions {
-            session.check_timeout(self.plan.response_timeout, now, &mut self.recorder);
+        // Time during which the generator was suspended does not count against the servers.
+        if now - self.running_since > self.plan.response_timeout {
+            for session in &mut self.sessions {
+                session.check_timeout(self.plan.response_timeout, now, &mut self.recorder);
+            }
         }
         self.send_pings(now);
         let has_work =

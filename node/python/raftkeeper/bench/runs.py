@@ -81,13 +81,14 @@ def run(
 
 
 @contextmanager
-def start(servers: Servers, dataset: Dataset, load: Load) -> Iterator[Run]:
+def start(servers: Servers, dataset: Dataset, load: Load, *, is_temporary: bool = False) -> Iterator[Run]:
     """Open the sessions and start the load. On exit, stop it and delete the znodes that it created.
 
     Args:
         servers: The servers to connect to.
         dataset: The znodes to use. Its path must exist, and it must be preloaded if the workload uses it.
         load: The load to apply.
+        is_temporary: Whether the caller deletes the whole dataset afterward, including what the run leaves.
 
     Raises:
         ClientError: The options are invalid, or the setup or cleanup failed. Failures during the run are
@@ -109,7 +110,7 @@ def start(servers: Servers, dataset: Dataset, load: Load) -> Iterator[Run]:
         finally:
             running.stop()
     finally:
-        if has_scratch and not load.keep:
+        if has_scratch and not (load.keep or is_temporary):
             delete_subtree(servers, scratch)
 
 

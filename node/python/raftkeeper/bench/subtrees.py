@@ -9,9 +9,10 @@ from raftkeeper.bench.connections import open_client
 from raftkeeper.bench.errors import BenchError, explain
 from raftkeeper.bench.options import Servers
 from raftkeeper.client import wire
+from raftkeeper.client.paths import child_path, parent_of
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.errors import ClientError, ZnodeError
-from raftkeeper.client.znodes.subtree import BATCH, child_path, delete_all, list_subtree
+from raftkeeper.client.znodes.subtree import BATCH, delete_all, list_subtree
 
 DELETE_ATTEMPTS: Final = 3
 """Deletion is repeated because the writes of a lost connection may still be applied after the listing."""
@@ -32,14 +33,22 @@ def temporary_subtree(servers: Servers, root: str, *, keep: bool = False) -> Ite
         ClientError: The znode could not be created, or the subtree could not be deleted.
     """
     path = unique_path(root, "run")
-    created: list[str] = []
+    new_parents: list[str] = []
+    may_exist = False
     try:
         with open_client(servers) as client:
-            _create_with_ancestors(client, path, created)
+            _create_missing(client, root, new_parents)
+            # Set this first, because the znode may be created even if the response is lost.
+            may_exist = True
+            try:
+                client.create(path, b"")
+            except ZnodeError as error:
+                may_exist = False
+                raise _creation_failed(client.server_path(path), error.error) from error
         yield path
     finally:
-        if created and not keep:
-            delete_subtree(servers, path, [parent for parent in created[::-1] if parent != path])
+        if (may_exist or new_parents) and not keep:
+            delete_subtree(servers, path, new_parents[::-1])
 
 
 def create_znodes(client: Client, server_paths: Sequence[str]) -> None:
@@ -77,11 +86,11 @@ def delete_subtree(servers: Servers, path: str, parents: Sequence[str] = ()) -> 
         ) from error
 
 
-def _create_with_ancestors(client: Client, path: str, created: list[str]) -> None:
-    """Create `path` and its missing ancestors, and append each new znode to `created`."""
-    parent = path.rpartition("/")[0]
-    if parent and not client.exists(parent):
-        _create_with_ancestors(client, parent, created)
+def _create_missing(client: Client, path: str, created: list[str]) -> None:
+    """Create `path` and its ancestors unless they exist, and append each new znode to `created`."""
+    if path == "/" or client.exists(path):
+        return
+    _create_missing(client, parent_of(path), created)
     try:
         created.append(client.create(path, b""))
     except ZnodeError as error:

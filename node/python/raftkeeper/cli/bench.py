@@ -2,6 +2,7 @@
 
 import signal
 import sys
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -145,7 +146,8 @@ def bench(
 
     # Clean up when a container is stopped, too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep) as path:
+    with ExitStack() as cleanup:
+        path = cleanup.enter_context(subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep))
         dataset = Dataset(path, znodes, value_bytes)
         if load.keep:
             print_text(f"The benchmark's znodes are kept in {path}.", file=sys.stderr)
@@ -154,7 +156,7 @@ def bench(
                 datasets.preload(
                     servers, dataset, on_progress=lambda done: show("Creating znodes", done, znodes)
                 )
-        with runs.start(servers, dataset, load) as running:
+        with runs.start(servers, dataset, load, is_temporary=True) as running:
             result, is_interrupted = _follow(running, load)
             # Print before the cleanup, so that the result survives if the cleanup fails.
             print_result(
@@ -163,6 +165,9 @@ def bench(
                 as_json=as_json,
             )
             sys.stdout.flush()
+        with progress_bar() as show:
+            show("Cleaning up", 0, 0)
+            cleanup.close()
     if is_interrupted or result.failures:
         raise typer.Exit(EXIT_INTERRUPTED if is_interrupted else EXIT_FAILED)
 
