@@ -95,7 +95,9 @@ def paused(node: Node) -> Iterator[None]:
 @contextmanager
 def start_bench(address: str, *arguments: str) -> Iterator[subprocess.Popen[str]]:
     command = [sys.executable, "-m", "raftkeeper", "bench", "--server", address, *SHORT, *arguments]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+    ) as process:
         try:
             yield process
         finally:
@@ -108,7 +110,10 @@ def run_bench(address: str, *arguments: str, code: int = 0) -> subprocess.Comple
 
 def wait_for_created_znodes(client: Client) -> None:
     wait_until(
-        lambda: client.exists("/raftkeeper-bench") and client.count_descendants("/raftkeeper-bench") > 50,
+        lambda: (
+            client.exists("/raftkeeper-bench")
+            and client.count_descendants("/raftkeeper-bench") > 50
+        ),
         "the benchmark is creating znodes",
     )
 
@@ -156,7 +161,9 @@ def test_open_loop_latency_includes_the_wait_behind_a_stalled_request(
         return sum(count for ns, count in counts.items() if ns > 100_000_000)
 
     # Only one request was in flight during the stall, but hundreds were scheduled.
-    assert count_slow(dict(result.latency.counts)) > 200 > count_slow(dict(result.steps["get"].counts))
+    assert (
+        count_slow(dict(result.latency.counts)) > 200 > count_slow(dict(result.steps["get"].counts))
+    )
 
 
 def test_overload_is_reported_as_unfinished_and_dropped_operations(
@@ -244,7 +251,9 @@ def test_every_listed_server_must_be_reachable(node: Node) -> None:
         open_sessions(Servers(f"{node.address},127.0.0.1:1"), 2)
 
 
-def test_command_leaves_existing_znodes_below_the_root_unchanged(node: Node, client: Client) -> None:
+def test_command_leaves_existing_znodes_below_the_root_unchanged(
+    node: Node, client: Client
+) -> None:
     client.ensure_path("/shared/d0/n0")
     before = list_subtree(client, "/shared"), client.stat("/shared/d0/n0")
     output = run_bench(node.address, "--root", "/shared", "--workload", "set").stdout
@@ -295,7 +304,9 @@ def test_command_names_the_remaining_subtree_if_the_server_dies(tmp_path: Path) 
 
 
 @pytest.mark.slow
-def test_workloads_run_on_three_members_with_and_without_client_certificates(tmp_path: Path) -> None:
+def test_workloads_run_on_three_members_with_and_without_client_certificates(
+    tmp_path: Path,
+) -> None:
     with Ensemble(tmp_path, tls=True, client_tls_client_auth="need") as ensemble:
         certificate = ensemble.authority.issue("bench", tmp_path / "bench.pem")
         secure = Servers(

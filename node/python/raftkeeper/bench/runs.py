@@ -81,7 +81,9 @@ def run(
 
 
 @contextmanager
-def start(servers: Servers, dataset: Dataset, load: Load, *, is_temporary: bool = False) -> Iterator[Run]:
+def start(
+    servers: Servers, dataset: Dataset, load: Load, *, is_temporary: bool = False
+) -> Iterator[Run]:
     """Open the sessions and start the load. On exit, stop it and delete the znodes that it created.
 
     Args:

@@ -147,7 +147,9 @@ def bench(
     # Clean up when a container is stopped, too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with ExitStack() as cleanup:
-        path = cleanup.enter_context(subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep))
+        path = cleanup.enter_context(
+            subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep)
+        )
         dataset = Dataset(path, znodes, value_bytes)
         if load.keep:
             print_text(f"The benchmark's znodes are kept in {path}.", file=sys.stderr)
