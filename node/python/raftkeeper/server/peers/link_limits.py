@@ -95,6 +95,9 @@ QUEUE_DELAY_US: Final = 50_000
 It is a fifth of the default election timeout.
 """
 
+UNQUEUED_DELAY_US: Final = 10_000
+"""Variation in the round-trip time that is attributed to jitter, and not to a queue on the network path."""
+
 WINDOW_BYTES_MIN: Final = 8 * 1024
 """Initial send window, used while the bandwidth is unknown. Sending this much takes 65 ms at 1 Mbit/s."""
 

@@ -22,7 +22,7 @@ class SendWindow:
         self._in_flight: deque[tuple[int, int, bool]] = deque()
         """The send time and length of each unacknowledged fragment, and whether it was sent with nothing in flight."""
         self._delivered: deque[tuple[int, int]] = deque()
-        """The time and length in bytes of each recently acknowledged fragment."""
+        """The time of each recent acknowledgement, and the bytes that it adds to the window."""
         self._delivered_bytes = 0
         self._peak_bytes = 0
         self._peak_us = 0
@@ -60,8 +60,12 @@ class SendWindow:
         self._is_delayed = (
             was_full and round_trip_us > self._round_trip_us + link_limits.QUEUE_DELAY_US // 2
         )
-        self._delivered.append((now_us, length))
-        self._delivered_bytes += length
+        # A fragment that met no queue counts twice, so that the window doubles with each round trip
+        # however long that takes (slow start, RFC 5681).
+        is_queued = round_trip_us > self._round_trip_us + link_limits.UNQUEUED_DELAY_US
+        credit = length if is_queued else 2 * length
+        self._delivered.append((now_us, credit))
+        self._delivered_bytes += credit
         # Keep an extra quarter of a round trip in the window, as headroom for bursts on
         # high-latency links.
         since_us = now_us - self._round_trip_us * 5 // 4 - link_limits.QUEUE_DELAY_US

@@ -149,6 +149,18 @@ def test_throughput_recovers_after_network_latency_increases() -> None:
     assert len(receiver.received) == 15
 
 
+def test_window_covers_the_bandwidth_delay_product_within_four_round_trips() -> None:
+    """The stream is 2,000 writes per second, in one entry every 3 ms."""
+    path = Bottleneck(1_000, round_trip_ms=200)
+    sender, receiver = path.connect()
+    for number in range(4_000):
+        sender.link.send(append(number, bytes(1_000)))
+        path.wait(0.003)
+        if path.loop.now_us > 800_000:
+            late_ms = 3 * (number + 1 - len(receiver.received))
+            assert late_ms < 110, "an entry waited for the window"
+
+
 def test_both_peers_stay_connected_when_the_bandwidth_collapses() -> None:
     """Heartbeats are stuck behind bulk data.
 
@@ -158,7 +170,7 @@ def test_both_peers_stay_connected_when_the_bandwidth_collapses() -> None:
     sender, receiver = path.connect()
     for number in range(12):
         sender.link.send_batch(batch(number, MEGABYTE))
-    path.wait(0.25)
+    path.wait(0.18)
     path.mbit = 20
     path.wait(6)
     assert max(receiver.heartbeat_delays_us) > ELECTION_TIMEOUT_US
