@@ -276,7 +276,7 @@ test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Run the operator's tests
 .PHONY: test-harness
 test-harness: $(ENGINE_READY) $(OPERATOR_READY) ## Test the e2e framework itself, without a cluster
 	cd tests/e2e && $(PYTEST)
-	cd bench && $(PYTEST) failover
+	cd bench && $(PYTEST) failover latency
 
 # Starts a temporary Docker engine if none is running, which requires root.
 .PHONY: test-images
@@ -388,6 +388,10 @@ bench-availability: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Measure the do
 .PHONY: bench
 bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper (30 minutes)
 	$(BIN)/python bench/run.py $(BENCH)
+
+.PHONY: bench-latency
+bench-latency: $(NEEDS) need-java $(ENGINE_READY) ## Compare latency under load with ZooKeeper (12 minutes)
+	cd bench && $(CURDIR)/$(BIN)/python -m latency $(BENCH)
 
 .PHONY: compat
 compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (30 minutes)

@@ -1,0 +1,90 @@
+"""Warms up the systems, and measures them in alternating samples."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from load import Measurement
+
+from raftkeeper.bench.options import Load, Workload
+
+from .parts import CONNECTIONS, Case, Part, Setup
+from .results import ZOOKEEPER, Results, summarize
+from .systems import System
+
+NODE_WARM_UP_S = 2.0
+WARM_UP_ROUNDS = 3
+"""The workloads are repeated, because each new one makes the JVM discard code that it compiled for the others."""
+PROBE_DELAY_MS = 50
+"""The fsync delay that is used to verify the preloaded library. It is far above any normal write latency."""
+NEW_RTT_WARM_UP_S = 5.0
+"""The time that RaftKeeper's flow control needs to measure a changed round-trip time."""
+
+
+def warm_up(setup: Setup, systems: Sequence[System]) -> None:
+    """Run the warm-up workloads of `setup` on each system."""
+    cases = setup.warm_up * WARM_UP_ROUNDS
+    for system in systems:
+        total_s = setup.jvm_warm_up_s if system.name == ZOOKEEPER else NODE_WARM_UP_S
+        for case in cases:
+            system.run(case, _load(case, total_s / len(cases)))
+
+
+def samples_per_system(part: Part, systems: int) -> int:
+    return max(part.timing.samples // systems, 1)
+
+
+def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -> Results:
+    """Measure all cases of a part.
+
+    Raises:
+        RuntimeError: The fsync delay has no effect on one of the systems.
+    """
+    if any(case.fsync_delay_ms for case in part.cases):
+        for system in systems:
+            _verify_fsync_delay(system)
+    results: Results = {}
+    rtt_ms = 0
+    for case in part.cases:
+        if case.rtt_ms != rtt_ms:
+            rtt_ms = case.rtt_ms
+            # The systems share the proxy, so this warm-up gives all of them time to adapt.
+            for system in systems:
+                system.run(case, _load(case, NEW_RTT_WARM_UP_S / len(systems)))
+        samples = _sample(part, case, systems)
+        results[case] = {name: summarize(case, taken) for name, taken in samples.items()}
+        for name, one in results[case].items():
+            log(
+                f"{case.title}: {name} {one.per_second:,.0f}/s, p50 {one.p50_ms:.2f} ms,"
+                f" p99 {one.p99_ms:.2f} ms, CPU {one.cpu_us:,.0f} µs, {one.errors} errors"
+            )
+    return results
+
+
+def _sample(part: Part, case: Case, systems: Sequence[System]) -> dict[str, list[Measurement]]:
+    timing = part.timing
+    applied = replace(
+        _load(case, timing.measured_s), warm_up_s=timing.warm_up_s, drain_s=timing.drain_s
+    )
+    samples: dict[str, list[Measurement]] = {system.name: [] for system in systems}
+    for turn in range(samples_per_system(part, len(systems))):
+        for system in systems:
+            # The same seed gives each system the same arrival times.
+            samples[system.name].append(system.run(case, replace(applied, seed=turn)))
+    return samples
+
+
+def _verify_fsync_delay(system: System) -> None:
+    case = Case(Workload.SET, 20, PROBE_DELAY_MS)
+    latency = system.run(case, _load(case, 0.5)).result.latency
+    fastest_ms = latency.percentile_us(1) / 1000
+    if fastest_ms < PROBE_DELAY_MS:
+        raise RuntimeError(
+            f"the fsync delay has no effect on {system.name}: a write took {fastest_ms:.1f} ms,"
+            f" expected at least {PROBE_DELAY_MS} ms. Check that its servers honor LD_PRELOAD."
+        )
+
+
+def _load(case: Case, seconds: float) -> Load:
+    return Load(case.workload, CONNECTIONS, case.rate, warm_up_s=0, measured_s=seconds)

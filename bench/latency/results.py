@@ -1,0 +1,53 @@
+"""Summarizes the samples of a case."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from statistics import median
+from typing import TypeAlias
+
+from load import Measurement
+
+from .parts import Case
+
+RAFTKEEPER, BASELINE, ZOOKEEPER = "RaftKeeper", "Baseline", "ZooKeeper"
+SUSTAINED_SHARE = 0.95
+"""The share of the offered operations that a system must complete to count as not saturated."""
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """The results of one system in one case."""
+
+    per_second: float
+    p50_ms: float
+    p99_ms: float
+    max_ms: float
+    cpu_us: float
+    """The servers' CPU time per completed operation."""
+    saturated: bool
+    errors: int
+
+
+Results: TypeAlias = dict[Case, dict[str, Summary]]
+"""The summaries of a part, by case and system name."""
+
+
+def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
+    """Return the medians of the samples. The maximum latency and the errors cover all samples."""
+    results = [sample.result for sample in samples]
+    offered = median(one.offered for one in results)
+    shortfall = median(one.offered - one.completed for one in results)
+    # The number of operations in flight at the edges of a sample is random, which matters in small samples.
+    tolerance = max((1 - SUSTAINED_SHARE) * offered, 3 * math.sqrt(offered))
+    return Summary(
+        per_second=median(one.per_second for one in results),
+        p50_ms=median(one.latency.percentile_us(50) for one in results) / 1000,
+        p99_ms=median(one.latency.percentile_us(99) for one in results) / 1000,
+        max_ms=max(one.latency.max_us for one in results) / 1000,
+        cpu_us=median(sample.cpu_us_per_operation for sample in samples),
+        saturated=case.rate is not None and shortfall > tolerance,
+        errors=sum(one.failures for one in results),
+    )

@@ -1,0 +1,149 @@
+"""Runs one ensemble of each system under the same conditions."""
+
+from __future__ import annotations
+
+import math
+import shutil
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import load
+import processes
+import servers
+
+from harness.cluster import SERVERS, Ensemble, ServerProfile
+from harness.sync_delay import SyncDelay
+from raftkeeper.bench.options import Load, Tls
+from raftkeeper.client.znodes.errors import ClientError
+from raftkeeper.server.settings.config import Config
+
+from .parts import ROUND_TRIPS_MS, WAN_OUTSTANDING_LIMIT, Case, Setup
+from .results import BASELINE, RAFTKEEPER, ZOOKEEPER
+from .wan import WanProxy
+
+ELECTION_ROUND_TRIPS = 10
+"""The election timeout that docs/operating/sizing.md recommends between regions."""
+IDLE_CPUS = 0.3
+IDLE_POLL_S = 0.03
+IDLE_DEADLINE_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class _Target:
+    address: str
+    pids: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class System:
+    """One of the ensembles that are compared."""
+
+    name: str
+    ensemble: Ensemble[Any]
+    sync_delay: SyncDelay
+    proxy: WanProxy | None
+    tls: Tls | None
+
+    def run(self, case: Case, applied: Load) -> load.Measurement:
+        """Apply a load under the conditions of `case`, and wait until the servers are idle again."""
+        self.sync_delay.set(case.fsync_delay_ms)
+        if self.proxy:
+            self.proxy.rtt_ms = case.rtt_ms
+        try:
+            measurement = load.run(self.target(case.member), applied, tls=self.tls)
+        except ClientError as error:
+            # Setup and cleanup fail during an election. Repeat the sample once, and count the error.
+            print(f"{self.name}: repeating a sample after an error: {error}", file=sys.stderr)
+            for member in self.ensemble.members:
+                member.wait_until_ready()
+            measurement = load.run(self.target(case.member), applied, tls=self.tls)
+            lost = {**measurement.result.lost_connections, str(error): 1}
+            result = replace(measurement.result, lost_connections=lost)
+            measurement = replace(measurement, result=result)
+        self._wait_until_idle()
+        return measurement
+
+    def target(self, role: str | None = None) -> load.Target:
+        """Return a member with this role, or all members. CPU time is always measured on all members."""
+        members = self.ensemble.members
+        if role is not None:
+            leader = self.ensemble.nodes[self.ensemble.leader()]
+            follower = next(member for member in members if member is not leader)
+            members = (leader if role == "leader" else follower,)
+        addresses = (f"{one.host}:{one.tls_port if self.tls else one.port}" for one in members)
+        return _Target(",".join(addresses), self.ensemble.pids)
+
+    def _wait_until_idle(self) -> None:
+        """Wait for remaining work, such as a snapshot, which would slow down the next system's sample."""
+        deadline = time.monotonic() + IDLE_DEADLINE_S
+        while time.monotonic() < deadline:
+            before_s = processes.cpu_seconds(*self.ensemble.pids)
+            time.sleep(IDLE_POLL_S)
+            if processes.cpu_seconds(*self.ensemble.pids) - before_s < IDLE_CPUS * IDLE_POLL_S:
+                return
+
+
+@contextmanager
+def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[list[System]]:
+    """Start the systems and create their znodes. Their data is deleted unless an error occurs.
+
+    Args:
+        setup: The configuration of the ensembles.
+        directory: The directory for the servers' data and logs, which is emptied first.
+        baseline: The Python interpreter of another RaftKeeper version to compare with.
+    """
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(parents=True)
+    sync_delay = SyncDelay(directory / "sync_delay")
+    sync_delay.build()
+    names = (RAFTKEEPER, BASELINE, ZOOKEEPER) if baseline else (RAFTKEEPER, ZOOKEEPER)
+    with ExitStack() as stack:
+        proxy = WanProxy() if setup.wan else None
+        systems = [
+            _create(name, setup, directory, sync_delay=sync_delay, proxy=proxy, baseline=baseline)
+            for name in names
+        ]
+        if proxy:
+            stack.enter_context(proxy)
+        for system in systems:
+            stack.enter_context(system.ensemble)
+            # The data is discarded, so a graceful shutdown would only take time.
+            stack.callback(system.ensemble.kill)
+            load.prepare(system.target(), tls=system.tls)
+        yield systems
+    shutil.rmtree(directory)
+
+
+def _create(
+    name: str,
+    setup: Setup,
+    directory: Path,
+    *,
+    sync_delay: SyncDelay,
+    proxy: WanProxy | None,
+    baseline: Path | None,
+) -> System:
+    ensemble: Ensemble[Any] = Ensemble(
+        directory / name.lower(),
+        server=SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
+        peer_proxy=proxy.forward if proxy else lambda port: port,
+        profile=ServerProfile(java_heap=servers.HEAP, environment=sync_delay.environment),
+        tls=setup.tls or None,
+    )
+    for member in ensemble.members:
+        if name == BASELINE:
+            member.python = str(baseline)
+        if setup.wan and name == ZOOKEEPER:
+            option = f"-Dzookeeper.globalOutstandingLimit={WAN_OUTSTANDING_LIMIT}"
+            member.environment["JAVA_TOOL_OPTIONS"] = option
+        elif setup.wan:
+            timeout_ms = ELECTION_ROUND_TRIPS * max(ROUND_TRIPS_MS)
+            ticks = math.ceil(timeout_ms / Config().ensemble.tick_ms)
+            member.settings["ensemble_election_ticks"] = ticks
+    tls = Tls(ensemble.authority.file) if setup.tls else None
+    return System(name, ensemble, sync_delay, proxy, tls)

@@ -1,0 +1,71 @@
+"""The performance targets of the latency benchmark, and their evaluation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from raftkeeper.bench.options import Workload
+
+from .parts import Case, Part
+from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary
+
+LIGHT_RATE, LIGHT_P50_SHARE = 200, 0.7
+BUSY_RATE, BUSY_SHARE = 2_000, 0.5
+"""From this rate up, p50, p99 and CPU time must be at most this share of ZooKeeper's."""
+THROUGHPUT_TIMES = {Workload.SET: 2.5, Workload.MIXED: 4.0, Workload.CLICKHOUSE: 3.0}
+FOLLOWER_RTT_MS, FOLLOWER_ROUND_TRIPS = 80, 1.2
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The comparison of one measured ratio with its target."""
+
+    case: Case
+    metric: str
+    target: str
+    ratio: float
+    met: bool
+    note: str
+
+
+def evaluate(part: Part, results: Results) -> Iterator[Verdict]:
+    """Yield a verdict for each target of a part. There are no targets for the slow disk and TLS."""
+    for case, summaries in results.items():
+        if not part.setup.tls and not case.fsync_delay_ms:
+            yield from _evaluate_case(case, summaries[RAFTKEEPER], summaries[ZOOKEEPER])
+
+
+def _evaluate_case(case: Case, ours: Summary, theirs: Summary) -> Iterator[Verdict]:
+    notes = {
+        "RaftKeeper saturated": ours.saturated,
+        "RaftKeeper had errors": ours.errors,
+        "ZooKeeper saturated": theirs.saturated,
+        "ZooKeeper had errors": theirs.errors,
+    }
+    note = ", ".join(text for text, applies in notes.items() if applies)
+    # A good ratio does not count if RaftKeeper did not serve the load.
+    served = ours.per_second > 0 and not ours.saturated and not ours.errors
+
+    def at_most(metric: str, value: float, reference: float, limit: float) -> Verdict:
+        ratio = _ratio(value, reference)
+        return Verdict(case, metric, f"≤ {limit:g}", ratio, served and ratio <= limit, note)
+
+    if case.rate is None:
+        limit, ratio = THROUGHPUT_TIMES[case.workload], _ratio(ours.per_second, theirs.per_second)
+        yield Verdict(case, "throughput", f"≥ {limit:g}", ratio, served and ratio >= limit, note)
+    elif case.rtt_ms:
+        if (case.rtt_ms, case.member) == (FOLLOWER_RTT_MS, "follower"):
+            yield at_most("p50 in round trips", ours.p50_ms, case.rtt_ms, FOLLOWER_ROUND_TRIPS)
+        yield at_most("p99", ours.p99_ms, theirs.p99_ms, 1)
+    elif case.workload is Workload.SET and case.rate == LIGHT_RATE:
+        yield at_most("p50", ours.p50_ms, theirs.p50_ms, LIGHT_P50_SHARE)
+    elif case.workload is Workload.SET and case.rate >= BUSY_RATE:
+        yield at_most("p50", ours.p50_ms, theirs.p50_ms, BUSY_SHARE)
+        yield at_most("p99", ours.p99_ms, theirs.p99_ms, BUSY_SHARE)
+        yield at_most("CPU", ours.cpu_us, theirs.cpu_us, BUSY_SHARE)
+
+
+def _ratio(value: float, reference: float) -> float:
+    """Divide the values. A missing reference gives NaN, which meets no target."""
+    return value / reference if reference else float("nan")
