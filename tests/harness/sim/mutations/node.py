@@ -55,13 +55,14 @@ def dedupe_table_dropped(replace: Replace) -> None:
 
 @mutation("a node serves sync without a read barrier", level="node")
 def stale_node_serves_sync(replace: Replace) -> None:
-    def complete_immediately(self: Barriers, token: int) -> None:
+    def complete_immediately(self: Barriers, token: int, **options: bool) -> None:
         if token > 0:
             self._engine.complete_barrier(token, self._engine.applied_index)
         else:
-            self._core.read_index(token)
+            request(self, token, **options)
 
-    replace(Barriers, "_read_index", complete_immediately)
+    request = Barriers._request
+    replace(Barriers, "_request", complete_immediately)
 
 
 @mutation("a full node sends votes and acknowledgements before they are durable", level="node")
