@@ -74,7 +74,7 @@ class Part:
 
 
 _SET, _MIXED, _CLICKHOUSE = Workload.SET, Workload.MIXED, Workload.CLICKHOUSE
-_LOCAL = Setup((Case(_SET), Case(_MIXED), Case(_CLICKHOUSE), Case(_SET, 2_000)), jvm_warm_up_s=60)
+_LOCAL = Setup((Case(_SET), Case(_MIXED), Case(_CLICKHOUSE), Case(_SET, 2_000)), jvm_warm_up_s=75)
 
 PARTS = (
     Part(
@@ -113,7 +113,7 @@ PARTS = (
         "TLS",
         "Clients connect with TLS, without client certificates. Traffic between members is not encrypted. "
         "ZooKeeper uses Netty, which it requires for TLS, and its default TLS provider.",
-        Setup((Case(_SET), Case(_MIXED)), jvm_warm_up_s=45, tls=True),
+        Setup((Case(_SET), Case(_MIXED)), jvm_warm_up_s=55, tls=True),
         (Case(_SET, 2_000), Case(_SET), Case(_MIXED)),
     ),
     Part(
@@ -123,7 +123,7 @@ PARTS = (
         "direction. All clients connect to one member, without delay. RaftKeeper's election timeout is ten "
         "times the longest round trip, as [recommended](../operating/sizing.md#network-and-connections). "
         f"ZooKeeper's `globalOutstandingLimit` is {WAN_OUTSTANDING_LIMIT:,}, because the default throttles a follower.",
-        Setup((Case(_SET),), jvm_warm_up_s=25, wan=True),
+        Setup((Case(_SET),), jvm_warm_up_s=35, wan=True),
         tuple(
             Case(_SET, rate, rtt_ms=rtt_ms, member=member)
             for rtt_ms in ROUND_TRIPS_MS
