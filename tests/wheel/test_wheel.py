@@ -69,3 +69,9 @@ def test_cli_works_against_the_pytest_fixture_server(
         client.create("/greeting", b"hello")
     command = ["raftkeeper", "get", "/greeting", "--server", raftkeeper_server.address]
     assert subprocess.check_output(command, text=True, timeout=TIMEOUT_S).strip() == "hello"
+
+
+def test_bench_runs_against_the_pytest_fixture_server(raftkeeper_server: DevServer) -> None:
+    command = ["raftkeeper", "bench", "--duration", "0.2", "--warm-up", "0"]
+    command += ["--server", raftkeeper_server.address]
+    assert "achieved" in subprocess.check_output(command, text=True, timeout=TIMEOUT_S)

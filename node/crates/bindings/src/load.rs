@@ -17,6 +17,7 @@ pub struct LoadTls(Tls);
 #[pymethods]
 impl LoadTls {
     #[new]
+    #[expect(clippy::needless_pass_by_value, reason = "PyO3 extracts a tuple only by value")]
     fn new(authorities: &[u8], identity: Option<(Vec<u8>, Vec<u8>)>) -> PyResult<Self> {
         let identity = identity.as_ref().map(|(chain, key)| (&chain[..], &key[..]));
         Tls::new(authorities, identity).map(Self).map_err(PyValueError::new_err)
