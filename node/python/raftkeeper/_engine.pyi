@@ -1494,7 +1494,7 @@ class Histogram:
 
     def add(self, value: int) -> None: ...
     def begin(self, number: int, now_us: int) -> None:
-        """Start timing operation `number`. Numbers must increase, and only the latest 64 timers are kept."""
+        """Start timing operation `number`, unless 1,024 timers are running. Numbers must increase."""
 
     def end(self, number: int, now_us: int) -> None:
         """Record the durations of all operations up to and including `number`."""

@@ -10,9 +10,9 @@ const DURATION_BOUNDS_US: [i64; 15] = [
     1_000_000, 2_000_000, 5_000_000,
 ];
 
-/// Maximum number of operations that a histogram times at once. Beyond this, the oldest timer is dropped. The
-/// limit is needed because some operations never finish, for example on a partitioned leader.
-const TIMERS_MAX: usize = 64;
+/// Maximum number of operations that a histogram times at once. Further operations are not timed. The limit is needed
+/// because some operations never finish, for example on a partitioned leader.
+const TIMERS_MAX: usize = 1024;
 
 #[pyclass(module = "raftkeeper._engine")]
 pub struct Histogram {
@@ -68,10 +68,10 @@ impl Histogram {
     }
 
     fn begin(&mut self, number: u64, now_us: i64) {
-        if self.timers.len() == TIMERS_MAX {
-            self.timers.pop_front();
+        // Keep the oldest timers. If new ones replaced them, a deep pipeline would drop each timer before it ends.
+        if self.timers.len() < TIMERS_MAX {
+            self.timers.push_back((number, now_us));
         }
-        self.timers.push_back((number, now_us));
     }
 
     fn end(&mut self, number: u64, now_us: i64) {

@@ -24,3 +24,11 @@ def test_quantile_returns_the_bucket_upper_bound() -> None:
     for value in [5] * 90 + [15] * 9 + [30]:
         histogram.add(value)
     assert [histogram.quantile(share) for share in (0.5, 0.95, 0.999)] == [10, 20, 30]
+
+
+def test_durations_are_recorded_however_many_operations_overlap() -> None:
+    histogram, overlap = Histogram(()), 5_000
+    for number in range(overlap, 3 * overlap):
+        histogram.begin(number, number)
+        histogram.end(number - overlap, number)
+    assert (histogram.minimum, histogram.maximum) == (overlap, overlap)

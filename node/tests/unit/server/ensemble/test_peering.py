@@ -241,6 +241,24 @@ def test_leader_keeps_proposing_throughout_a_long_round_trip(fixture: Fixture) -
     assert not fixture.propose(b"b")
 
 
+@pytest.mark.parametrize("latency_us", [100_000, 500_000])
+def test_new_leader_measures_its_commit_latency_with_many_entries_in_flight(
+    fixture: Fixture, latency_us: int
+) -> None:
+    fixture.core.lead(term=6)
+    fixture.peering.sync_role()
+    proposed: dict[int, int] = {}
+    for _ in range(1_000):
+        if fixture.propose(b"a"):
+            proposed[fixture.clock.us] = fixture.core.last_index
+        fixture.clock.us += 1_000
+        if index := proposed.get(fixture.clock.us - latency_us):
+            fixture.core.commit_index = index
+            fixture.metrics.commit.end(index, fixture.clock.us)
+    assert fixture.metrics.commit.last == latency_us
+    assert len(proposed) < 700, "the leader paces its entries after the first commit"
+
+
 def test_delayed_entry_schedules_one_timer(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
