@@ -32,10 +32,11 @@ impl<F: Ord + Copy, T> FairQueue<F, T> {
         self.items.insert((*tag, self.pushed), (flow, item));
     }
 
-    /// Adds the first item of a flow at no cost, so that it overtakes the flows that `push` has added.
+    /// Adds the first item of a flow at no cost. It overtakes all items that `push` has added, but not those that
+    /// `push_first` has added.
     pub fn push_first(&mut self, flow: F, item: T) {
         self.pushed += 1;
-        self.items.insert((self.served_tag, self.pushed), (flow, item));
+        self.items.insert((0, self.pushed), (flow, item));
     }
 
     /// Returns the item that `pop` would remove.
@@ -46,7 +47,7 @@ impl<F: Ord + Copy, T> FairQueue<F, T> {
     /// Removes the next item.
     pub fn pop(&mut self) -> Option<T> {
         let ((tag, _), (flow, item)) = self.items.pop_first()?;
-        self.served_tag = tag;
+        self.served_tag = self.served_tag.max(tag);
         if let Entry::Occupied(last) = self.last_tags.entry(flow)
             && *last.get() == tag
         {

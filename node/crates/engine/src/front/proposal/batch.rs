@@ -65,7 +65,10 @@ impl Batches {
     pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
         let is_reconnect = header.op == ops::ATTACH_SESSION;
         let has_space = if is_reconnect {
-            self.filling.bytes() < self.bytes_max
+            // Keep reconnects in order. An abandoned attempt that is applied after its retry disconnects the client.
+            let follows_reconnect =
+                self.backlog.peek().is_some_and(|first| first.header.op == ops::ATTACH_SESSION);
+            !follows_reconnect && self.filling.bytes() < self.bytes_max
         } else {
             !self.has_full_batch()
         };

@@ -163,6 +163,39 @@ fn reconnect_overtakes_queued_writes_and_new_sessions() {
 }
 
 #[test]
+fn reconnect_overtakes_queued_writes_of_equal_size() {
+    let mut node = Node::with(Config { batch_bytes_max: 1000, ..config() });
+    let [moving, writers @ ..] = [(); 5].map(|()| node.client());
+    for writer in writers {
+        node.feed(writer.conn, &set(1, "/", &[0; 900]));
+    }
+    let next = |node: &mut Node| operations(&node.front.take_entry(1).unwrap_or_default());
+    assert_eq!(next(&mut node), [ops::SET_DATA; 2]);
+    // Fill the next batch, so that the last of these reconnects has to queue.
+    for _ in 0..40 {
+        reconnect(&mut node, moving);
+    }
+    let later = [next(&mut node), next(&mut node)].concat();
+    assert_eq!(later[..40], [ops::ATTACH_SESSION; 40]);
+}
+
+#[test]
+fn retried_reconnect_does_not_overtake_the_abandoned_one() {
+    let mut node = Node::with(Config { batch_bytes_max: 1000, ..config() });
+    let [writer, moving] = [node.client(), node.client()];
+    node.front.disconnect(moving.conn);
+    node.feed(writer.conn, &set(1, "/", &[0; 2000]));
+    let abandoned = reconnect(&mut node, moving);
+    node.front.disconnect(abandoned);
+    let full_entry = node.front.take_entry(1).unwrap_or_default();
+    let retry = reconnect(&mut node, moving);
+    node.apply(&full_entry);
+    let responses = node.commit_raw();
+    assert_eq!(node.actions(), []);
+    assert_eq!(connect_response(&responses[&retry]).1, moving.session);
+}
+
+#[test]
 fn new_sessions_beyond_the_limit_in_flight_wait_behind_reconnects() {
     let mut node = Node::new();
     let moving = node.client();
