@@ -276,7 +276,12 @@ def test_command_authenticates_and_keeps_its_znodes_inside_the_chroot(
 
 
 @pytest.mark.parametrize(
-    "number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.slow)]
+    "number",
+    [
+        signal.SIGINT,
+        pytest.param(signal.SIGTERM, marks=pytest.mark.slow),
+        pytest.param(signal.SIGHUP, marks=pytest.mark.slow),
+    ],
 )
 def test_interrupted_command_reports_its_result_and_cleans_up(
     node: Node, client: Client, number: signal.Signals

@@ -144,8 +144,7 @@ def bench(
     # Import the generator lazily, because it loads the native module.
     from raftkeeper.bench import datasets, runs, subtrees
 
-    # Clean up when a container is stopped, too.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    _interrupt_on_termination()
     with ExitStack() as cleanup:
         path = cleanup.enter_context(
             subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep)
@@ -172,6 +171,20 @@ def bench(
             cleanup.close()
     if is_interrupted or result.failures:
         raise typer.Exit(EXIT_INTERRUPTED if is_interrupted else EXIT_FAILED)
+
+
+def _interrupt_on_termination() -> None:
+    """Treat a stopped container or a closed terminal like Ctrl-C, so that the cleanup runs."""
+
+    def on_hangup(_number: int, _frame: object) -> None:
+        # Both the shell and the kernel may send SIGHUP, and the second one must not interrupt the cleanup.
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)
+        raise KeyboardInterrupt
+
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # Under nohup, the benchmark must outlive the terminal.
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+        signal.signal(signal.SIGHUP, on_hangup)
 
 
 def _follow(running: "Run", load: Load) -> tuple[Result, bool]:
