@@ -1,6 +1,6 @@
 """Clients for simulations of the Raft core alone, which propose unique payloads and request reads.
 
-A write counts as acknowledged when the node that proposed it applies that entry. In half of the
+A write counts as acknowledged when the node that proposed it applies that entry. In 40% of the
 seeds, followers also wait for writes. They then get commit offers, and may acknowledge a write first.
 """
 
@@ -24,7 +24,7 @@ class CoreClients:
         self._world = world
         self._rng = world.rng.stream("clients")
         self._forwarding_rng = world.rng.stream("forwarded")
-        self._has_forwarded_writes = self._forwarding_rng.happens(500)
+        self._has_forwarded_writes = self._forwarding_rng.happens(400)
         self._count = 0
         self._token = 0
         self._waiting: dict[tuple[int, int], tuple[int, int]] = {}

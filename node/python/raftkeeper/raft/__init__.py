@@ -22,6 +22,7 @@ To drive a core:
 6.  While `may_have_ready` is true, call `ready` and process the result in the order that `Ready`
     documents, including the calls to `persisted` and `applied`.
 7.  Call `read_index` for a linearizable read. A later Ready reports the read index or the failure.
+    `confirm_leadership` does the same for callers that need no read index.
 8.  Once a snapshot is durable, purge the log, preferably not past `first_needed_index`, and call
     `compact`.
 9.  Call `change` and `transfer` on an administrator's request. On the leader, call
