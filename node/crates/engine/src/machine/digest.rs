@@ -18,6 +18,13 @@ pub fn of_bytes(bytes: &[u8]) -> u64 {
     seeded(MIX[0], bytes)
 }
 
+/// Returns one znode's contribution to the digest. `path` and `acl` are the hashes of its path and its ACL.
+pub fn of_znode(path: u64, data: Option<&[u8]>, meta: &Meta, acl: u64) -> u64 {
+    of_data(path, data)
+        .wrapping_add(of_stat(path, meta, acl))
+        .wrapping_add(of_child_changes(path, meta))
+}
+
 /// Hashes a znode's data. Null and empty data hash differently.
 pub fn of_data(path: u64, data: Option<&[u8]>) -> u64 {
     data.map_or_else(|| folded_multiply(path ^ MIX[1], MIX[2]), |data| seeded(path ^ MIX[2], data))

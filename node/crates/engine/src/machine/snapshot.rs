@@ -24,7 +24,7 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
 use super::applied_batches::MEMBER_BYTES;
 use super::sessions::{ClusterIdentity, Sessions};
-use super::tree::Tree;
+use super::tree::{RestoreError, Tree};
 use super::{CLUSTER_ID_BYTES, Capacity, Machine, SECRET_BYTES};
 
 const VERSION: u16 = 3;
@@ -109,19 +109,8 @@ pub(super) struct SnapshotReader {
     /// The record counts and the state digest from the snapshot's trailer. `None` until the trailer has been
     /// read.
     trailer: Option<(Counts, u64)>,
-    verified: Verified,
+    is_verified: bool,
     failed: Option<Corrupt>,
-}
-
-/// Progress of the verification that follows the last snapshot chunk.
-#[derive(Clone, Copy, Debug, Default)]
-enum Verified {
-    #[default]
-    Nothing,
-    /// The restored znodes are verified to form a complete tree, and are now being added to the derived
-    /// indexes. Holds the ID of the next znode to add.
-    Store(u32),
-    All,
 }
 
 impl Machine {
@@ -282,23 +271,19 @@ impl Machine {
         if trailer != (Counts { znodes: trailer.znodes, ..reading.seen }) {
             return Err("the number of ACLs, sessions or members does not match the trailer");
         }
-        reading.verified = match reading.verified {
-            Verified::Nothing => match self.tree.store.restore_step(trailer.znodes, znodes) {
-                Err(_) => return Err("the znodes do not form a complete tree"),
-                Ok(true) => Verified::Nothing,
-                Ok(false) => Verified::Store(0),
-            },
-            Verified::Store(from) => match self.tree.register_restored(from, znodes) {
-                Err(_) => return Err("a znode has an ACL that is not in the snapshot"),
-                Ok(Some(next)) => Verified::Store(next),
-                Ok(None) => {
-                    self.verify_totals(digest)?;
-                    Verified::All
-                }
-            },
-            Verified::All => Verified::All,
-        };
-        Ok(!matches!(reading.verified, Verified::All))
+        if reading.is_verified {
+            return Ok(false);
+        }
+        match self.tree.restore_step(trailer.znodes, znodes) {
+            Err(RestoreError::NotATree) => Err("the znodes do not form a complete tree"),
+            Err(RestoreError::UnknownAcl) => Err("a znode has an ACL that is not in the snapshot"),
+            Ok(true) => Ok(true),
+            Ok(false) => {
+                self.verify_totals(digest)?;
+                reading.is_verified = true;
+                Ok(false)
+            }
+        }
     }
 
     /// Verifies that every ephemeral znode belongs to a known session, and that the restored state has the expected

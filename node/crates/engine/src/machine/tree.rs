@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
-use crate::store::{Detached, Meta, NodeId, ROOT, Store, SubtreeSize, Version};
+use crate::store::{Detached, Meta, NodeId, ROOT, Store, SubtreeSize, Version, Znode};
 
 use super::acl::{self, AclTable};
 use super::acl_list::RawAcl;
@@ -37,9 +37,13 @@ enum Undo {
     Data { id: NodeId, data: Option<Box<[u8]>>, meta: Meta },
 }
 
-/// The error returned when a restored znode refers to an ACL that is not in the snapshot.
+/// The reason why the restored znodes are invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UnknownAcl;
+pub enum RestoreError {
+    NotATree,
+    /// A znode refers to an ACL that is not in the snapshot.
+    UnknownAcl,
+}
 
 pub struct Tree {
     pub store: Store,
@@ -326,9 +330,7 @@ impl Tree {
 
     /// Returns one znode's contribution to the digest. `path` is the hash of its path.
     fn digest_of(&self, path: u64, data: Option<&[u8]>, meta: &Meta) -> u64 {
-        digest::of_data(path, data)
-            .wrapping_add(digest::of_stat(path, meta, self.acls.digest(meta.acl)))
-            .wrapping_add(digest::of_child_changes(path, meta))
+        digest::of_znode(path, data, meta, self.acls.digest(meta.acl))
     }
 
     const fn add_to_digest(&mut self, part: u64) {
@@ -380,6 +382,11 @@ impl Tree {
     /// Adds a stored znode to the derived indexes.
     pub(super) fn register(&mut self, id: NodeId, meta: &Meta, name: &str) {
         self.acls.add_use(meta.acl);
+        self.register_kind(id, meta, name);
+    }
+
+    /// Records a znode that is ephemeral, is a container, has a TTL or defines a quota. Ignores any other znode.
+    fn register_kind(&mut self, id: NodeId, meta: &Meta, name: &str) {
         match Kind::of(meta.owner) {
             Kind::Persistent => {}
             Kind::Ephemeral(session) => {
@@ -431,25 +438,36 @@ impl Tree {
         self.acls.drop_use(meta.acl);
     }
 
-    /// Adds up to `znodes` restored znodes to the derived indexes, starting at ID `from`. Returns the ID to
-    /// continue from, or `None` when all have been added.
-    pub fn register_restored(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, UnknownAcl> {
-        let (mut next, mut path) = (from, Vec::new());
-        for _ in 0..znodes {
-            let Some(id) = self.store.next_id(next) else {
-                self.acls.restore_end();
-                return Ok(None);
-            };
-            next = id.0 + 1;
-            let meta = self.store.meta(id);
+    /// Verifies about `znodes` restored znodes, and adds them to the digest and the derived indexes. `count` is the
+    /// expected total. Returns whether work remains.
+    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, RestoreError> {
+        let (mut special, mut has_unknown_acl) = (Vec::new(), false);
+        let visit = |id, path: &[u8], znode: &Znode| {
+            let (meta, is_limits) = (&znode.meta, znode.name == quota::LIMITS.as_bytes());
             if !self.acls.contains(meta.acl) {
-                return Err(UnknownAcl);
+                has_unknown_acl = true;
+                return;
             }
-            let is_limits = self.store.name_bytes(id) == quota::LIMITS.as_bytes();
-            self.register(id, &meta, if is_limits { quota::LIMITS } else { "" });
-            self.add_to_digest(self.digest_at(id, &mut path));
+            self.acls.add_use(meta.acl);
+            let acl = self.acls.digest(meta.acl);
+            let part = digest::of_znode(digest::of_bytes(path), znode.data, meta, acl);
+            self.digest = self.digest.wrapping_add(part);
+            if meta.owner != 0 || is_limits {
+                special.push((id, *meta, if is_limits { quota::LIMITS } else { "" }));
+            }
+        };
+        let more =
+            self.store.restore_step(count, znodes, visit).map_err(|_| RestoreError::NotATree)?;
+        if has_unknown_acl {
+            return Err(RestoreError::UnknownAcl);
         }
-        Ok(Some(next))
+        for (id, meta, name) in special {
+            self.register_kind(id, &meta, name);
+        }
+        if !more {
+            self.acls.restore_end();
+        }
+        Ok(more)
     }
 
     /// Starts recording changes in the undo log, until `commit` or `roll_back`.

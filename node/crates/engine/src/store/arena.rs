@@ -7,6 +7,8 @@
 //! table of large blocks. When page numbers run out, small blocks also go into that table. Allocation must never fail
 //! because of one member's history, or the members' states would diverge.
 
+use core::hint::black_box;
+
 use super::chunked::Chunked;
 use super::slots::NIL;
 
@@ -174,6 +176,15 @@ impl Arena {
         }
         let page = self.pages.get(handle >> UNIT_BITS);
         page.and_then(|page| page.bytes.get(unit_of(handle) * UNIT_BYTES..)).unwrap_or_default()
+    }
+
+    /// Loads the first three or four cache lines of a block into the CPU cache, which covers a typical znode. The cache
+    /// misses of consecutive calls overlap.
+    #[inline]
+    pub(super) fn prefetch(&self, handle: u32) {
+        let bytes = self.get(handle);
+        let byte = |offset: usize| bytes.get(offset).copied().unwrap_or(0);
+        black_box(byte(0) | byte(64) | byte(128) | byte(160));
     }
 
     /// Returns a mutable slice that starts with the block's bytes, for changing the block's fields in place.

@@ -86,10 +86,7 @@ pub(super) fn encode(
             | flag(data.is_some(), DATA),
     );
     if dir {
-        out.put_i64(meta.pzxid);
-        out.put_i32(meta.creates);
-        out.put_u32(links.first);
-        out.put_u32(links.count);
+        put_child_fields(out, meta, links);
     }
     put_varint(out, name.len() as u64);
     out.extend_from_slice(name);
@@ -111,6 +108,13 @@ pub(super) fn encode(
         put_varint(out, data.len() as u64);
         out.extend_from_slice(data);
     }
+}
+
+fn put_child_fields(out: &mut Vec<u8>, meta: &Meta, links: Links) {
+    out.put_i64(meta.pzxid);
+    out.put_i32(meta.creates);
+    out.put_u32(links.first);
+    out.put_u32(links.count);
 }
 
 /// Returns how many bytes a znode's first update typically adds to its encoding. Returns 0 for a znode that was already
@@ -189,17 +193,27 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.extend_from_slice(rest);
 }
 
-/// Decodes one snapshot record, including its length field.
-pub(super) fn parse_record<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, Malformed> {
+/// Decodes one snapshot record, including its length field, and appends the znode's block to `block`. The block has no
+/// children.
+pub(super) fn parse_record<'a>(
+    reader: &mut Reader<'a>,
+    block: &mut Vec<u8>,
+) -> Result<Record<'a>, Malformed> {
     let length = reader.u32()? as usize;
     let mut body = Reader::new(reader.take(length)?);
     let (slot, parent, sibling, flags) = (body.u32()?, body.u32()?, body.u32()?, body.u8()?);
     let previous = if sibling == 0 { NIL } else { slot.wrapping_sub(sibling) };
     let child_changes = read_child_changes(flags, &mut body)?;
+    let rest = body.rest();
     let view = parse_rest(flags, child_changes, &mut body)?;
     if flags & !KNOWN != 0 || !body.is_empty() {
         return Err(Malformed);
     }
+    block.push(flags);
+    if flags & DIR != 0 {
+        put_child_fields(block, &view.meta, Links::NONE);
+    }
+    block.extend_from_slice(rest);
     Ok(Record { slot, parent, previous, view })
 }
 
@@ -210,6 +224,7 @@ fn read_child_changes(flags: u8, reader: &mut Reader) -> Result<Option<(i64, i32
     Ok(Some((reader.i64()?, reader.i32()?)))
 }
 
+#[inline]
 fn parse_rest<'a>(
     flags: u8,
     child_changes: Option<(i64, i32)>,

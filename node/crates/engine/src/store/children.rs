@@ -4,7 +4,7 @@
 //! the first child's `prev` points to the last. Linking or unlinking a child touches at most three slots.
 
 use super::block::{self, Links};
-use super::slots::{NIL, PLACEHOLDER};
+use super::slots::NIL;
 use super::{Change, NodeId, Store};
 
 /// An iterator over a znode's children, in creation order.
@@ -63,10 +63,8 @@ impl Store {
 
     pub(super) fn links(&self, id: u32) -> Links {
         self.meter.charge(1);
-        let slot = self.slots.get(id);
-        match slot.block {
+        match self.slots.get(id).block {
             NIL => Links::NONE,
-            PLACEHOLDER => Links { first: slot.next, count: slot.prev },
             handle => block::links(self.arena.get(handle)).unwrap_or(Links::NONE),
         }
     }
@@ -133,10 +131,9 @@ impl Store {
     pub(super) fn set_links(&mut self, id: u32, links: Links) {
         let handle = self.slots.get(id).block;
         if handle == NIL {
-            self.add_placeholder(id, links);
-        } else if handle == PLACEHOLDER {
-            self.slots.edit(id, |slot| (slot.next, slot.prev) = (links.first, links.count));
-        } else if block::links(self.arena.get(handle)).is_some() {
+            return;
+        }
+        if block::links(self.arena.get(handle)).is_some() {
             block::set_links(self.arena.get_mut(handle), links);
         } else if links.count != 0 {
             self.rewrite(id, &Change { links: Some(links), ..Change::default() });

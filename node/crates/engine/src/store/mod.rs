@@ -305,11 +305,6 @@ impl Store {
         std::iter::successors(first, |id| self.slots.next_live(id + 1)).map(NodeId)
     }
 
-    /// Returns the first znode whose ID is at least `from`.
-    pub fn next_id(&self, from: u32) -> Option<NodeId> {
-        self.slots.next_live(from).map(NodeId)
-    }
-
     /// Returns the length of the longest hash chain in the index.
     #[cfg(test)]
     pub(crate) fn longest_chain(&self) -> usize {

@@ -1,59 +1,72 @@
 //! Rebuilds a store from untrusted snapshot records, which may arrive in any order.
 //!
-//! Each record names its own slot and its parent's, so it can be stored and linked immediately. A parent whose record
-//! has not arrived yet holds its child links in a placeholder slot. The index is built last, so lookups by name do not
-//! work until then. Every pass over all znodes is incremental, so that a member stays responsive while it installs a
-//! snapshot.
+//! **The problem.** A large store is far bigger than the CPU's caches, so the time to restore it depends on the number
+//! of passes over the znodes, and on how many cache misses the CPU must wait for one after another.
+//!
+//! **The solution** visits each znode three times:
+//!
+//! 1. `restore` copies a record into the slot that it names, and accesses no other znode.
+//! 2. `link_step` scans the slot table. It builds the sibling lists, the hash index and the free list.
+//! 3. `traverse_step` follows the sibling lists from the root. This verifies that the znodes form a tree, and yields
+//!    each znode's path without looking up its ancestors.
+//!
+//! Both passes prefetch a batch of znodes at a time, so that the cache misses overlap. They are incremental, so that a
+//! member stays responsive while it installs a snapshot.
+
+use core::iter::successors;
+use core::ops::Range;
 
 use super::block::{self, Links};
-use super::children::Step;
-use super::slots::{NIL, NODES_MAX, PLACEHOLDER, Slot};
-use super::{Corrupt, NodeId, ROOT, Store};
+use super::slots::{NIL, NODES_MAX, Slot};
+use super::{Corrupt, NodeId, ROOT, Store, Znode};
 use crate::jute::Reader;
+
+/// The number of znodes that are prefetched together. A CPU core can wait for a few dozen cache misses concurrently.
+const BATCH: u32 = 64;
+/// The number of children that are prefetched with each znode of a batch.
+const PREFETCHED_CHILDREN: usize = 4;
 
 /// The progress of restoring the store from a snapshot.
 #[derive(Default)]
 pub(super) struct Restore {
-    /// The number of parent znodes that are known only from their children's snapshot records, because their
-    /// own record has not arrived yet.
-    placeholders: u32,
     has_root: bool,
     stage: Stage,
 }
 
-/// The passes over all znodes that run after the last snapshot record is loaded.
-#[derive(Clone, Copy)]
+/// The work that follows the last snapshot record, in order.
+#[derive(Default)]
 enum Stage {
-    /// Restores the order of siblings, continuing at this slot number. Until the hash index is built, each
-    /// slot's `chain` field temporarily holds its previous sibling.
-    Order(OrderPass, u32),
-    /// Verifies that every znode is reachable from the root. A znode is unreachable if its parent links lead into a
-    /// cycle.
-    Reach(Reach),
-    /// Builds the hash index, continuing at this slot number.
-    Index(u32),
+    /// Allocates the buckets of the hash index.
+    #[default]
+    Reserve,
+    /// Links the slots below this number, in descending order.
+    Link(u32),
+    Traverse(Traversal),
 }
 
-#[derive(Clone, Copy)]
-enum OrderPass {
-    FindFirst,
-    LinkSiblings,
-    FindLast,
+/// A depth-first traversal of the restored znodes.
+#[derive(Default)]
+struct Traversal {
+    /// The znodes whose children are being visited, starting with the root.
+    ancestors: Vec<Ancestor>,
+    /// The path of the znode that was visited last.
+    path: Vec<u8>,
+    visited: u64,
+    /// The scratch buffer of `prefetch_siblings`.
+    prefetched: Vec<u32>,
 }
 
-/// The progress of verifying that every restored znode is reachable from the root.
-#[derive(Clone, Copy)]
-struct Reach {
-    last: Step,
-    znodes: u64,
-    path_bytes: u64,
-    bytes: u64,
-}
-
-impl Default for Stage {
-    fn default() -> Self {
-        Self::Order(OrderPass::FindFirst, 1)
-    }
+/// A znode whose children are being visited.
+struct Ancestor {
+    id: u32,
+    /// The length of the znode's path, or 0 for the root.
+    path_bytes: usize,
+    /// The first child, and the number of children visited so far.
+    links: Links,
+    /// The child that was visited last.
+    last: u32,
+    /// The child to visit next, or `NIL` once all have been visited.
+    next: u32,
 }
 
 impl Store {
@@ -69,50 +82,56 @@ impl Store {
             self.walk_abort();
             self.restoring = Some(Restore::default());
         }
-        let decoded = block::parse_record(record).map_err(|_| Corrupt)?;
-        self.content_bytes +=
-            (decoded.view.name.len() + decoded.view.data.map_or(0, <[u8]>::len)) as u64;
-        let links = self.links(decoded.slot);
         self.scratch.clear();
-        block::encode(
-            &mut self.scratch,
-            links,
-            decoded.view.name,
-            &decoded.view.meta,
-            decoded.view.data,
-        );
-        if decoded.slot == ROOT.0 {
-            return self.restore_root(decoded.parent, decoded.view.name);
+        let record = block::parse_record(record, &mut self.scratch).map_err(|_| Corrupt)?;
+        let (id, parent, name) = (record.slot, record.parent, record.view.name);
+        self.content_bytes += (name.len() + record.view.data.map_or(0, <[u8]>::len)) as u64;
+        if id == ROOT.0 {
+            return self.restore_root(parent, name);
         }
-        self.restore_znode(decoded.slot, decoded.parent, decoded.view.name)?;
-        self.slots.edit(decoded.slot, |slot| slot.chain = decoded.previous);
+        if id >= NODES_MAX || !is_valid_name(name) || self.slots.get(id).is_live() {
+            return Err(Corrupt);
+        }
+        let (block, tag) = (self.store_scratch(NIL), self.index.tag(parent, name));
+        // Until the traversal completes a sibling list, the `prev` of its first child is NIL.
+        let prev = record.previous;
+        self.slots.put(id, Slot { block, parent, next: NIL, prev, chain: NIL, tag });
         Ok(())
     }
 
     /// Verifies and indexes the next batch of restored znodes, about `znodes` of them. Returns true while
     /// work remains, and false once the store is ready for use.
     ///
+    /// Across all calls, `visit` receives each znode once, with its path. The znode's `num_children` is not known
+    /// yet, and is 0.
+    ///
     /// # Errors
     /// Fails unless the records form one tree of `count` znodes, including the root.
-    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, Corrupt> {
-        let restore = self.restoring.as_ref().ok_or(Corrupt)?;
-        if !restore.has_root || restore.placeholders != 0 || self.node_count() != count {
+    pub fn restore_step(
+        &mut self,
+        count: u64,
+        znodes: u32,
+        visit: impl FnMut(NodeId, &[u8], &Znode),
+    ) -> Result<bool, Corrupt> {
+        let restore = self.restoring.take().ok_or(Corrupt)?;
+        if !restore.has_root || self.node_count() != count {
             return Err(Corrupt);
         }
         let stage = match restore.stage {
-            Stage::Order(pass, from) => Some(self.order_step(pass, from, znodes)?),
-            Stage::Reach(reach) => Some(self.reach_step(reach, count, znodes)?),
-            Stage::Index(from) => self.index_step(from, znodes)?.map(Stage::Index),
-        };
-        if let Some(stage) = stage {
-            if let Some(restore) = &mut self.restoring {
-                restore.stage = stage;
+            Stage::Reserve if self.index.reserve(self.slots.live(), znodes) => Stage::Reserve,
+            Stage::Reserve => Stage::Link(self.slots.end()),
+            Stage::Link(0) => Stage::Traverse(Traversal::default()),
+            Stage::Link(end) => Stage::Link(self.link_step(end, znodes)?),
+            Stage::Traverse(mut traversal) => {
+                if !self.traverse_step(&mut traversal, znodes, visit)? {
+                    // A znode is unreachable if its parent links or its sibling links form a cycle.
+                    return if traversal.visited == count { Ok(false) } else { Err(Corrupt) };
+                }
+                Stage::Traverse(traversal)
             }
-            return Ok(true);
-        }
-        self.restoring = None;
-        self.slots.build_free_list();
-        Ok(false)
+        };
+        self.restoring = Some(Restore { stage, ..restore });
+        Ok(true)
     }
 
     /// Runs `restore_step` to completion.
@@ -120,117 +139,8 @@ impl Store {
     /// # Errors
     /// Same as [`Self::restore_step`].
     pub fn restore_end(&mut self, count: u64) -> Result<(), Corrupt> {
-        while self.restore_step(count, u32::MAX)? {}
+        while self.restore_step(count, u32::MAX, |_, _, _| {})? {}
         Ok(())
-    }
-
-    /// Relinks up to `znodes` znodes with their siblings, in the original order. Broken or cyclic sibling lists are
-    /// detected later, by `reach_step`.
-    fn order_step(
-        &mut self,
-        pass: OrderPass,
-        mut from: u32,
-        znodes: u32,
-    ) -> Result<Stage, Corrupt> {
-        for _ in 0..znodes {
-            let Some(id) = self.slots.next_live(from) else {
-                return Ok(match pass {
-                    OrderPass::FindFirst => Stage::Order(OrderPass::LinkSiblings, 1),
-                    OrderPass::LinkSiblings => Stage::Order(OrderPass::FindLast, 1),
-                    OrderPass::FindLast => Stage::Reach(Reach {
-                        last: Step::Enter(ROOT.0),
-                        znodes: 1,
-                        path_bytes: 0,
-                        bytes: 1,
-                    }),
-                });
-            };
-            let Slot { parent, next, chain: previous, .. } = self.slots.get(id);
-            match pass {
-                OrderPass::FindFirst => {
-                    self.slots.edit(id, |slot| (slot.prev, slot.next) = (previous, NIL));
-                    if previous == NIL {
-                        self.set_links(parent, Links { first: id, ..self.links(parent) });
-                    }
-                }
-                OrderPass::LinkSiblings if previous != NIL => {
-                    let sibling = self.slots.get(previous);
-                    if sibling.parent != parent || sibling.next != NIL {
-                        return Err(Corrupt);
-                    }
-                    self.slots.edit(previous, |slot| slot.next = id);
-                }
-                OrderPass::FindLast if next == NIL => {
-                    self.slots.edit(self.links(parent).first, |slot| slot.prev = id);
-                }
-                _ => {}
-            }
-            from = id + 1;
-        }
-        Ok(Stage::Order(pass, from))
-    }
-
-    fn reach_step(&mut self, mut reach: Reach, count: u64, znodes: u32) -> Result<Stage, Corrupt> {
-        let until = reach.znodes + u64::from(znodes);
-        let mut ended = true;
-        while let Some(step) = self.at(None).next_step(ROOT, reach.last) {
-            reach.last = step;
-            match step {
-                Step::Enter(_) if reach.znodes == count => return Err(Corrupt),
-                Step::Enter(id) => {
-                    reach.znodes += 1;
-                    reach.path_bytes += 1 + self.name_len(id);
-                    reach.bytes += reach.path_bytes + self.data_len(id);
-                    if reach.znodes >= until {
-                        ended = false;
-                        break;
-                    }
-                }
-                Step::Leave(id) if id == ROOT.0 => {}
-                Step::Leave(id) => reach.path_bytes -= 1 + self.name_len(id),
-            }
-        }
-        if !ended {
-            return Ok(Stage::Reach(reach));
-        }
-        if reach.znodes != count {
-            return Err(Corrupt);
-        }
-        self.data_bytes = reach.bytes + self.data_len(ROOT.0);
-        self.index.reserve(self.slots.live());
-        Ok(Stage::Index(1))
-    }
-
-    /// Stores the child links of a znode whose snapshot record has not arrived yet, using its slot as a placeholder.
-    pub(super) fn add_placeholder(&mut self, id: u32, links: Links) {
-        let Some(restore) = &mut self.restoring else { return };
-        restore.placeholders += 1;
-        self.slots.edit(id, |slot| {
-            (slot.block, slot.next, slot.prev) = (PLACEHOLDER, links.first, links.count);
-        });
-    }
-
-    /// Inserts znodes into the index and detects duplicate names. Returns the next slot, or `None` when finished.
-    ///
-    /// The index is sized in advance, which is three times faster than growing it.
-    fn index_step(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, Corrupt> {
-        let mut next = from;
-        for _ in 0..znodes {
-            let Some(id) = self.slots.next_live(next) else { return Ok(None) };
-            let slot = self.slots.get(id);
-            let mut at = self.index.first(slot.tag);
-            while at != NIL {
-                let other = self.slots.get(at);
-                let same_hash = other.tag == slot.tag && other.parent == slot.parent;
-                if same_hash && self.name_bytes(NodeId(at)) == self.name_bytes(NodeId(id)) {
-                    return Err(Corrupt);
-                }
-                at = other.chain;
-            }
-            self.index.insert(&mut self.slots, id);
-            next = id + 1;
-        }
-        Ok(Some(next))
     }
 
     fn restore_root(&mut self, parent: u32, name: &[u8]) -> Result<(), Corrupt> {
@@ -245,25 +155,153 @@ impl Store {
         Ok(())
     }
 
-    fn restore_znode(&mut self, id: u32, parent: u32, name: &[u8]) -> Result<(), Corrupt> {
-        let is_name = !name.is_empty() && !name.contains(&b'/') && str::from_utf8(name).is_ok();
-        if id >= NODES_MAX || parent >= NODES_MAX || id == parent || !is_name {
-            return Err(Corrupt);
+    /// Links about `slots` of the slots below `end`, and returns the slot number below which work remains.
+    fn link_step(&mut self, mut end: u32, slots: u32) -> Result<u32, Corrupt> {
+        for _ in 0..slots.div_ceil(BATCH).max(1) {
+            end = self.slots.allocated_end(end);
+            let Some(last) = end.checked_sub(1) else { break };
+            // Batches are aligned, so that none extends into an unallocated chunk of the slot table.
+            let batch = last / BATCH * BATCH..end;
+            end = batch.start;
+            self.prefetch_links(batch.clone());
+            for id in batch.rev().filter(|&id| id != ROOT.0) {
+                let slot = self.slots.get(id);
+                if slot.is_live() {
+                    self.link_restored(id, slot)?;
+                    self.index_restored(id, slot)?;
+                } else {
+                    self.slots.push_free(id);
+                }
+            }
         }
-        let before = self.slots.get(id);
-        if before.is_live() {
-            return Err(Corrupt);
+        Ok(end)
+    }
+
+    /// Loads the buckets and slots that linking `batch` accesses into the CPU cache.
+    fn prefetch_links(&self, batch: Range<u32>) {
+        let slots = || batch.clone().map(|id| self.slots.get(id));
+        slots().for_each(|slot| self.index.prefetch(slot.tag));
+        for slot in slots() {
+            self.slots.prefetch(slot.prev);
+            self.slots.prefetch(self.index.first(slot.tag));
         }
-        let tag = self.index.tag(parent, name);
-        if before.block == PLACEHOLDER
-            && let Some(restore) = &mut self.restoring
-        {
-            restore.placeholders -= 1;
+    }
+
+    /// Makes a znode the successor of its previous sibling, or the first child of its parent.
+    ///
+    /// A znode gets one incoming link, and no link is overwritten. The traversal therefore cannot reach it twice.
+    fn link_restored(&mut self, id: u32, slot: Slot) -> Result<(), Corrupt> {
+        if slot.prev == NIL {
+            if !self.slots.get(slot.parent).is_live() || self.links(slot.parent).first != NIL {
+                return Err(Corrupt);
+            }
+            self.set_links(slot.parent, Links { first: id, count: 1 });
+        } else {
+            let sibling = self.slots.get(slot.prev);
+            if !sibling.is_live() || sibling.parent != slot.parent || sibling.next != NIL {
+                return Err(Corrupt);
+            }
+            self.slots.edit(slot.prev, |sibling| sibling.next = id);
         }
-        let block = self.store_scratch(NIL);
-        self.slots.reach(parent);
-        self.slots.put(id, Slot { block, parent, next: NIL, prev: NIL, chain: NIL, tag });
-        self.link(parent, id);
         Ok(())
     }
+
+    /// Inserts a znode into the hash index. Fails if a sibling has the same name.
+    fn index_restored(&mut self, id: u32, slot: Slot) -> Result<(), Corrupt> {
+        let mut at = self.index.first(slot.tag);
+        while at != NIL {
+            let other = self.slots.get(at);
+            let same_hash = other.tag == slot.tag && other.parent == slot.parent;
+            if same_hash && self.name_bytes(NodeId(at)) == self.name_bytes(NodeId(id)) {
+                return Err(Corrupt);
+            }
+            at = other.chain;
+        }
+        self.index.insert(&mut self.slots, id);
+        Ok(())
+    }
+
+    /// Visits up to `znodes` znodes and completes their child lists. Returns whether the traversal continues.
+    fn traverse_step(
+        &mut self,
+        traversal: &mut Traversal,
+        znodes: u32,
+        mut visit: impl FnMut(NodeId, &[u8], &Znode),
+    ) -> Result<bool, Corrupt> {
+        if traversal.visited == 0 {
+            self.data_bytes = 0;
+            self.enter(traversal, ROOT.0, &mut visit)?;
+        }
+        for _ in 0..znodes.max(1) {
+            let Some(parent) = traversal.ancestors.last_mut() else { return Ok(false) };
+            let id = parent.next;
+            if id == NIL {
+                self.slots.edit(parent.links.first, |first| first.prev = parent.last);
+                self.set_links(parent.id, parent.links);
+                traversal.ancestors.pop();
+                continue;
+            }
+            if parent.links.count.is_multiple_of(BATCH) {
+                self.prefetch_siblings(id, &mut traversal.prefetched);
+            }
+            parent.links.count += 1;
+            (parent.last, parent.next) = (id, self.slots.get(id).next);
+            traversal.path.truncate(parent.path_bytes);
+            self.enter(traversal, id, &mut visit)?;
+        }
+        Ok(true)
+    }
+
+    /// Visits one znode, and schedules its children. `traversal.path` must hold the path of its parent.
+    fn enter(
+        &mut self,
+        traversal: &mut Traversal,
+        id: u32,
+        visit: &mut impl FnMut(NodeId, &[u8], &Znode),
+    ) -> Result<(), Corrupt> {
+        let block = self.arena.get(self.slots.get(id).block);
+        let block::View { name, meta, data, .. } = block::parse(block).map_err(|_| Corrupt)?;
+        let path = &mut traversal.path;
+        path.push(b'/');
+        path.extend_from_slice(name);
+        visit(NodeId(id), path, &Znode { name, meta, data, num_children: 0 });
+        traversal.visited += 1;
+        self.data_bytes += (path.len() + data.map_or(0, <[u8]>::len)) as u64;
+        if let Some(Links { first, .. }) = block::links(block).filter(|links| links.first != NIL) {
+            traversal.ancestors.push(Ancestor {
+                id,
+                path_bytes: if id == ROOT.0 { 0 } else { path.len() },
+                links: Links { first, count: 0 },
+                last: NIL,
+                next: first,
+            });
+        }
+        Ok(())
+    }
+
+    /// Loads a batch of siblings, starting with `first`, and the first few children of each into the CPU cache.
+    ///
+    /// Without the children, a tree of many small directories would wait for one cache miss per znode.
+    fn prefetch_siblings(&self, first: u32, blocks: &mut Vec<u32>) {
+        let blocks_from = |first: u32| {
+            let slot = |id: u32| (id != NIL).then(|| self.slots.get(id));
+            successors(slot(first), move |before| slot(before.next)).map(|slot| slot.block)
+        };
+        blocks.clear();
+        blocks.extend(blocks_from(first).take(BATCH as usize));
+        let siblings = blocks.len();
+        blocks.iter().for_each(|&block| self.arena.prefetch(block));
+        for at in 0..siblings {
+            if let Some(links) = block::links(self.arena.get(blocks[at])) {
+                blocks.extend(blocks_from(links.first).take(PREFETCHED_CHILDREN));
+            }
+        }
+        blocks[siblings..].iter().for_each(|&block| self.arena.prefetch(block));
+    }
+}
+
+fn is_valid_name(name: &[u8]) -> bool {
+    // Fast path: almost all names are ASCII.
+    let is_plain = name.iter().fold(true, |plain, &byte| plain & byte.is_ascii() & (byte != b'/'));
+    !name.is_empty() && (is_plain || (!name.contains(&b'/') && str::from_utf8(name).is_ok()))
 }

@@ -1,16 +1,14 @@
 //! The slot table: one small fixed-size record per znode, linking it to its parent, siblings, hash chain and block. A
 //! slot's number is the znode's `NodeId`.
 //!
-//! Free slots form a list through `next` and `prev`. During a restore, a slot whose children arrived first is a
-//! *placeholder*: `next` is its first child and `prev` is the number of children.
+//! Free slots form a list through `next` and `prev`.
+
+use core::hint::black_box;
 
 use super::chunked::Chunked;
 
 /// The null value for slot numbers and block handles.
 pub(super) const NIL: u32 = u32::MAX;
-/// A special block handle that marks a placeholder: a slot that is reserved during a restore for a parent
-/// whose record has not arrived yet.
-pub(super) const PLACEHOLDER: u32 = u32::MAX - 1;
 /// Maximum number of znodes. This many znodes need at least 40 GB, far more than an ensemble holds in
 /// practice. The limit also bounds the allocation that a corrupt slot number in a snapshot can cause.
 pub(super) const NODES_MAX: u32 = 1 << 28;
@@ -19,7 +17,7 @@ pub(super) const CHUNK: usize = 1024;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
-    /// The handle of the znode's block. `NIL` for a free slot, and `PLACEHOLDER` for a placeholder.
+    /// The handle of the znode's block. `NIL` for a free slot.
     pub block: u32,
     pub parent: u32,
     /// The next sibling, or `NIL` for the last.
@@ -37,7 +35,7 @@ const FREE: Slot = Slot { block: NIL, parent: NIL, next: NIL, prev: NIL, chain: 
 
 impl Slot {
     pub(super) const fn is_live(&self) -> bool {
-        self.block < PLACEHOLDER
+        self.block != NIL
     }
 }
 
@@ -66,6 +64,12 @@ impl Slots {
         if let Some(entry) = self.table.get_mut(slot) {
             change(entry);
         }
+    }
+
+    /// Loads a slot into the CPU cache. The cache misses of consecutive calls overlap.
+    #[inline]
+    pub(super) fn prefetch(&self, slot: u32) {
+        black_box(self.get(slot).chain);
     }
 
     /// Returns the sibling before a live znode, or NIL for a first child.
@@ -118,7 +122,7 @@ impl Slots {
     }
 
     /// Makes `id` the head of the free list. The head's `prev` is never read, so `add` need not update it.
-    fn push_free(&mut self, id: u32) {
+    pub(super) fn push_free(&mut self, id: u32) {
         let next = std::mem::replace(&mut self.free, id);
         self.edit(id, |slot| *slot = Slot { next, ..FREE });
         self.edit(next, |slot| slot.prev = id);
@@ -146,17 +150,15 @@ impl Slots {
         true
     }
 
-    /// Fills slot `id` without updating the free list. A restore calls `build_free_list` afterwards.
+    /// Fills slot `id` without updating the free list.
+    ///
+    /// A restore calls `push_free` afterwards for the unused slots of allocated chunks. Slots in unallocated chunks are
+    /// added when the free list runs out.
     pub(super) fn put(&mut self, id: u32, slot: Slot) {
-        self.reach(id);
-        self.live += 1;
-        self.edit(id, |entry| *entry = slot);
-    }
-
-    /// Ensures that the chunk of the slot table that contains slot `id` is allocated.
-    pub(super) fn reach(&mut self, id: u32) {
         self.table.ensure(id, &FREE);
         self.end = self.end.max(id + 1);
+        self.live += 1;
+        self.edit(id, |entry| *entry = slot);
     }
 
     pub(super) fn release(&mut self, id: u32) {
@@ -177,20 +179,12 @@ impl Slots {
         None
     }
 
-    /// Builds the list of free slots after a restore. Slots in unallocated chunks are added later, when the
-    /// list runs out.
-    pub(super) fn build_free_list(&mut self) {
-        (self.free, self.absent_from) = (NIL, 0);
-        for first in (0..self.end).step_by(CHUNK).rev() {
-            if self.table.get(first).is_none() {
-                continue;
-            }
-            for id in (first..self.end.min(first + CHUNK as u32)).rev() {
-                if self.get(id).block == NIL {
-                    self.push_free(id);
-                }
-            }
+    /// Returns one past the highest slot below `end` that is in an allocated chunk, or 0 if there is none.
+    pub(super) fn allocated_end(&self, mut end: u32) -> u32 {
+        while end > 0 && self.table.get(end - 1).is_none() {
+            end = (end - 1) / CHUNK as u32 * CHUNK as u32;
         }
+        end
     }
 
     pub(super) const fn bytes(&self) -> usize {

@@ -210,7 +210,7 @@ fn incremental_snapshot_verification_gives_the_same_state_as_a_single_pass() {
             slices += 1;
             assert_eq!(machine.begin(1, None), Err(ApplyError::Restoring));
         }
-        assert!(slices as u64 >= 3 * whole.tree.store.node_count() / u64::from(znodes));
+        assert!(slices as u64 >= whole.tree.store.node_count() / u64::from(znodes));
         assert_eq!(
             machine.begin(1, None),
             Err(ApplyError::Restoring),

@@ -75,6 +75,16 @@ fn well_formed_snapshot_records_that_do_not_form_a_tree_are_rejected() {
         assert_eq!(restored(&siblings).is_ok(), is_chain);
     }
     assert!(restored(&[root(), record(5, 0, "a"), record(5, 0, "b")]).is_err());
+    // Two znodes claim the same previous sibling.
+    let (second, third) = (record_after(5, 6, 0, "b"), record_after(5, 7, 0, "c"));
+    assert!(restored(&[root(), record(5, 0, "a"), second, third]).is_err());
+    // The previous sibling is the root, a free slot or the child of another znode.
+    assert!(restored(&[root(), record_after(0, 5, u32::MAX, "a")]).is_err());
+    assert!(restored(&[root(), record_after(6, 5, u32::MAX, "a")]).is_err());
+    let cousin = record_after(6, 7, 0, "c");
+    assert!(restored(&[root(), record(5, 0, "a"), record(6, 5, "b"), cousin]).is_err());
+    assert!(restored(&[root(), record(5, 0, "é")]).is_ok());
+    assert!(restored(&[root(), record(5, 0, "é/b")]).is_err());
     assert!(restored(&[root(), record(5, 0, "a/b")]).is_err());
     assert!(restored(&[root(), record(5, 0, "")]).is_err());
     assert!(restored(&[record(5, 0, "a")]).is_err());
@@ -92,7 +102,13 @@ fn unused_znode_slots_are_reused_after_restore() {
     for id in live {
         slots.put(id, slot);
     }
-    slots.build_free_list();
+    let mut end = slots.end();
+    while let Some(id) = slots.allocated_end(end).checked_sub(1) {
+        if !slots.get(id).is_live() {
+            slots.push_free(id);
+        }
+        end = id;
+    }
     let mut seen = BTreeSet::from(live);
     for _ in 0..10_000 {
         let id = slots.add(slot);
