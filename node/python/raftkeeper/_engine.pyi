@@ -1319,6 +1319,24 @@ def scan_block(
         is (index, term, kind, payload offset, payload length).
     """
 
+def scan_run(
+    data: bytes, end: tuple[int, int, int, int], offset_max: int, salt: int, stop_kinds: bytes
+) -> tuple[int, int, int]:
+    """Verify consecutive blocks that continue the log in the same term, without returning their records.
+
+    Stops before any other block, which the caller examines with `scan_block`.
+
+    Args:
+        data: The bytes to scan.
+        end: The end of the log so far: (offset in `data`, last checksum, last index, last term).
+        offset_max: The offset in `data` that no verified block may extend beyond.
+        salt: The salt of the segment.
+        stop_kinds: The record kinds that stop the scan.
+
+    Returns:
+        The new end of the log: (offset in `data`, last checksum, last index).
+    """
+
 @final
 class DiskThread:
     """The thread that writes and fsyncs the log. It runs jobs in order, without the GIL.

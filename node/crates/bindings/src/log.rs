@@ -45,3 +45,17 @@ pub fn scan_block(
         .collect();
     Some((positions, block.next, block.crc, block.previous))
 }
+
+#[pyfunction]
+pub fn scan_run(
+    data: &[u8],
+    end: (usize, u32, u64, u64),
+    offset_max: usize,
+    salt: u64,
+    stop_kinds: &[u8],
+) -> (usize, u32, u64) {
+    let (offset, crc, index, term) = end;
+    let data = data.get(..offset_max).unwrap_or(data);
+    let end = frame::scan_run(data, frame::ScanEnd { offset, crc, index, term }, salt, stop_kinds);
+    (end.offset, end.crc, end.index)
+}

@@ -93,6 +93,12 @@ class LogIndex:
         else:
             self.extents.append(Extent(first, last, segment, start, end))
 
+    def extend_last_extent(self, end: int, last: int) -> None:
+        """Add the adjacent blocks up to offset `end`, which continue the last term up to entry `last`."""
+        tail = self.extents[-1]
+        tail.last, tail.end = last, end
+        tail.segment.last_index = max(tail.segment.last_index, last)
+
     def before_tail(self, last: int, bytes_max: int) -> int:
         """Return the index just before the longest run of entries that ends at `last` and fits in `bytes_max`.
 

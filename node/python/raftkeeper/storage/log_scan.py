@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from raftkeeper._engine import scan_block
+from raftkeeper._engine import scan_block, scan_run
 from raftkeeper.storage.files import Files, read_whole
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd
 from raftkeeper.storage.layout import (
@@ -27,6 +27,7 @@ from raftkeeper.storage.layout import (
 from raftkeeper.storage.log_index import LogIndex
 from raftkeeper.storage.segments import HEADER_BYTES, Segment, open_segment
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, TRUNCATED_LOG_HINT, StorageError
+from raftkeeper.storage.storage_options import EXTENT_BYTES, SCAN_READ_BYTES
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -92,8 +93,7 @@ class LogScan:
         """
         image = self._image
         for segment in self._open_all():
-            blocks = self._scan_segment(segment)
-            if blocks or not image.segments:
+            if self._scan_segment(segment) or not image.segments:
                 for earlier in (*image.segments[-1:], *image.spares):
                     earlier.close(self._files)
                 image.segments += [*image.spares, segment]
@@ -171,29 +171,64 @@ class LogScan:
                 CORRUPTION_HINT,
             )
 
-    def _scan_segment(self, segment: Segment) -> int:
-        """Scan one segment and return the number of blocks in it."""
-        data = self._files.read(segment.fd, segment.size, 0)
-        offset = HEADER_BYTES
-        if segment.sequence == self._begin.segment:
-            offset = self._begin.offset
-        count = 0
-        while block := scan_block(data, offset, segment.salt):
+    def _scan_segment(self, segment: Segment) -> bool:
+        """Scan one segment and return whether it has any blocks."""
+        start = self._begin.offset if segment.sequence == self._begin.segment else HEADER_BYTES
+        segment.end = start
+        while True:
+            while self._scan_window(segment, SCAN_READ_BYTES):
+                pass
+            if self._is_zero_from(segment, segment.end):
+                break
+            # Either the next block is larger than one read, or it is invalid.
+            if not self._scan_window(segment, segment.size - segment.end):
+                self._check_invalid_rest(segment)
+                break
+        return segment.end > start
+
+    def _scan_window(self, segment: Segment, length: int) -> bool:
+        """Scan the blocks in the `length` bytes at `segment.end`, and advance it. Return whether there were any."""
+        start = segment.end
+        data = self._files.read(segment.fd, length, start)
+        while block := scan_block(data, segment.end - start, segment.salt):
             if self._image.torn is not None:
                 torn_segment, torn_offset, _ = self._image.torn
                 raise _corruption(
                     torn_segment, torn_offset, "a corrupt block is followed by valid blocks"
                 )
             locations, after, crc, previous = block
-            self._check_block(segment, offset, locations, previous)
-            self._add_block(segment, offset, after, data, locations)
+            self._check_block(segment, segment.end, locations, previous)
+            self._add_block(segment, segment.end, start + after, data, locations)
             self._image.last_crc = crc
             self._chained = True
-            offset = after
-            count += 1
-        segment.end = offset
-        self._check_rest(segment, data, offset)
-        return count
+            segment.end = start + after
+            self._fill_extent(segment, data, start)
+        return segment.end > start
+
+    def _fill_extent(self, segment: Segment, data: bytes, start: int) -> None:
+        """Add the blocks that merely continue the last extent. `data` was read at offset `start`.
+
+        The engine verifies them in one call, because a log can have millions of blocks.
+        """
+        image, index = self._image, self._image.index
+        if index.is_empty:
+            return
+        end, image.last_crc, last = scan_run(
+            data,
+            (segment.end - start, image.last_crc, index.last_index, index.last_term),
+            max(0, index.extents[-1].start + EXTENT_BYTES - start),
+            segment.salt,
+            bytes((RESTART, self._collect_kind)),
+        )
+        segment.end = start + end
+        index.extend_last_extent(segment.end, last)
+
+    def _is_zero_from(self, segment: Segment, start: int) -> bool:
+        zeros = bytes(min(SCAN_READ_BYTES, segment.size))
+        return all(
+            zeros.startswith(self._files.read(segment.fd, len(zeros), offset))
+            for offset in range(start, segment.size, len(zeros))
+        )
 
     def _check_block(
         self, segment: Segment, offset: int, locations: RecordLocations, previous: int
@@ -240,16 +275,15 @@ class LogScan:
         ]
         image.index.add_block(segment, offset, after, locations)
 
-    def _check_rest(self, segment: Segment, data: bytes, offset: int) -> None:
-        """Check that the last valid block is followed only by zeros, or by a single torn block."""
-        rest = data[offset:]
-        if rest == bytes(len(rest)):
-            return
+    def _check_invalid_rest(self, segment: Segment) -> None:
+        """Check that the invalid data after the segment's last valid block is a single torn block."""
+        offset = segment.end
+        rest = self._files.read(segment.fd, segment.size - offset, offset)
         if self._image.torn is not None:
             torn_segment, torn_offset, _ = self._image.torn
             raise _corruption(torn_segment, torn_offset, "a corrupt block is followed by more data")
-        for later in range(offset + SECTOR_BYTES, len(data), SECTOR_BYTES):
-            if scan_block(data, later, segment.salt):
+        for later in range(SECTOR_BYTES, len(rest), SECTOR_BYTES):
+            if scan_block(rest, later, segment.salt):
                 raise _corruption(segment, offset, "a corrupt block is followed by valid blocks")
         self._image.torn = (segment, offset, offset + len(rest.rstrip(b"\0")))
 

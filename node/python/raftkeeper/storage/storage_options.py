@@ -14,6 +14,9 @@ into memory.
 EXTENT_BYTES = 256 * 1024
 """The granularity of the in-memory log index. Finding any entry takes one read of about this size."""
 
+SCAN_READ_BYTES = 1 * MIB
+"""The size of each read of the startup log scan. Reading whole segments would spend most of the time on page faults."""
+
 ZERO_CHUNK_BYTES = 1 * MIB
 """Number of bytes to write between fsyncs when zero-filling a new log segment.
 

@@ -5,6 +5,7 @@ import logging
 import pytest
 from tests.unit.storage.log_fixture import LogFixture, end_of
 
+from raftkeeper.storage import log_index, log_scan
 from raftkeeper.storage.hard_state import LogEnd
 from raftkeeper.storage.layout import RESTART
 from raftkeeper.storage.storage_errors import StorageError
@@ -21,6 +22,28 @@ def test_scan_recovers_entries_terms_and_memberships(log: LogFixture) -> None:
     assert [index for index, _ in image.configs] == [1, 5]
     assert len(image.segments) == 4
     assert list(log.open().read(3, 5)) == [(3, 1, 2, BIG), (4, 2, 2, BIG), (5, 2, 3, BIG)]
+
+
+@pytest.mark.parametrize("read_bytes", [512, 1000, 2048, 1 << 20])
+def test_scan_builds_the_same_index_as_the_writer_for_any_read_size(
+    log: LogFixture, monkeypatch: pytest.MonkeyPatch, read_bytes: int
+) -> None:
+    monkeypatch.setattr(log_scan, "SCAN_READ_BYTES", read_bytes)
+    for module in (log_scan, log_index):
+        monkeypatch.setattr(module, "EXTENT_BYTES", 2048)
+    for index in range(1, 30):
+        log.append((index, 1, 3 if index == 12 else 2, BIG if index % 7 == 0 else b"small"))
+    for index in range(27, 40):
+        log.append((index, 2, 2, b"replaces entries of term 1"))
+
+    def describe(extents: list[log_index.Extent]) -> list[tuple[int, ...]]:
+        return [(e.first, e.last, e.start, e.end, e.segment.last_index) for e in extents]
+
+    written, image = log.wal.locate(1, 39, 1 << 20), log.scan()
+    assert describe(image.index.extents) == describe(written)
+    assert image.index.term_starts == ((1, 1), (27, 2))
+    assert image.configs == [(12, b"small")]
+    assert image.torn is None
 
 
 def test_torn_last_block_is_zeroed_with_a_warning(

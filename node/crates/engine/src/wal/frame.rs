@@ -132,6 +132,35 @@ pub fn scan(data: &[u8], offset: usize, salt: u64) -> Option<Block> {
     })
 }
 
+/// The end of the part of a log that has been scanned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScanEnd {
+    /// Offset of the next block.
+    pub offset: usize,
+    /// The checksum of the last block.
+    pub crc: u32,
+    /// The index of the last entry.
+    pub index: u64,
+    /// The term of the last entry.
+    pub term: u64,
+}
+
+/// Verifies the blocks that continue the log after `end` in the same term, and returns the new end.
+///
+/// Stops before a block that is invalid, does not chain to its predecessor, replaces or skips entries, or has a record
+/// of one of `stop_kinds`. The caller examines that block with `scan`.
+pub fn scan_run(data: &[u8], mut end: ScanEnd, salt: u64, stop_kinds: &[u8]) -> ScanEnd {
+    while let Some(block) = scan(data, end.offset, salt) {
+        let last = block.records.iter().try_fold(end.index, |before, record| {
+            let continues = before.checked_add(1) == Some(record.index) && record.term == end.term;
+            (continues && !stop_kinds.contains(&record.kind)).then_some(record.index)
+        });
+        let Some(index) = last.filter(|_| block.previous == end.crc) else { break };
+        end = ScanEnd { offset: block.next, crc: block.crc, index, ..end };
+    }
+    end
+}
+
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(at..at.checked_add(4)?)?.try_into().ok()?))
 }
@@ -193,6 +222,28 @@ mod tests {
         assert_eq!(scan(&encoded, 0, SALT + 1), None);
         assert_eq!(scan(&encoded, usize::MAX, SALT), None);
         assert_eq!(scan(&[0; 4096], 0, 0), None);
+        Ok(())
+    }
+
+    #[test]
+    fn scan_run_stops_before_a_block_that_does_not_continue_the_log() -> Result<(), Malformed> {
+        let record = |index, term, kind| Record { index, term, kind, payload: b"entry" };
+        let start = ScanEnd { offset: 0, crc: 77, index: 6, term: 2 };
+        let mut crc = start.crc;
+        let mut run = frame(&[record(7, 2, 1), record(8, 2, 2)], SALT, &mut crc)?;
+        run.extend(frame(&[record(9, 2, 1)], SALT, &mut crc)?);
+        let expected = ScanEnd { offset: run.len(), crc, index: 9, term: 2 };
+        for (records, mut previous) in [
+            ([record(9, 2, 1), record(10, 2, 1)], crc),
+            ([record(11, 2, 1), record(12, 2, 1)], crc),
+            ([record(10, 2, 1), record(11, 3, 1)], crc),
+            ([record(10, 2, 1), record(11, 1, 1)], crc),
+            ([record(10, 2, 1), record(11, 2, 3)], crc),
+            ([record(10, 2, 1), record(11, 2, 1)], !crc),
+        ] {
+            let data = [run.clone(), frame(&records, SALT, &mut previous)?].concat();
+            assert_eq!(scan_run(&data, start, SALT, &[3]), expected, "{records:?}");
+        }
         Ok(())
     }
 
