@@ -136,6 +136,27 @@ def test_killed_node_recovers_from_snapshot_and_log(tmp_path: Path) -> None:
             assert client.call(PING, b"").error == 0
 
 
+@pytest.mark.parametrize("snapshots", [1, 2])
+def test_node_recovers_from_older_data_if_the_newest_snapshot_is_corrupt(
+    tmp_path: Path, snapshots: int
+) -> None:
+    with Node(tmp_path) as node:
+        with RawClient(node.port) as client:
+            client.handshake(timeout_ms=30_000)
+            for number in range(snapshots):
+                client.create(f"/n{number}", b"kept")
+                node.four_letter("csnp")
+                wait_until(lambda: len(node.events("snapshot.taken")) > number)  # noqa: B023
+        node.kill()
+        # Corrupt the trailer, so that the node has loaded every chunk by the time it detects the corruption.
+        newest = max((node.data_directory / "snapshots").glob("*.snap"))
+        newest.write_bytes(newest.read_bytes()[:-1])
+        node.start()
+        with RawClient(node.port) as client:
+            client.handshake()
+            assert [client.get(f"/n{n}").data() for n in range(snapshots)] == [b"kept"] * snapshots
+
+
 def test_snapshot_is_taken_on_exit_when_enabled(tmp_path: Path) -> None:
     with Node(tmp_path, snapshot_on_exit="true") as node:
         with RawClient(node.port) as client:

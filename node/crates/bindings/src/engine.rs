@@ -464,12 +464,13 @@ impl Engine {
         self.with(Front::restore_begin);
     }
 
-    fn restore_chunk(&mut self, data: &[u8]) -> PyResult<()> {
-        self.with(|front| front.restore_chunk(data)).map_err(to_py)
+    /// Releases the GIL, so that another thread can read the next chunks meanwhile.
+    fn restore_chunk(&mut self, py: Python<'_>, data: &[u8]) -> PyResult<()> {
+        py.detach(|| self.with(|front| front.restore_chunk(data))).map_err(to_py)
     }
 
-    fn restore_step(&mut self, znodes: u32) -> PyResult<bool> {
-        self.with(|front| front.restore_step(znodes)).map_err(to_py)
+    fn restore_step(&mut self, py: Python<'_>, znodes: u32) -> PyResult<bool> {
+        py.detach(|| self.with(|front| front.restore_step(znodes))).map_err(to_py)
     }
 
     fn restore_end(&mut self) -> PyResult<()> {

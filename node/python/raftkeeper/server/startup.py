@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raftkeeper._engine import Engine, EngineError
+from raftkeeper._engine import Engine
 from raftkeeper.raft import AcknowledgedEntryLost, MembershipTooNew, RaftConfig, RaftCore
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.bootstrap import Discovery, find_identity, resume_bootstrap
@@ -27,7 +27,8 @@ from raftkeeper.server.state.forced_recovery import (
     Survivor,
     recover_as_sole_member,
 )
-from raftkeeper.server.state.recovered_state import build_core, restore_in_steps
+from raftkeeper.server.state.recovered_state import build_core
+from raftkeeper.server.state.snapshot_loader import recover_and_load
 from raftkeeper.storage import (
     CORRUPTION_HINT,
     DataDirectory,
@@ -157,18 +158,19 @@ async def open_data(
         CorruptData: The data is corrupt.
     """
     await asyncio.to_thread(_apply_recovery_setting, config, directory)
-    engine = build_engine(config)
     try:
         identity, bootstrap = await find_identity(config, directory, transport)
-        engine.set_member(identity.member_id)
-        # Scanning the log can take seconds, so use a thread to keep health checks responsive.
-        recovered = await asyncio.to_thread(directory.recover)
+
+        def new_engine() -> Engine:
+            engine = build_engine(config)
+            engine.set_member(identity.member_id)
+            return engine
+
+        began_us = clock.now_us()
+        recovered, engine = await recover_and_load(directory, new_engine)
+        snapshot_load_us = clock.now_us() - began_us if recovered.snapshot else 0
         core = build_core(_build_core_config(config, identity), recovered, directory.path)
         _log_lost_tail(recovered)
-        began_us = clock.now_us()
-        if recovered.snapshot is not None:
-            await _restore(engine, directory, recovered.snapshot)
-        snapshot_load_us = clock.now_us() - began_us
     except MembershipTooNew as error:
         held = config.ensemble.feature_level_max < FEATURE_LEVEL
         hint = ", or unset ensemble.feature_level_max" if held else ""
@@ -287,15 +289,3 @@ def mark_data_corrupt(directory: DataDirectory, lost: AcknowledgedEntryLost) -> 
 
 def _as_node_error(error: StorageError) -> NodeError:
     return CorruptData(str(error)) if error.is_corruption else NodeError(str(error))
-
-
-async def _restore(engine: Engine, directory: DataDirectory, snapshot: SnapshotMeta) -> None:
-    log.info("snapshot.restore", index=snapshot.index, zxid=f"0x{snapshot.zxid:x}")
-    try:
-        for _ in restore_in_steps(engine, directory.snapshots.read(snapshot)):
-            await asyncio.sleep(0)
-    except EngineError as error:
-        raise CorruptData(
-            f"snapshot {snapshot.index} is inconsistent: {error}; move it out of the snapshots "
-            "directory to start from the previous snapshot"
-        ) from error

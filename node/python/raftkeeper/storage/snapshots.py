@@ -101,6 +101,18 @@ class SnapshotStore:
             return meta, corruption
         return None, corruption
 
+    def newest_unverified(self) -> SnapshotMeta | None:
+        """Return the metadata of the newest snapshot without verifying its chunks, or None if there is no snapshot.
+
+        Raises:
+            StorageError: The header is corrupt.
+        """
+        for position in self._positions():
+            with opened(self._files, self._files.open(position.path)) as fd:
+                meta, _ = read_contents(self._files, fd, position.path)
+            return replace(meta, installed=meta.installed or position.installed)
+        return None
+
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
         """Yield the decompressed chunks of a snapshot in order.
 
