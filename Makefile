@@ -393,6 +393,10 @@ bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper 
 bench-latency: $(NEEDS) need-java $(ENGINE_READY) ## Compare latency under load with ZooKeeper (12 minutes)
 	cd bench && $(CURDIR)/$(BIN)/python -m latency $(BENCH)
 
+.PHONY: bench-trees
+bench-trees: $(NEEDS) need-java $(ENGINE_READY) ## Measure memory, snapshots and restarts with large trees (10 minutes)
+	$(BIN)/python bench/trees.py $(ARGS)
+
 .PHONY: compat
 compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (30 minutes)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)

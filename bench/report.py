@@ -17,7 +17,6 @@ from catch_up import CatchUpResult
 from chart import draw
 from idle import IdleResult
 from load import Sample
-from million import MillionResult
 from pages import table
 from plan import Cell, Plan
 from servers import REPOSITORY
@@ -62,7 +61,6 @@ class Report:
     cells: list[CellResult] = field(default_factory=list)
     ensembles: list[CellResult] = field(default_factory=list)
     behind: dict[str, CatchUpResult] = field(default_factory=dict)
-    million: dict[str, MillionResult] = field(default_factory=dict)
     idle: dict[str, IdleResult] = field(default_factory=dict)
 
 
@@ -70,7 +68,6 @@ FIELDS = {
     "throughput": "cells",
     "ensemble": "ensembles",
     "behind": "behind",
-    "million": "million",
     "idle": "idle",
 }
 """The `Report` field that holds the results of each benchmark, in report order."""
@@ -95,7 +92,7 @@ def write(report: Report, directory: Path) -> None:
 
 def merge(new: Report, old: Report) -> Report:
     """Return the `new` report, completed with the results from `old` of any benchmarks that `new` did not run."""
-    missing = [part for part in old.parts if part not in new.parts]
+    missing = [part for part in old.parts if part in FIELDS and part not in new.parts]
     retained = {FIELDS[part]: getattr(old, FIELDS[part]) for part in missing}
     parts = {part: new.parts.get(part) or old.parts.get(part) for part in FIELDS}
     known = {part: measured for part, measured in parts.items() if measured}
@@ -110,7 +107,6 @@ def read(text: str) -> Report:
         cells=[_read_cell(one) for one in raw["cells"]],
         ensembles=[_read_cell(one) for one in raw["ensembles"]],
         behind={kind: _read_behind(one) for kind, one in raw["behind"].items()},
-        million={kind: MillionResult(**one) for kind, one in raw["million"].items()},
         idle={kind: IdleResult(**one) for kind, one in raw["idle"].items()},
     )
 
@@ -131,7 +127,7 @@ def _read_behind(raw: dict[str, Any]) -> CatchUpResult:
 def render_markdown(report: Report) -> str:
     sections = [
         _head(report),
-        _targets("Standalone targets", evaluate(report.cells, report.million)),
+        _targets("Standalone targets", evaluate(report.cells)),
         _targets(
             "Ensemble targets",
             [*evaluate_ensembles(report.ensembles), *evaluate_catch_up(report.behind)],
@@ -139,7 +135,6 @@ def render_markdown(report: Report) -> str:
         *_operations("One node", report.cells),
         *_operations("Three nodes", report.ensembles),
         _behind(report.behind),
-        _million(report.million),
         _idle(report.idle),
         _methodology(report.parts),
     ]
@@ -251,34 +246,6 @@ def _behind(results: dict[str, CatchUpResult]) -> str:
         "p99 before it. Catch-up by log uses the default settings; catch-up by snapshot takes "
         "a snapshot every 32 MiB of log.\n"
     )
-
-
-def _million(results: dict[str, MillionResult]) -> str:
-    if not results:
-        return ""
-    znodes = next(iter(results.values())).znodes
-    rows = [
-        (
-            kind,
-            _mib(one.resident_empty),
-            _mib(one.resident_full),
-            "" if one.live_heap is None else _mib(one.live_heap),
-            f"{one.preload_s:.1f} s",
-            f"{one.restart_after_kill_s:.2f} s",
-            f"{one.restart_after_stop_s:.2f} s",
-        )
-        for kind, one in results.items()
-    ]
-    header = (
-        "server",
-        "resident, empty",
-        "resident, full",
-        "live heap",
-        "preload time",
-        "restart after SIGKILL until a read",
-        "restart after SIGTERM until a read",
-    )
-    return f"## {znodes:,} znodes of 100 bytes\n\n" + table(header, rows)
 
 
 def _idle(results: dict[str, IdleResult]) -> str:

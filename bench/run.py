@@ -17,7 +17,6 @@ from typing import Any
 import catch_up
 import idle
 import machine
-import million
 import report
 import throughput
 from plan import Plan, plan_all, plan_default, plan_quick
@@ -29,7 +28,6 @@ PARTS: dict[str, Callable[[Path, Plan, Callable[[str], None]], Any]] = {
     "throughput": throughput.measure,
     "ensemble": throughput.measure_ensembles,
     "behind": catch_up.measure,
-    "million": million.measure,
     "idle": idle.measure,
 }
 """The benchmarks that can be selected with --only, in execution order."""

@@ -18,8 +18,6 @@ KINDS = ("raftkeeper", "zookeeper")
 """The server types, in measurement and column order."""
 
 HEAP = "2g"
-HEAP_LARGE = "4g"
-"""The JVM heap size for a million znodes, large enough that garbage collection does not dominate."""
 
 JCMD_DEADLINE_S = 60.0
 

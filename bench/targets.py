@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from catch_up import BY_LOG, BY_SNAPSHOT, CatchUpResult, p99_times
-from million import MillionResult
 from throughput import CellResult
 
 READS_TIMES = 3.3
@@ -19,8 +18,6 @@ ENSEMBLE_WRITES_TIMES = {30: 2.5, 300: 3.0}
 ENSEMBLE_ONE_TIMES = 1.2
 ENSEMBLE_CPU_SHARE = 0.5
 BEHIND_P99_TIMES = 2.0
-MEMORY_SHARE = 0.5
-RESTART_SHARE = 0.5
 
 FEW_CONNECTIONS = 10
 """The number of connections up to which lower throughput targets apply, because write batches stay small."""
@@ -36,7 +33,7 @@ class Verdict:
     worst: str
 
 
-def evaluate(cells: Sequence[CellResult], million: dict[str, MillionResult]) -> list[Verdict]:
+def evaluate(cells: Sequence[CellResult]) -> list[Verdict]:
     many = [result for result in cells if result.cell.connections > FEW_CONNECTIONS]
     few = [result for result in cells if result.cell.connections <= FEW_CONNECTIONS]
     reads = [result for result in many if result.cell.op in {"get", "mixed"}]
@@ -48,21 +45,6 @@ def evaluate(cells: Sequence[CellResult], million: dict[str, MillionResult]) -> 
         _at_most("p99 at most half", list(cells), P99_SHARE, p99_share),
         _at_most("CPU per request at most a third", list(cells), CPU_SHARE, cpu_share),
     ]
-    if million:
-        node, zookeeper = million["raftkeeper"], million["zookeeper"]
-        heap = zookeeper.live_heap or 0
-        verdicts += [
-            _one(
-                "resident memory at most half of ZooKeeper's live heap",
-                node.resident_full / max(heap, 1),
-                MEMORY_SHARE,
-            ),
-            _one(
-                "restart after SIGKILL in at most half the time",
-                node.restart_after_kill_s / zookeeper.restart_after_kill_s,
-                RESTART_SHARE,
-            ),
-        ]
     return [verdict for verdict in verdicts if verdict.cells]
 
 

@@ -1,0 +1,339 @@
+"""Measure memory, snapshots and restarts with large trees (`make bench-trees`).
+
+Writes docs/internals/large-trees.md.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import shutil
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import load
+import machine
+import processes
+import servers
+from pages import table
+from restart import Restart, start_until_read
+
+from harness.polling import wait_until
+from raftkeeper.server.memory.system import find_cgroup_limit_files, read_limit
+
+PAGE = servers.REPOSITORY / "docs" / "internals" / "large-trees.md"
+MIB = 1 << 20
+GIB = 1 << 30
+
+ROOT = "/trees"
+VALUE_BYTES = 100
+CREATES_PER_MULTI = 500
+REPLAYED_ZNODES = 800_000
+"""The number of creates that follow the snapshot.
+
+They fill about half of the default `snapshot.every_log_bytes`, which is what a restart replays on average.
+"""
+BASELINE_ZNODES_MAX = 10_000_000
+SNAPSHOT_DEADLINE_S = 900.0
+
+MEMORY_BYTES_PER_ZNODE = {"raftkeeper": 290, "zookeeper": 1200}
+"""The memory that a measurement needs: RaftKeeper's memory limit, or ZooKeeper's heap."""
+DISK_BYTES_PER_ZNODE = 280
+"""The disk space that a measurement needs, for the log of all creates and one snapshot."""
+
+NODE_SETTINGS = {
+    "snapshot_every_log_bytes": 1024 * GIB,
+    "snapshot_retain": 1,
+    "history_retention_ms": 0,
+}
+"""Settings that keep the run short and its disk usage low. Snapshots are taken only on request."""
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """The duration and file size of a snapshot."""
+
+    znodes: int
+    wall_s: float
+    file_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class Memory:
+    """The memory usage of a server, in bytes."""
+
+    resident_empty: int
+    resident_full: int
+    live_heap: int | None = None
+    """The heap size after a full garbage collection, or None if the server is not a JVM."""
+
+
+@dataclass(frozen=True, slots=True)
+class TreeResult:
+    """The measurements of one server with one tree size."""
+
+    server: str
+    znodes: int
+    after_kill: Restart
+    after_stop: Restart
+    memory: Memory | None = None
+    snapshot: Snapshot | None = None
+
+
+def measure_node(
+    directory: Path, sizes: Sequence[int], baseline: Path | None
+) -> Iterator[TreeResult]:
+    """Grow one tree through the ascending `sizes`, and measure it at each size.
+
+    The `baseline` checkout restarts from the same data directory, so it must support the same file formats.
+    """
+    node = servers.make("raftkeeper", directory)
+    assert isinstance(node, servers.RaftKeeper)
+    node.settings |= NODE_SETTINGS
+    with node:
+        empty, created = processes.resident_bytes(node.pid), 0
+        for znodes in sizes:
+            in_snapshot = max(created, znodes // 2, znodes - REPLAYED_ZNODES)
+            _grow(node, created, in_snapshot)
+            snapshot = _take_snapshot(node, in_snapshot)
+            _grow(node, in_snapshot, znodes)
+            created = znodes
+            memory = Memory(empty, processes.resident_bytes(node.pid))
+            result = _measure_restarts("RaftKeeper", node, znodes)
+            if baseline is not None and znodes <= BASELINE_ZNODES_MAX:
+                yield _measure_baseline(baseline, node, znodes)
+            # A second snapshot of a large tree takes long, and would give almost the same result.
+            if in_snapshot < 0.95 * znodes:
+                snapshot = _take_snapshot(node, znodes)
+            yield replace(result, memory=memory, snapshot=snapshot)
+    shutil.rmtree(node.directory)
+
+
+def measure_zookeeper(directory: Path, znodes: int) -> TreeResult:
+    """Measure ZooKeeper with its default snapshot settings."""
+    heap_gib = max(4, znodes * MEMORY_BYTES_PER_ZNODE["zookeeper"] // GIB)
+    with servers.make("zookeeper", directory, java_heap=f"{heap_gib}g") as peer:
+        empty = processes.resident_bytes(peer.pid)
+        # ZooKeeper counts a multi as one transaction, so multis would postpone its snapshots and slow its restart.
+        load.preload(peer, znodes=znodes, value_bytes=VALUE_BYTES, root=ROOT)
+        memory = Memory(
+            empty, processes.resident_bytes(peer.pid), servers.live_heap_bytes(peer.pid)
+        )
+        result = _measure_restarts("ZooKeeper", peer, znodes)
+    shutil.rmtree(peer.directory)
+    return replace(result, memory=memory)
+
+
+def _measure_baseline(checkout: Path, node: servers.RaftKeeper, znodes: int) -> TreeResult:
+    """Restart `node` with the code of `checkout`, and then switch it back to the current code."""
+    current, node.python = node.python, str(checkout / ".venv" / "bin" / "python")
+    result = _measure_restarts(f"RaftKeeper at {machine.commit(checkout)}", node, znodes)
+    node.stop()
+    node.python = current
+    start_until_read(node, _last_path(znodes))
+    return result
+
+
+def _measure_restarts(name: str, peer: servers.Server, znodes: int) -> TreeResult:
+    peer.kill()
+    after_kill = start_until_read(peer, _last_path(znodes))
+    peer.stop()
+    return TreeResult(name, znodes, after_kill, start_until_read(peer, _last_path(znodes)))
+
+
+def _grow(node: servers.Server, first: int, znodes: int) -> None:
+    load.preload(
+        node,
+        znodes=znodes,
+        value_bytes=VALUE_BYTES,
+        root=ROOT,
+        first=first,
+        creates_per_request=CREATES_PER_MULTI,
+    )
+
+
+def _last_path(znodes: int) -> str:
+    return f"{ROOT}/d{(znodes - 1) // 1000}/n{znodes - 1}"
+
+
+def _take_snapshot(node: servers.Server, znodes: int) -> Snapshot:
+    def is_taken() -> bool:
+        found = re.search(r"last_snapshot_idx\t(\d+)", node.four_letter("lgif", 60.0))
+        return found is not None and int(found[1]) >= index
+
+    started = time.monotonic()
+    index = int(node.four_letter("csnp"))
+    wait_until(is_taken, "the snapshot is taken", timeout_s=SNAPSHOT_DEADLINE_S, interval_s=0.05)
+    newest = max((node.data_directory / "snapshots").glob("*.snap"))
+    return Snapshot(znodes, time.monotonic() - started, newest.stat().st_size)
+
+
+def find_shortage(kind: str, znodes: int, directory: Path) -> str:
+    """Return why this machine cannot measure a tree of `znodes`, or "" if it can."""
+    memory = read_limit(0, find_cgroup_limit_files()).limit_bytes
+    for resource, needed, available in (
+        ("memory", znodes * MEMORY_BYTES_PER_ZNODE[kind], memory),
+        ("free disk space", znodes * DISK_BYTES_PER_ZNODE, shutil.disk_usage(directory).free),
+    ):
+        if needed > available:
+            return (
+                f"Skipped {znodes:,} znodes on {kind}: the measurement needs {needed / GIB:.1f} GiB of "
+                f"{resource}, but the machine has {available / GIB:.1f} GiB."
+            )
+    return ""
+
+
+def render(results: Sequence[TreeResult], notes: Sequence[str], described: dict[str, str]) -> str:
+    """Return the page as Markdown."""
+    results = sorted(results, key=lambda result: (result.znodes, result.server))
+    current = {result.znodes: result for result in results if result.server == "RaftKeeper"}
+    memory = table(
+        ("Znodes", "Server", "Resident memory", "Bytes per znode", "Live heap", "Snapshot"),
+        (_memory_row(result, result.memory) for result in results if result.memory),
+    )
+    restarts = table(
+        ("Znodes", "Server", "After SIGKILL", "After SIGTERM", "RaftKeeper's time as a fraction"),
+        (_restart_row(result, current.get(result.znodes)) for result in results),
+    )
+    environment = "\n".join(
+        [table(("Item", "Value"), described.items()), *(f"{note}\n" for note in notes)]
+    )
+    return f"""\
+# Large trees
+
+`make bench-trees` generates this page. It measures one server whose znodes hold {VALUE_BYTES} bytes each,
+in directories of 1,000.
+
+## Memory and snapshots
+
+{memory}
+Bytes per znode is the growth of resident memory since the server was empty. ZooKeeper's resident memory includes
+garbage, so its live heap after a full collection is listed too. Snapshots are taken on an idle server.
+
+## Restart until the first read
+
+{restarts}
+The last column divides RaftKeeper's wall time by that of the row's server, over both restarts.
+
+RaftKeeper loads a snapshot and replays the last {REPLAYED_ZNODES:,} creates, or half of a smaller tree. That is about
+half of the log between two snapshots with the default settings. SIGTERM takes no snapshot unless `snapshot.on_exit` is
+set, so both restarts do the same work. The node retains one snapshot and no history here. With the defaults, it also
+verifies the older log while it loads the snapshot. ZooKeeper runs with its default snapshot settings. Files are read
+from the page cache as far as they fit.
+
+## Environment
+
+{environment}"""
+
+
+def _memory_row(result: TreeResult, memory: Memory) -> tuple[str, ...]:
+    heap, snapshot = memory.live_heap, result.snapshot
+    return (
+        f"{result.znodes:,}",
+        result.server,
+        _mib(memory.resident_full),
+        f"{(memory.resident_full - memory.resident_empty) / result.znodes:,.0f}",
+        "" if heap is None else f"{_mib(heap)} ({heap / result.znodes:,.0f} bytes per znode)",
+        ""
+        if snapshot is None
+        else f"{_mib(snapshot.file_bytes)} in {snapshot.wall_s:.1f} s ({snapshot.znodes:,} znodes)",
+    )
+
+
+def _restart_row(result: TreeResult, current: TreeResult | None) -> tuple[str, ...]:
+    def total_s(one: TreeResult) -> float:
+        return one.after_kill.wall_s + one.after_stop.wall_s
+
+    restarts = (result.after_kill, result.after_stop)
+    return (
+        f"{result.znodes:,}",
+        result.server,
+        *(f"{restart.wall_s:.1f} s ({restart.cpu_s:.1f} s of CPU)" for restart in restarts),
+        "" if current is None or current is result else f"{total_s(current) / total_s(result):.2f}",
+    )
+
+
+def _mib(size: int) -> str:
+    return f"{size / MIB:,.0f} MiB"
+
+
+def main() -> None:
+    arguments = _arguments()
+    directory: Path = arguments.directory.resolve()
+    directory.mkdir(parents=True, exist_ok=True)
+    started = time.monotonic()
+    described = {
+        "date": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()),
+        **machine.describe(directory),
+        "ZooKeeper": f"{machine.ZOOKEEPER_VERSION}, a heap of at least 4 GiB, fsync on",
+    }
+    results: list[TreeResult] = []
+    notes: list[str] = []
+
+    def feasible(kind: str, sizes: Sequence[int]) -> Iterator[int]:
+        for znodes in sorted(set(sizes)):
+            if shortage := find_shortage(kind, znodes, directory):
+                print(shortage, flush=True)
+                notes.append(shortage)
+            else:
+                yield znodes
+
+    def record(result: TreeResult) -> None:
+        print(f"[{time.monotonic() - started:6.1f} s] {result}", flush=True)
+        results.append(result)
+        # Write the page after each result, so that an interrupted run keeps the smaller sizes.
+        arguments.output.write_text(render(results, notes, described))
+
+    sizes = list(feasible("raftkeeper", arguments.millions))
+    for znodes in list(feasible("zookeeper", arguments.zookeeper_millions)):
+        record(measure_zookeeper(directory, znodes))
+    for result in measure_node(directory, sizes, arguments.baseline):
+        record(result)
+    print(render(results, notes, described))
+
+
+def _arguments() -> argparse.Namespace:
+    def millions(text: str) -> int:
+        if (thousands := round(float(text) * 1000)) < 2:
+            raise argparse.ArgumentTypeError(f"the size must be at least 0.002, but is {text}")
+        return thousands * 1000
+
+    def checkout(text: str) -> Path:
+        if not Path(text, ".venv", "bin", "python").exists():
+            raise argparse.ArgumentTypeError(f"{text} has no .venv; run `make engine` in it")
+        return Path(text).resolve()
+
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "--millions",
+        nargs="+",
+        type=millions,
+        default=[1_000_000, 10_000_000, 50_000_000],
+        help="tree sizes for RaftKeeper, in millions of znodes (default: 1 10 50)",
+    )
+    parser.add_argument(
+        "--zookeeper-millions",
+        nargs="*",
+        type=millions,
+        default=[1_000_000],
+        help="tree sizes for ZooKeeper, in millions of znodes; give none to skip it (default: 1)",
+    )
+    parser.add_argument(
+        "--baseline",
+        type=checkout,
+        help="a built checkout of an older commit, to compare restarts with up to 10 million znodes",
+    )
+    parser.add_argument(
+        "--directory",
+        type=Path,
+        default=servers.REPOSITORY / "build" / "bench",
+        help="data directory for the servers, on the disk to be measured",
+    )
+    parser.add_argument("--output", type=Path, default=PAGE, help="the page to write")
+    return parser.parse_args()
+
+
+if __name__ == "__main__":
+    main()
