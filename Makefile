@@ -397,6 +397,10 @@ bench-latency: $(NEEDS) need-java $(ENGINE_READY) ## Compare latency under load 
 bench-trees: $(NEEDS) need-java $(ENGINE_READY) ## Measure memory, snapshots and restarts with large trees (10 minutes)
 	$(BIN)/python bench/trees.py $(ARGS)
 
+.PHONY: bench-clients
+bench-clients: $(NEEDS) $(ENGINE_READY) ## Measure a failover with 300,000 clients (5 minutes, 8 GiB of memory)
+	$(BIN)/python bench/many_clients.py --page docs/internals/many-clients.md $(ARGS)
+
 .PHONY: compat
 compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (30 minutes)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)

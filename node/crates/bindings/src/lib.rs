@@ -6,6 +6,7 @@ mod describe;
 mod disk;
 mod engine;
 mod errors;
+mod fleet;
 mod histogram;
 mod inspector;
 mod inspector_results;
@@ -39,6 +40,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<disk::DiskThread>()?;
     module.add_class::<disk::FdWakeup>()?;
     module.add_class::<engine::Engine>()?;
+    module.add_class::<fleet::LoadFleet>()?;
     module.add_class::<histogram::Histogram>()?;
     module.add_class::<inspector::Inspector>()?;
     module.add_class::<inspector::UsageScan>()?;

@@ -2,11 +2,14 @@
 //!
 //! The caller opens and authenticates a session on each [`Channel`], creates [`Plan::directories`], and starts a
 //! [`Run`]. The run's threads send the requests, close the sessions and return [`Measurements`].
+//!
+//! A [`Fleet`] instead holds many idle sessions, and resumes them when their server fails.
 
 #![forbid(unsafe_code)]
 
 mod arrivals;
 mod channel;
+mod fleet;
 mod histogram;
 mod layout;
 mod measurements;
@@ -22,6 +25,7 @@ mod worker;
 mod workload;
 
 pub use channel::Channel;
+pub use fleet::{Fleet, FleetPlan, FleetStatus};
 pub use histogram::Histogram;
 pub use measurements::Measurements;
 pub use outbox::Step;

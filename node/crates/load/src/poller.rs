@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
-const EVENTS_PER_TURN: usize = 1024;
+pub const EVENTS_PER_TURN: usize = 1024;
 const TIMER: Token = Token(usize::MAX);
 
 pub struct Poller {

@@ -1,24 +1,29 @@
 //! The subset of the ZooKeeper client protocol that the load generator needs.
 
 use std::io;
+use std::time::Duration;
 
 const OP_CREATE: i32 = 1;
 const OP_DELETE: i32 = 2;
+const OP_EXISTS: i32 = 3;
 const OP_GET_DATA: i32 = 4;
 const OP_SET_DATA: i32 = 5;
 const OP_GET_CHILDREN: i32 = 8;
 const OP_PING: i32 = 11;
 pub const OP_MULTI: i32 = 14;
 pub const OP_MULTI_READ: i32 = 22;
+const OP_SET_WATCHES: i32 = 101;
 const OP_CLOSE: i32 = -11;
 const OP_ERROR: i32 = -1;
 
 pub const XID_EVENT: i32 = -1;
 pub const XID_PING: i32 = -2;
+pub const XID_SET_WATCHES: i32 = -8;
 
 /// Maximum response length. No expected response is nearly this large, so a larger length means that frame boundaries
 /// were lost.
 const REPLY_BYTES_MAX: usize = 64 << 20;
+const PROTOCOL_VERSION: i32 = 0;
 const STAT_BYTES: usize = 68;
 const ANY_VERSION: i32 = -1;
 const PERMS_ALL: i32 = 31;
@@ -26,6 +31,7 @@ const PERMS_ALL: i32 = 31;
 #[derive(Clone, Copy)]
 pub enum CreateMode {
     Persistent = 0,
+    Ephemeral = 1,
     Sequential = 2,
     EphemeralSequential = 3,
 }
@@ -39,6 +45,9 @@ pub enum Op<'a> {
     Set(&'a str, &'a [u8]),
     List(&'a str),
     ListAndWatch(&'a str),
+    ExistsAndWatch(&'a str),
+    /// Restores watches on missing znodes after a reconnect. Holds the last zxid that the client has seen.
+    SetExistsWatches(i64, &'a [String]),
     Ping,
     Close,
 }
@@ -51,6 +60,8 @@ impl Op<'_> {
             Self::Get(_) => OP_GET_DATA,
             Self::Set(..) => OP_SET_DATA,
             Self::List(_) | Self::ListAndWatch(_) => OP_GET_CHILDREN,
+            Self::ExistsAndWatch(_) => OP_EXISTS,
+            Self::SetExistsWatches(..) => OP_SET_WATCHES,
             Self::Ping => OP_PING,
             Self::Close => OP_CLOSE,
         }
@@ -79,6 +90,20 @@ impl Op<'_> {
             Self::Get(path) | Self::List(path) | Self::ListAndWatch(path) => {
                 put_buffer(out, path.as_bytes());
                 out.push(matches!(self, Self::ListAndWatch(_)).into());
+            }
+            Self::ExistsAndWatch(path) => {
+                put_buffer(out, path.as_bytes());
+                out.push(1);
+            }
+            Self::SetExistsWatches(zxid, paths) => {
+                out.extend_from_slice(&zxid.to_be_bytes());
+                // The lists are the data watches, the existence watches and the child watches.
+                for list in [&[], paths, &[]] {
+                    put_i32(out, list.len() as i32);
+                    for path in list {
+                        put_buffer(out, path.as_bytes());
+                    }
+                }
             }
             Self::Ping | Self::Close => (),
         }
@@ -118,9 +143,54 @@ pub fn put_request(out: &mut Vec<u8>, xid: i32, code: i32, body: impl FnOnce(&mu
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 
+/// The ID and password of a session. The default value requests a new session.
+#[derive(Default)]
+pub struct Credentials {
+    pub session: i64,
+    password: [u8; 16],
+}
+
+impl Credentials {
+    /// Appends the handshake that opens or resumes this session.
+    pub fn put_handshake(&self, out: &mut Vec<u8>, last_zxid: i64, timeout: Duration) {
+        let mut body = Vec::new();
+        put_i32(&mut body, PROTOCOL_VERSION);
+        body.extend_from_slice(&last_zxid.to_be_bytes());
+        put_i32(&mut body, timeout.as_millis() as i32);
+        body.extend_from_slice(&self.session.to_be_bytes());
+        put_buffer(&mut body, &self.password);
+        put_buffer(out, &body);
+    }
+
+    /// Decodes the response to a handshake. Returns `None` if the session has expired.
+    pub fn decode(mut frame: &[u8]) -> io::Result<Option<Self>> {
+        let (_version, timeout_ms) = (take_i32(&mut frame)?, take_i32(&mut frame)?);
+        let session = take_i64(&mut frame)?;
+        let password = take_buffer(&mut frame)?.try_into().map_err(|_| malformed())?;
+        Ok((timeout_ms > 0).then_some(Self { session, password }))
+    }
+}
+
+/// Removes the first frame from `bytes` and returns its content. Returns `None` if the frame is incomplete.
+pub fn take_frame<'a>(bytes: &mut &'a [u8]) -> io::Result<Option<&'a [u8]>> {
+    let Some((length, rest)) = bytes.split_first_chunk::<4>() else {
+        return Ok(None);
+    };
+    let length = u32::from_be_bytes(*length) as usize;
+    if length > REPLY_BYTES_MAX {
+        return Err(malformed());
+    }
+    let Some((frame, rest)) = rest.split_at_checked(length) else {
+        return Ok(None);
+    };
+    *bytes = rest;
+    Ok(Some(frame))
+}
+
 /// A response or a watch event.
 pub struct Reply<'a> {
     pub xid: i32,
+    pub zxid: i64,
     pub error: i32,
     body: &'a [u8],
     /// The created paths and the read values of a multi or multiRead, after `decode_multi`.
@@ -130,21 +200,13 @@ pub struct Reply<'a> {
 impl<'a> Reply<'a> {
     /// Removes the first frame from `bytes` and decodes its header. Returns `None` if the frame is incomplete.
     pub fn take(bytes: &mut &'a [u8]) -> io::Result<Option<Self>> {
-        let Some((length, rest)) = bytes.split_first_chunk::<4>() else {
+        let Some(mut body) = take_frame(bytes)? else {
             return Ok(None);
         };
-        let length = u32::from_be_bytes(*length) as usize;
-        if length > REPLY_BYTES_MAX {
-            return Err(malformed());
-        }
-        let Some((mut body, rest)) = rest.split_at_checked(length) else {
-            return Ok(None);
-        };
-        *bytes = rest;
         let xid = take_i32(&mut body)?;
-        take(&mut body, size_of::<i64>())?;
+        let zxid = take_i64(&mut body)?;
         let error = take_i32(&mut body)?;
-        Ok(Some(Self { xid, error, body, values: Vec::new() }))
+        Ok(Some(Self { xid, zxid, error, body, values: Vec::new() }))
     }
 
     /// Fills `values`, and sets `error` if an operation failed. ZooKeeper reports such failures only in the body.
@@ -201,6 +263,12 @@ fn take_i32(bytes: &mut &[u8]) -> io::Result<i32> {
     Ok(i32::from_be_bytes(*value))
 }
 
+fn take_i64(bytes: &mut &[u8]) -> io::Result<i64> {
+    let (value, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
+    *bytes = rest;
+    Ok(i64::from_be_bytes(*value))
+}
+
 fn take_buffer<'a>(bytes: &mut &'a [u8]) -> io::Result<&'a [u8]> {
     let length = take_i32(bytes)?;
     take(bytes, length.max(0) as usize)
@@ -239,7 +307,7 @@ mod tests {
                 put_i32(multi.0, error);
             }
         });
-        let mut reply = Reply { xid: 1, error: 0, body: &body, values: Vec::new() };
+        let mut reply = Reply { xid: 1, zxid: 0, error: 0, body: &body, values: Vec::new() };
         reply.decode_multi()?;
         assert_eq!(reply.error, -110);
         Ok(())

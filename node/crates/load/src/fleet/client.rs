@@ -1,0 +1,266 @@
+//! One client of a fleet. Its timing follows ZooKeeper's Java client:
+//!
+//! - It pings after a third of the session timeout, and drops a connection that is silent for two thirds.
+//! - Before each attempt to reconnect, it waits a random time of up to a second. It tries the servers in its own random
+//!   order, and waits another second after it has tried them all.
+//! - An attempt may take the session timeout divided by the number of servers.
+//! - It considers its session expired after four thirds of the timeout without a response.
+
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::fd::AsRawFd as _;
+use std::time::{Duration, Instant};
+
+use socket2::{Domain, Socket, Type};
+
+use super::{Context, FleetPlan, FleetStatus};
+use crate::wire::{self, CreateMode, Credentials, Op, Reply};
+
+const BACKOFF_MS: u64 = 1000;
+const BIND_ATTEMPTS: usize = 100;
+/// The xid of the last request that a client sends after its handshake.
+const XID_READY: i32 = 1;
+const XID_OTHER: i32 = 2;
+const NO_NODE: i32 = -101;
+const NODE_EXISTS: i32 = -110;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// Waiting before the next attempt to connect.
+    Waiting,
+    /// Waiting for the TCP connection.
+    Connecting,
+    /// Waiting for the response to the handshake.
+    Handshake,
+    /// Waiting for the ephemeral znode and the watches to be created or restored.
+    Preparing,
+    Connected,
+    Expired,
+}
+
+pub struct Client {
+    index: usize,
+    state: State,
+    socket: Option<Socket>,
+    /// The start of a frame that has not fully arrived.
+    incoming: Vec<u8>,
+    /// The indexes of the servers in the order in which this client tries them, starting with the current one.
+    servers: Vec<usize>,
+    /// The number of attempts since the last established connection.
+    attempts: usize,
+    credentials: Credentials,
+    last_zxid: i64,
+    last_received: Instant,
+    /// When the established connection was lost. `None` while the client is connected or opening its session.
+    lost_at: Option<Instant>,
+    deadline: Instant,
+}
+
+impl Client {
+    /// Creates a client that connects at its first timer.
+    pub fn new(index: usize, context: &mut Context) -> Self {
+        let mut servers: Vec<_> = (0..context.plan.servers.len()).collect();
+        servers.sort_by_cached_key(|&server| {
+            (server != context.plan.first_server, context.random.next())
+        });
+        let now = Instant::now();
+        context.timers.insert((now, index));
+        Self {
+            index,
+            state: State::Waiting,
+            socket: None,
+            incoming: Vec::new(),
+            servers,
+            attempts: 0,
+            credentials: Credentials::default(),
+            last_zxid: 0,
+            last_received: now,
+            lost_at: None,
+            deadline: now,
+        }
+    }
+
+    /// Connects, pings or times out, depending on the state.
+    pub fn on_timer(&mut self, context: &mut Context, status: &mut FleetStatus) -> io::Result<()> {
+        let (timeout, silence) = (context.plan.session_timeout, self.last_received.elapsed());
+        let outcome = match self.state {
+            State::Waiting if self.lost_at.is_some() && silence > timeout * 4 / 3 => {
+                self.expire(context, status);
+                Ok(())
+            }
+            State::Waiting => {
+                // Running out of descriptors is a failure of the generator, not of a server.
+                let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+                self.connect(socket, context)
+            }
+            State::Preparing | State::Connected if silence < timeout * 2 / 3 => {
+                self.set_timer(timeout / 3, context);
+                let mut ping = Vec::new();
+                put(&mut ping, wire::XID_PING, Op::Ping);
+                self.send(&ping)
+            }
+            _ => Err(ErrorKind::TimedOut.into()),
+        };
+        if outcome.is_err() {
+            self.disconnect(context, status);
+        }
+        Ok(())
+    }
+
+    /// Handles an event on the socket. Fails if the server rejected a request.
+    pub fn on_socket(&mut self, context: &mut Context, status: &mut FleetStatus) -> io::Result<()> {
+        let mut outcome = self.receive(&mut context.buffer);
+        if self.state == State::Connecting && outcome.is_ok() {
+            outcome = self.send_handshake(&context.plan);
+        }
+        // Handle the frames even after an error, because a server closes the connection when it reports an expiry.
+        let incoming = std::mem::take(&mut self.incoming);
+        let mut rest = &incoming[..];
+        if self.state == State::Handshake
+            && let Some(frame) = wire::take_frame(&mut rest)?
+        {
+            let Some(credentials) = Credentials::decode(frame)? else {
+                self.expire(context, status);
+                return Ok(());
+            };
+            (self.credentials, self.last_received) = (credentials, Instant::now());
+            outcome = outcome.and_then(|()| self.prepare(context));
+        }
+        while matches!(self.state, State::Preparing | State::Connected)
+            && let Some(reply) = Reply::take(&mut rest)?
+        {
+            self.on_reply(&reply, status)?;
+        }
+        self.incoming = rest.to_vec();
+        if outcome.is_err() {
+            self.disconnect(context, status);
+        }
+        Ok(())
+    }
+
+    fn connect(&mut self, socket: Socket, context: &mut Context) -> io::Result<()> {
+        let FleetPlan { session_timeout, ref servers, .. } = context.plan;
+        let server = servers[self.servers[0]];
+        // Allow more time for a new session, because an abandoned attempt could leave a session behind.
+        let shares = if self.credentials.session == 0 { 1 } else { servers.len() as u32 };
+        self.state = State::Connecting;
+        self.set_timer(session_timeout / shares, context);
+        socket.set_nonblocking(true)?;
+        socket.set_tcp_nodelay(true)?;
+        // Close with a reset, so that the local port can be reused immediately.
+        socket.set_linger(Some(Duration::ZERO))?;
+        // Skip the ports on which other programs listen.
+        (0..BIND_ATTEMPTS)
+            .find(|_| socket.bind(&context.next_source().into()).is_ok())
+            .ok_or(ErrorKind::AddrInUse)?;
+        // A non-blocking connect reports its result later, with an event on the socket.
+        let _ = socket.connect(&server.into());
+        context.poller.register(socket.as_raw_fd(), self.index)?;
+        self.socket = Some(socket);
+        Ok(())
+    }
+
+    fn send_handshake(&mut self, plan: &FleetPlan) -> io::Result<()> {
+        let mut request = Vec::new();
+        self.credentials.put_handshake(&mut request, self.last_zxid, plan.session_timeout);
+        self.state = State::Handshake;
+        self.send(&request)
+    }
+
+    /// Creates the ephemeral znode and the watches of a new session, or restores the watches of a resumed one.
+    fn prepare(&mut self, context: &mut Context) -> io::Result<()> {
+        self.state = State::Preparing;
+        self.set_timer(context.plan.session_timeout / 3, context);
+        let FleetPlan { parent, watches, .. } = &context.plan;
+        let paths: Vec<_> =
+            (0..*watches).map(|number| format!("{parent}/missing-{number}")).collect();
+        let mut requests = Vec::new();
+        if self.lost_at.is_some() {
+            put(&mut requests, wire::XID_SET_WATCHES, Op::SetExistsWatches(self.last_zxid, &paths));
+        } else {
+            for path in &paths {
+                put(&mut requests, XID_OTHER, Op::ExistsAndWatch(path));
+            }
+            let own = format!("{parent}/client-{:x}", self.credentials.session);
+            put(&mut requests, XID_READY, Op::Create(&own, b"", CreateMode::Ephemeral));
+        }
+        self.send(&requests)
+    }
+
+    fn on_reply(&mut self, reply: &Reply<'_>, status: &mut FleetStatus) -> io::Result<()> {
+        // The znode exists if an earlier connection was lost after the request to create it.
+        if !matches!(
+            (reply.xid, reply.error),
+            (_, 0) | (XID_OTHER, NO_NODE) | (XID_READY, NODE_EXISTS)
+        ) {
+            let Reply { xid, error, .. } = reply;
+            return Err(io::Error::other(format!("request {xid} failed with error code {error}")));
+        }
+        self.last_received = Instant::now();
+        if reply.xid > 0 {
+            self.last_zxid = self.last_zxid.max(reply.zxid);
+        }
+        if matches!(reply.xid, XID_READY | wire::XID_SET_WATCHES) {
+            (self.state, self.attempts) = (State::Connected, 0);
+            status.connected += 1;
+            if let Some(lost_at) = self.lost_at.take() {
+                status.outages.record(self.last_received - lost_at);
+                status.last_reconnect = Some(self.last_received);
+            } else {
+                status.opened += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends all available bytes to `incoming`.
+    fn receive(&mut self, buffer: &mut [u8]) -> io::Result<()> {
+        let Some(socket) = &mut self.socket else { return Ok(()) };
+        // Read until the socket would block, because an EOF that follows the data has no event of its own.
+        loop {
+            match socket.read(buffer) {
+                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+                Ok(count) => self.incoming.extend_from_slice(&buffer[..count]),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Sends requests, which are small enough to always fit into the buffer of a healthy socket.
+    fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.socket.as_mut().ok_or(ErrorKind::NotConnected)?.write_all(bytes)
+    }
+
+    /// Closes the socket, and schedules an attempt to connect to the next server.
+    fn disconnect(&mut self, context: &mut Context, status: &mut FleetStatus) {
+        if self.state == State::Connected {
+            status.connected -= 1;
+            status.disconnects += 1;
+            self.lost_at = Some(Instant::now());
+        } else {
+            status.failed_attempts += 1;
+        }
+        (self.state, self.socket, self.incoming) = (State::Waiting, None, Vec::new());
+        self.servers.rotate_left(1);
+        self.attempts += 1;
+        let has_tried_all = self.attempts.is_multiple_of(self.servers.len());
+        let wait_ms = context.random.next() % BACKOFF_MS + u64::from(has_tried_all) * BACKOFF_MS;
+        self.set_timer(Duration::from_millis(wait_ms), context);
+    }
+
+    fn expire(&mut self, context: &mut Context, status: &mut FleetStatus) {
+        (self.state, self.socket) = (State::Expired, None);
+        context.timers.remove(&(self.deadline, self.index));
+        status.expired += 1;
+    }
+
+    fn set_timer(&mut self, after: Duration, context: &mut Context) {
+        context.timers.remove(&(self.deadline, self.index));
+        self.deadline = Instant::now() + after;
+        context.timers.insert((self.deadline, self.index));
+    }
+}
+
+fn put(out: &mut Vec<u8>, xid: i32, op: Op<'_>) {
+    wire::put_request(out, xid, op.code(), |out| op.put_body(out));
+}

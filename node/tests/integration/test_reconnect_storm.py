@@ -1,0 +1,61 @@
+"""Tests that all clients of a member keep their sessions when the member fails or shuts down."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness.cluster import Ensemble, Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
+from raftkeeper._engine import LoadFleet
+from raftkeeper.client import wire
+
+CLIENTS = 400
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs many loopback addresses")
+
+
+def start_fleet(*servers: Node, first: int = 0) -> LoadFleet:
+    """Open `CLIENTS` sessions, each with an ephemeral znode below /fleet."""
+    with RawClient(servers[first].port) as client:
+        client.handshake().create("/fleet")
+    fleet = LoadFleet(
+        servers=[server.address for server in servers],
+        first_server=first,
+        # Vary the address, so that concurrent tests do not compete for local ports.
+        source=f"127.2.{servers[0].port % 256}.1",
+        clients=CLIENTS,
+        session_timeout_s=40,
+        parent="/fleet",
+        watches=2,
+        seed=1,
+    )
+    wait_until(lambda: fleet.status()["opened"] == CLIENTS)
+    return fleet
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("role", "fault"), [("leader", "kill"), ("follower", "kill"), ("leader", "stop")])
+def test_clients_resume_their_sessions_on_the_remaining_members(
+    tmp_path: Path, role: str, fault: str
+) -> None:
+    with Ensemble[Node](tmp_path) as ensemble:
+        index = (ensemble.leader() - (role == "leader")) % 3
+        fleet = start_fleet(*ensemble.members, first=index)
+        # A client whose first attempt failed has opened its session on another member.
+        moving = CLIENTS - fleet.status()["failed_attempts"]
+        assert moving > 0
+        getattr(ensemble.members[index], fault)()
+        wait_until(lambda: sum(fleet.status()["outages"].values()) >= moving)
+        wait_until(lambda: fleet.status()["connected"] == CLIENTS)
+        with RawClient(ensemble.members[index - 1].port) as client:
+            assert wire.parse_stat(client.handshake().exists("/fleet").body).children == CLIENTS
+
+
+def test_fleet_reports_sessions_that_the_server_does_not_know(tmp_path: Path) -> None:
+    with Node(tmp_path / "first") as first:
+        fleet = start_fleet(first)
+    with Node(tmp_path / "second", port=first.port):
+        wait_until(lambda: fleet.status()["expired"] == CLIENTS)
+        assert fleet.status()["connected"] == 0
