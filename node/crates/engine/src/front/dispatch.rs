@@ -182,6 +182,12 @@ impl Front {
                 "too many connections to open a new session: reached client.connections_max".into(),
             );
         }
+        // A request stays queued after its client has disconnected, so retries would otherwise fill the memory while
+        // the log is stalled. Other writes stop far below these limits.
+        let quarters = if request.session == 0 { 3 } else { 4 };
+        if self.proposals.bytes() >= self.config.memory_bytes_max / 4 * quarters {
+            return Some("too many requests are waiting to be committed".into());
+        }
         if let Some(reason) = self.proposals.rejection() {
             return Some(format!("cannot open a session while writes are rejected: {reason}"));
         }

@@ -173,8 +173,8 @@ impl Sessions {
         grant.put_u64(number);
         for record in records {
             let mut reader = Reader::new(record);
-            let (session, age_ms, timeout_ms) = (reader.i64()?, reader.u32()?, reader.i32()?);
-            let age_us = i64::from(age_ms) * 1000;
+            let (session, age_us) = (reader.i64()?, i64::from(reader.u32()?) * 1000);
+            let timeout_ms = reader.i32()?;
             if timeout_ms == Unattached::Reconnecting as i32 {
                 self.tracker.record_reconnect(session, age_us);
                 continue;

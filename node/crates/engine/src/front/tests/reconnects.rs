@@ -212,6 +212,22 @@ fn new_sessions_beyond_the_limit_in_flight_wait_behind_reconnects() {
 }
 
 #[test]
+fn abandoned_handshakes_use_bounded_memory_and_new_sessions_are_rejected_first() {
+    let memory_bytes_max = 64 * 1024;
+    let mut node = Node::with(Config { frame_bytes_max: 4096, memory_bytes_max, ..config() });
+    let client = node.client();
+    let mut queued_bytes_after_retries = |session, password| {
+        for _ in 0..10_000 {
+            let conn = send_handshake(&mut node, &connect_request(session, password, 10_000));
+            node.front.disconnect(conn);
+        }
+        node.front.proposals.bytes()
+    };
+    assert_eq!(queued_bytes_after_retries(0, [0; 16]) / 1024, 48);
+    assert_eq!(queued_bytes_after_retries(client.session, client.password) / 1024, 64);
+}
+
+#[test]
 fn waiting_new_sessions_are_closed_once_writes_are_rejected() {
     let mut node = Node::new();
     let conns = request_new_sessions(&mut node, NEW_SESSIONS_IN_FLIGHT_MAX + 3);
