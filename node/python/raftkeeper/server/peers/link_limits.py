@@ -151,8 +151,12 @@ CAUSES_KEPT: Final = 256
 REASON_BYTES_MAX: Final = 300
 """Maximum length of peer-supplied text that is logged."""
 
-ACCEPTED_PEERS_MAX: Final = 16
-"""Maximum number of links from peers that are not in the local membership, such as new or removed members."""
+ACCEPTED_PEERS_MAX: Final = 48
+"""Maximum number of links from peers that are not in the local membership, such as new or removed members.
+
+It must be at least the size of the ensemble. A joining node knows no members until it receives the log, so it would
+otherwise reject the leader indefinitely if the other members connected first.
+"""
 
 CLOSE_TIMEOUT_S: Final = 1.0
 """How long a shutdown waits for queued messages to be sent to peers."""
