@@ -36,7 +36,9 @@ def start_fleet(*servers: Node, first: int = 0) -> LoadFleet:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("role", "fault"), [("leader", "kill"), ("follower", "kill"), ("leader", "stop")])
+@pytest.mark.parametrize(
+    ("role", "fault"), [("leader", "kill"), ("follower", "kill"), ("leader", "stop")]
+)
 def test_clients_resume_their_sessions_on_the_remaining_members(
     tmp_path: Path, role: str, fault: str
 ) -> None:
