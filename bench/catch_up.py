@@ -80,7 +80,7 @@ class UnexpectedMethodError(Exception):
 class CatchUpResult:
     """The result of one catch-up measurement.
 
-    Each of its samples covers half a second of load on the two members that stayed up.
+    Each sample covers half a second of client load on the two members that stayed up.
     """
 
     znodes: int

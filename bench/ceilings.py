@@ -1,8 +1,8 @@
 """Estimate the throughput limits of a node on a machine with more CPUs: `python bench/ceilings.py`.
 
-The script measures the parts of request processing that cannot run in parallel, and derives the
-maximum request rate from them. `--write` updates the table in docs/internals/performance.md. A run
-takes five minutes and needs an idle machine.
+The script measures the parts of request processing that cannot run in parallel, and derives the maximum request
+rate from those times. `--write` updates the table in docs/internals/performance.md. A run takes five minutes and
+needs an idle machine.
 """
 
 from __future__ import annotations

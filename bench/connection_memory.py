@@ -1,7 +1,7 @@
 """Measure how much memory an idle connection uses, with and without TLS.
 
-Opens sessions over loopback, pings once on each, and divides the growth of the node's resident
-memory by their number. This includes session and TLS state, but not kernel socket buffers.
+The benchmark opens sessions over loopback and sends one ping on each. It then divides the growth in the node's
+resident memory by the number of sessions. The result includes session and TLS state, but not kernel socket buffers.
 """
 
 import argparse
@@ -69,7 +69,10 @@ def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
 
 
 def open_sessions(port: int, context: ssl.SSLContext | None, count: int) -> list[socket.socket]:
-    """Open `count` sessions concurrently, so that their creation shares one fsync, and send a ping on each."""
+    """Open `count` sessions and send a ping on each.
+
+    The sessions are opened concurrently, so that the node can commit them with one fsync.
+    """
     clients = []
     for _ in range(count):
         client = socket.create_connection(("127.0.0.1", port), DEADLINE_S)
@@ -81,8 +84,7 @@ def open_sessions(port: int, context: ssl.SSLContext | None, count: int) -> list
         clients.append(client)
     for client in clients:
         for _ in ("connected", "pong"):
-            # Read each frame's body with a single call, because the frame is short and has its own TLS
-            # record.
+            # A single recv() returns the whole body, because each frame is short and has its own TLS record.
             length = int.from_bytes(client.recv(4))
             assert len(client.recv(length)) == length
     return clients

@@ -34,7 +34,7 @@ class Target(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Measurement:
-    """The result of a run and the servers' CPU time. Add measurements to merge them."""
+    """The result of a load generator run, with the servers' CPU time. The `+` operator merges two measurements."""
 
     result: Result
     server_cpu_s: float
@@ -59,7 +59,7 @@ class Sample:
     max_us: float
     silence_ms: float
     cpu_us_per_request: float
-    """User and system CPU time, summed over all threads and server processes."""
+    """Server CPU time (user and system) per request, summed over all threads and server processes."""
     server_cpus: float
     load_cpus: float
     """The number of CPUs that the load generator used. A value near 1 means that the generator was the bottleneck."""
@@ -67,7 +67,7 @@ class Sample:
 
 
 def prepare(peer: Target, value_bytes: int = 100, *, tls: Tls | None = None) -> None:
-    """Create the znodes that `run` and `measure` use for this value size."""
+    """Create the znodes that `run` and `measure` operate on, each with `value_bytes` of data."""
     datasets.preload(_servers(peer, tls), _dataset(value_bytes))
 
 
@@ -99,7 +99,7 @@ def run(
     tls: Tls | None = None,
     at_edge: Callable[[], None] = lambda: None,
 ) -> Measurement:
-    """Apply a load to servers on which `prepare` has run.
+    """Send the workload `load` to the servers and measure it. Call `prepare` first.
 
     `at_edge` is called at the start and at the end of the measurement window.
     """

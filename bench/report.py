@@ -30,7 +30,7 @@ DEFAULT_OUTPUT = REPOSITORY / "build" / "bench-report"
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The time, machine and settings with which one part of the report, such as throughput, was measured."""
+    """When, on which machine and with which settings a benchmark ran."""
 
     date: str
     command: str
@@ -91,7 +91,7 @@ def write(report: Report, directory: Path) -> None:
 
 
 def merge(new: Report, old: Report) -> Report:
-    """Return the `new` report, completed with the results from `old` of any benchmarks that `new` did not run."""
+    """Merge two reports, taking results from `old` only for benchmarks that are missing from `new`."""
     missing = [part for part in old.parts if part in FIELDS and part not in new.parts]
     retained = {FIELDS[part]: getattr(old, FIELDS[part]) for part in missing}
     parts = {part: new.parts.get(part) or old.parts.get(part) for part in FIELDS}

@@ -37,8 +37,7 @@ WIDTH_WITHOUT_TERMINAL = 160
 def main() -> int:
     arguments = _arguments()
     plan = _plan(arguments)
-    # Set the width explicitly if the output is not a terminal, because Rich would truncate the tables to 80
-    # columns.
+    # Without a terminal, Rich would truncate the tables to 80 columns, so set the width explicitly.
     console = Console() if sys.stdout.isatty() else Console(width=WIDTH_WITHOUT_TERMINAL)
     directory: Path = arguments.directory
     directory.mkdir(parents=True, exist_ok=True)

@@ -46,7 +46,7 @@ def _emptied(directory: Path) -> Path:
 def live_heap_bytes(pid: int) -> int:
     """Return the total size of a JVM's live objects.
 
-    Measuring it with a class histogram forces a full garbage collection.
+    This uses a class histogram, which forces a full garbage collection.
     """
     done = subprocess.run(
         ["jcmd", str(pid), "GC.class_histogram"],

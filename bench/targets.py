@@ -20,7 +20,7 @@ ENSEMBLE_CPU_SHARE = 0.5
 BEHIND_P99_TIMES = 2.0
 
 FEW_CONNECTIONS = 10
-"""The number of connections up to which lower throughput targets apply, because write batches stay small."""
+"""Workloads with at most this many connections have lower throughput targets, because their batches are small."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,8 @@
 """Measure the CPU cost of a write: `python bench/write_path.py [--nodes 3] [--clients 1] [--calls]`.
 
-Runs in-memory nodes (`harness.memory_nodes`) in one thread, with one request in flight per client.
-Prints the tenth percentile of the CPU time summed over all nodes, which is stable on a busy
-machine. With `--calls`, counts the Python function calls instead.
+The nodes run in memory (`harness.memory_nodes`) in a single thread, and each client has one request in flight. The
+script prints the 10th percentile of the nodes' total CPU time, because a low percentile stays stable on a busy
+machine. With `--calls`, it counts Python function calls instead.
 """
 
 import argparse
@@ -22,7 +22,7 @@ WARM_UP_WRITES = 300
 
 
 class Clients:
-    """Clients of the leader that each update their own znode."""
+    """A group of clients connected to the leader. Each client updates its own znode."""
 
     def __init__(self, nodes: Nodes, count: int) -> None:
         self._nodes = nodes

@@ -1,7 +1,8 @@
 """A three-member Raft cluster in one process, with no network, disk or clock.
 
-A `RaftCore` is passive: it takes messages and ticks, and returns a `Ready` with the work to perform. A real node
-does this in `raftkeeper/server/write_path/driver.py`. The contract is in `raftkeeper/raft/__init__.py`.
+A `RaftCore` does no I/O. The caller feeds it messages and ticks, and performs the work listed in each `Ready` that
+it returns. In a real node, the caller is `raftkeeper/server/write_path/driver.py`. See
+`raftkeeper/raft/__init__.py` for the contract.
 """
 
 import random

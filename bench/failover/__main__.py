@@ -30,8 +30,8 @@ async def measure(
     kinds = [arguments.only] if arguments.only else list(KINDS)
     kills, freezes = ({kind: Gaps() for kind in kinds} for _ in range(2))
     transfers = Transfers()
-    # Run the loop at least once even if no kills are requested, because leader freezes and
-    # leadership transfers are measured in the first iteration.
+    # Leader freezes and leadership transfers are measured in the first iteration, so the loop must run once even if
+    # no kills are requested.
     for begin in range(0, max(arguments.kills, 1), BLOCK):
         for kind in kinds:
             if not _has_work(arguments, kind):

@@ -53,9 +53,9 @@ async def _measure(directory: Path, times: int) -> dict[str, list[float]]:
 async def _partition(ensemble: Ensemble, turn: int, result: Gaps) -> None:
     """Partition the leader once and record how long writes were unavailable.
 
-    The exact moment at which iptables takes effect is unknown, and on a busy machine the command
-    can outlast an election. The recorded gap is therefore the longest interval between
-    acknowledgements around the command.
+    The exact moment at which the iptables rule takes effect is unknown. On a busy machine, the election can finish
+    before the command returns. The outage is therefore measured as the longest interval between write
+    acknowledgements around the time of the command.
     """
     leader = await ensemble.leader()
     survivors = sorted(ensemble.members - {leader})

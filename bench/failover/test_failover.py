@@ -42,8 +42,11 @@ def test_report_omits_the_partition_row_when_not_measured() -> None:
     assert "took longer" not in page
 
 
-def test_longest_write_gap_is_searched_from_the_last_write_before_the_fault() -> None:
-    """The old leader may acknowledge writes until the partition takes effect, so the exact fault time is unknown."""
+def test_longest_write_gap_includes_the_gap_that_spans_the_fault() -> None:
+    """The search for the longest gap starts at the last write acknowledged before the fault.
+
+    The exact time of a partition is unknown, and the old leader may acknowledge writes until it takes effect.
+    """
     writes = Writes(
         [Write(0, 100), Write(100, 110), Write(110, 140), Write(140, 900), Write(900, 910)]
     )

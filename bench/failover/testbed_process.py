@@ -73,7 +73,10 @@ def run_on_testbed(
 async def running_ensemble(
     directory: Path, settings: Mapping[str, object]
 ) -> AsyncIterator[Ensemble]:
-    """Build the testbed, and yield a healthy three-member ensemble whose nodes have these command-line flags."""
+    """Set up the testbed and yield a healthy three-member ensemble.
+
+    `settings` are passed to each node as command-line flags.
+    """
     bed = testbed.Testbed(directory, MEMBERS)
     bed.build()
     async with aiohttp.ClientSession() as http:

@@ -1,1 +1,1 @@
-"""Compares the latency and CPU cost of RaftKeeper and ZooKeeper under the loads that users run."""
+"""Compares the latency and CPU cost of RaftKeeper and ZooKeeper under realistic workloads."""

@@ -1,6 +1,6 @@
 """Compare latency and CPU time under load with ZooKeeper (`make bench-latency`).
 
-Each part replaces its own section of docs/internals/latency.md as soon as it has been measured.
+The benchmark has several parts. Each part updates its section of docs/internals/latency.md when it finishes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Draws the chart of each part."""
+"""Draws a chart for each part of the latency benchmark."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ COLORS = {
 WIDTH_INCHES = 9
 
 Metric = tuple[str, Callable[[Case, Summary], float]]
-"""The title of a panel, and the function that returns its values."""
+"""The title of a chart panel, and a function that extracts the value to plot from a result."""
 P50: Metric = ("p50 latency, ms", lambda _, one: one.p50_ms)
 P99: Metric = ("p99 latency, ms", lambda _, one: one.p99_ms)
 CPU: Metric = ("CPU per operation, µs", lambda _, one: one.cpu_us)
@@ -31,7 +31,7 @@ P99_RTT: Metric = ("p99 latency, round trips", lambda case, one: one.p99_ms / ca
 
 
 def draw(part: Part, results: Results) -> Figure:
-    """Return curves if the cases differ only in their offered load, and bars otherwise."""
+    """Return a line chart if the cases differ only in offered load, and a bar chart otherwise."""
     if part.setup.wan:
         return _draw_bars(results, (P50_RTT, P99_RTT))
     if all(case.rate for case in results):

@@ -1,4 +1,4 @@
-"""Warms up the systems, and measures them in alternating samples."""
+"""Warms up the ensembles under comparison, and then takes samples from each in turn."""
 
 from __future__ import annotations
 
@@ -15,9 +15,12 @@ from .systems import System
 
 NODE_WARM_UP_S = 2.0
 WARM_UP_ROUNDS = 3
-"""The workloads are repeated, because each new one makes the JVM discard code that it compiled for the others."""
+"""How many times the warm-up runs through its workloads.
+
+One round is not enough: each new workload makes the JVM discard code that it compiled for the earlier ones.
+"""
 PROBE_DELAY_MS = 50
-"""The fsync delay that is used to verify the preloaded library. It is far above any normal write latency."""
+"""The fsync delay used to check that delay injection works. It is far above normal write latency."""
 NEW_RTT_WARM_UP_S = 5.0
 """The time that RaftKeeper's flow control needs to measure a changed round-trip time."""
 
@@ -49,7 +52,8 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
     for case in part.cases:
         if case.rtt_ms != rtt_ms:
             rtt_ms = case.rtt_ms
-            # The systems share the proxy, so this warm-up gives all of them time to adapt.
+            # Let the systems adapt to the new round-trip time. They share one proxy, so all of them adapt during
+            # each run and the warm-up time can be split among them.
             for system in systems:
                 system.run(case, _load(case, NEW_RTT_WARM_UP_S / len(systems)))
         samples = _sample(part, case, systems)

@@ -46,7 +46,7 @@ METHODOLOGY = f"""\
 
 
 def publish(part: Part, results: Results, provenance: str, directory: Path) -> Path:
-    """Write the chart of a part, update its section of the page in `directory`, and return the page."""
+    """Write the chart and the page section for `part` to `directory`, and return the path of the page."""
     directory.mkdir(parents=True, exist_ok=True)
     chart.save(charts.draw(part, results), directory / _chart_name(part))
     page = directory / "latency.md"
@@ -56,7 +56,7 @@ def publish(part: Part, results: Results, provenance: str, directory: Path) -> P
 
 
 def render(previous: str, part: Part, results: Results, provenance: str) -> str:
-    """Return the `previous` page with a new section and new verdicts for `part`."""
+    """Return the page text `previous`, with the section and the verdicts for `part` replaced."""
     sections, verdict_rows = [], []
     for other in PARTS:
         if other.name == part.name:

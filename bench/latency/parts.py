@@ -11,7 +11,10 @@ CONNECTIONS = 30
 FSYNC_DELAY_MS = 2
 ROUND_TRIPS_MS = (80, 200)
 WAN_OUTSTANDING_LIMIT = 10_000
-"""ZooKeeper's `globalOutstandingLimit` between regions. The default allows 500 requests in flight per follower."""
+"""ZooKeeper's `globalOutstandingLimit` in the multi-region benchmark.
+
+The default would allow only 500 requests in flight per follower.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +42,10 @@ class Timing:
     """The number and duration of the samples of a part."""
 
     samples: int = 9
-    """The samples of each case, divided among the systems so that a baseline does not lengthen the run."""
+    """The total number of samples per case.
+
+    The systems share this total, so adding a baseline system does not lengthen the run.
+    """
     warm_up_s: float = 0.3
     measured_s: float = 1.2
     drain_s: float = 1.0

@@ -14,7 +14,7 @@ from .parts import Case
 
 RAFTKEEPER, BASELINE, ZOOKEEPER = "RaftKeeper", "Baseline", "ZooKeeper"
 SUSTAINED_SHARE = 0.95
-"""The share of the offered operations that a system must complete to count as not saturated."""
+"""A system counts as saturated if it completes less than this fraction of the offered operations."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +36,12 @@ Results: TypeAlias = dict[Case, dict[str, Summary]]
 
 
 def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
-    """Return the medians of the samples. The maximum latency and the errors cover all samples."""
+    """Summarize the samples as medians, except for the maximum latency and the total error count."""
     results = [sample.result for sample in samples]
     offered = median(one.offered for one in results)
     shortfall = median(one.offered - one.completed for one in results)
-    # The number of operations in flight at the edges of a sample is random, which matters in small samples.
+    # A random number of operations is still in flight when a sample ends. Allow for this noise, so that a small
+    # sample is not mistaken for saturation.
     tolerance = max((1 - SUSTAINED_SHARE) * offered, 3 * math.sqrt(offered))
     return Summary(
         per_second=median(one.per_second for one in results),

@@ -27,7 +27,7 @@ from .results import BASELINE, RAFTKEEPER, ZOOKEEPER
 from .wan import WanProxy
 
 ELECTION_ROUND_TRIPS = 10
-"""The election timeout that docs/operating/sizing.md recommends between regions."""
+"""The election timeout for multi-region ensembles, in round trips. See docs/operating/sizing.md."""
 IDLE_CPUS = 0.3
 IDLE_POLL_S = 0.03
 IDLE_DEADLINE_S = 1.0
@@ -57,7 +57,8 @@ class System:
         try:
             measurement = load.run(self.target(case.member), applied, tls=self.tls)
         except ClientError as error:
-            # Setup and cleanup fail during an election. Repeat the sample once, and count the error.
+            # The load generator's setup and cleanup can fail during an election. Count the error, and retry the
+            # sample once.
             print(f"{self.name}: repeating a sample after an error: {error}", file=sys.stderr)
             for member in self.ensemble.members:
                 member.wait_until_ready()
@@ -69,7 +70,10 @@ class System:
         return measurement
 
     def target(self, role: str | None = None) -> load.Target:
-        """Return a member with this role, or all members. CPU time is always measured on all members."""
+        """Return a load target: one member with the given role, or all members if `role` is None.
+
+        CPU time is measured on all members in either case.
+        """
         members = self.ensemble.members
         if role is not None:
             leader = self.ensemble.nodes[self.ensemble.leader()]

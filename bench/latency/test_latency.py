@@ -87,7 +87,7 @@ def test_ratios_are_compared_with_the_target_of_their_case() -> None:
 
 
 @pytest.mark.parametrize("ours", [replace(FAST, saturated=True), replace(FAST, errors=1)])
-def test_saturation_or_errors_miss_every_target(ours: Summary) -> None:
+def test_no_target_is_met_if_raftkeeper_is_saturated_or_has_errors(ours: Summary) -> None:
     assert set(outcomes("open", ours).values()) == {False}
 
 
@@ -107,7 +107,7 @@ def test_rerunning_a_part_replaces_only_its_section_and_verdicts() -> None:
     )
 
 
-def test_the_targets_carry_a_warning_until_the_smoke_test_is_replaced() -> None:
+def test_page_shows_a_warning_while_it_contains_smoke_test_results() -> None:
     closed, wan = PART["closed"], PART["wan"]
     text = page.render("", closed, results_of(closed), page.SMOKE_TEST)
     text = page.render(text, wan, results_of(wan), "")

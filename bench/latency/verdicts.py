@@ -12,7 +12,7 @@ from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary
 
 LIGHT_RATE, LIGHT_P50_SHARE = 200, 0.7
 BUSY_RATE, BUSY_SHARE = 2_000, 0.5
-"""From this rate up, p50, p99 and CPU time must be at most this share of ZooKeeper's."""
+"""At `BUSY_RATE` or above, p50, p99 and CPU time must be at most `BUSY_SHARE` times ZooKeeper's."""
 THROUGHPUT_TIMES = {Workload.SET: 2.5, Workload.MIXED: 4.0, Workload.CLICKHOUSE: 3.0}
 FOLLOWER_RTT_MS, FOLLOWER_ROUND_TRIPS = 80, 1.2
 
@@ -30,7 +30,7 @@ class Verdict:
 
 
 def evaluate(part: Part, results: Results) -> Iterator[Verdict]:
-    """Yield a verdict for each target of a part. There are no targets for the slow disk and TLS."""
+    """Yield a verdict for each performance target of `part`. Slow-disk and TLS cases have no targets."""
     for case, summaries in results.items():
         if not part.setup.tls and not case.fsync_delay_ms:
             yield from _evaluate_case(case, summaries[RAFTKEEPER], summaries[ZOOKEEPER])
@@ -67,5 +67,5 @@ def _evaluate_case(case: Case, ours: Summary, theirs: Summary) -> Iterator[Verdi
 
 
 def _ratio(value: float, reference: float) -> float:
-    """Divide the values. A missing reference gives NaN, which meets no target."""
+    """Return `value / reference`, or NaN if `reference` is zero. NaN fails every target."""
     return value / reference if reference else float("nan")

@@ -1,7 +1,8 @@
 """A TCP proxy that delays the traffic between members, and needs neither root nor netem.
 
-`harness.tcp_proxy` wakes up for every message. Under benchmark load, that takes CPU time from the servers, and
-most from the system that sends the most messages. This proxy wakes up once per millisecond at any message rate.
+`harness.tcp_proxy` is unsuitable here because it wakes up for every message. Under load, it takes CPU time from the
+servers and penalizes the system that sends more messages. This proxy wakes up once per millisecond, whatever the
+message rate.
 """
 
 from __future__ import annotations
@@ -20,7 +21,10 @@ from harness.cluster.ports import HOST, free_port
 TICK_S = 0.001
 READ_BYTES = 1 << 18
 QUEUED_CHUNKS_MAX = 1024
-"""The limit for one direction of a connection. At one chunk per tick, it allows a one-way delay of a second."""
+"""The maximum number of chunks queued in each direction of a connection.
+
+At one chunk per tick, this is enough for a one-way delay of one second.
+"""
 CONNECT_DEADLINE_S = 1.0
 
 
@@ -102,7 +106,8 @@ class WanProxy(Lifetime):
         while not self._closing:
             time.sleep(TICK_S)
             now = time.monotonic()
-            # On average, data waits half a tick to be read, and another half after it is due.
+            # Subtract the one tick that polling adds. On average, data waits half a tick to be read and half a tick
+            # to be sent.
             due = now + self.rtt_ms / 2000 - TICK_S
             for key, _ in self._selector.select(0):
                 assert isinstance(key.fileobj, socket.socket)

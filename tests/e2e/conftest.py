@@ -27,9 +27,10 @@ DIAGNOSTICS = REPOSITORY / "build" / "e2e"
 
 @pytest.fixture(scope="session")
 def provider() -> Iterator[Provider]:
-    """Yield the cluster. If this run started it, stop it afterwards unless KEEP is set.
+    """Yield the provider of the Kubernetes test cluster, starting the cluster if necessary.
 
-    Concurrent runs would delete each other's objects, so they are serialized with a lock.
+    A cluster started here is stopped afterwards, unless KEEP is set. A file lock serializes test runs, because
+    concurrent runs would delete each other's objects.
     """
     with (home() / "tests.lock").open("w") as lock:
         try:

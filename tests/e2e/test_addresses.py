@@ -55,7 +55,10 @@ def test_wrong_cluster_domain_is_reported_and_can_be_corrected(
 
 
 def move_claim(ensemble: Ensemble, claim: Object, namespace: str) -> None:
-    """Bind a claim's volume to a new claim of the same name, without labels, in another namespace."""
+    """Move a claim's volume to another namespace.
+
+    The new claim has the same name as the old one, but no labels.
+    """
     api, name, volume = ensemble.api, claim["metadata"]["name"], claim["spec"]["volumeName"]
     api.patch(VOLUMES, None, volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
     api.delete(CLAIMS, ensemble.namespace, name)

@@ -1,4 +1,4 @@
-"""Tests that the status reports the cause of a failure, and that writes are rejected before memory runs out."""
+"""Tests of failure causes in the cluster status, and of write rejection when memory runs low."""
 
 from pathlib import Path
 
@@ -37,7 +37,10 @@ def test_writes_are_rejected_before_any_member_is_oom_killed(ensemble: Ensemble)
 
 
 def test_status_shows_why_a_keytab_is_unusable(ensemble: Ensemble) -> None:
-    """The Secret has a valid keytab header but no key, so only the node can detect the problem."""
+    """Use a keytab that has a valid header but no keys.
+
+    The operator's validation accepts it, so the error must come from the RaftKeeper node.
+    """
     secret = {"metadata": {"name": "keytab"}, "stringData": {"keytab": "\x05\x02"}}
     ensemble.api.create("secrets", ensemble.namespace, secret)
     kerberos = {"keytab": {"name": "keytab", "key": "keytab"}}

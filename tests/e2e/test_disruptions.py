@@ -1,4 +1,4 @@
-"""Tests of the operator during Kubernetes node drains and in a namespace with thousands of unrelated pods."""
+"""Tests of the operator during node drains, and with thousands of unrelated pods."""
 
 import threading
 

@@ -24,7 +24,7 @@ SETTLE_TIMEOUT_S = 420
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """The namespace to which an example is applied."""
+    """A test namespace, with helpers for applying an example manifest and its prerequisites."""
 
     provider: Provider
     api: Api

@@ -4,7 +4,7 @@ from e2e.framework.ensemble import Ensemble
 
 
 def test_mistyped_storage_class_can_be_corrected(ensemble: Ensemble) -> None:
-    """A claim that was never bound has no data, so the operator can safely replace it."""
+    """The claims are never bound and hold no data, so the operator can safely recreate them."""
     ensemble.apply(storage={"data": {"size": "1Gi", "storageClassName": "fst"}})
 
     def is_named() -> bool:

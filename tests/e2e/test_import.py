@@ -37,7 +37,7 @@ def source(provider: Provider, api: Api, namespace: str) -> ZooKeeper:
 def test_clickhouse_inserts_survive_import_from_zookeeper(
     ensemble: Ensemble, source: ZooKeeper, provider: Provider, api: Api, next_image: str
 ) -> None:
-    """Both replicas must contain every batch exactly once, whichever ensemble accepted it."""
+    """Both replicas must contain every batch exactly once, whether inserted before or after the import."""
     provider.load_image(clickhouse.image())
     server = ClickHouse(api, ensemble.namespace)
     server.start(source.host)
@@ -102,8 +102,8 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     ensemble: Ensemble, source: ZooKeeper, provider: Provider
 ) -> None:
     bootstrap = example_bootstrap("import-from-volumes.yaml")
-    bootstrap["import"]["volumes"]["members"].reverse()  # the stale member comes first
-    bootstrap["import"]["volumes"]["supplementalGroups"] = [2000]  # corrected below
+    bootstrap["import"]["volumes"]["members"].reverse()  # list the stale member first
+    bootstrap["import"]["volumes"]["supplementalGroups"] = [2000]  # wrong group, fixed later
     ensemble.apply(bootstrap=bootstrap, networkPolicy={"enabled": True})
     ensemble.wait_for_import("ReadyForCutOver")
 
@@ -126,7 +126,8 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
         lambda: "in use by zookeeper-0, zookeeper-1" in ensemble.status()["import"]["message"],
     )
     source.scale(0)
-    # Some provisioners create world-readable volumes, which are readable even with the wrong group.
+    # The wrong group usually makes the import fail. It can still succeed if the provisioner creates world-readable
+    # volumes.
     ensemble.wait(
         "the import to fail or complete",
         lambda: ensemble.status()["import"]["phase"] in {"Failed", "Completed"},
@@ -140,8 +141,8 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     ensemble.wait("the Service to have endpoints", lambda: len(service_addresses(ensemble)) == 3)
     assert cli(ensemble.host, "get", "/early") == "on a majority"
 
-    # A recreated cluster must find the completed import on its retained volumes and not import
-    # again.
+    # Delete and recreate the cluster. Its retained volumes show that the import has completed, so the import must
+    # not run again.
     cli(ensemble.host, "set", "/early", "after the cut-over")
     ensemble.delete()
     bootstrap["import"]["cutOver"] = True

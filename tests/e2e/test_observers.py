@@ -5,7 +5,7 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
 
-def test_observers_are_restarted_replaced_and_removed_without_losing_writes(
+def test_observer_restart_replacement_and_removal_lose_no_writes(
     ensemble: Ensemble, load: Load
 ) -> None:
     api, namespace = ensemble.api, ensemble.namespace

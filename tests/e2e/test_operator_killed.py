@@ -9,12 +9,12 @@ from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider
 from e2e.load import Load
 
-# Use long timeouts, because the operator restarts after each of about twenty actions, and each restart takes
-# several seconds.
+# These tests crash the operator after each of about twenty actions. Every restart takes several seconds, so the
+# timeouts must be long.
 SCALE_TIMEOUT_S = 420
 ROLLOUT_TIMEOUT_S = 420
-# The minimum number of operator restarts. The operator restarts once per action, so fewer restarts
-# mean that the failpoint did not trigger.
+# The minimum number of operator restarts to expect. The failpoint crashes the operator after every action, so a
+# lower count means that the failpoint did not fire.
 SCALE_RESTARTS_MIN = 4
 ROLLOUT_RESTARTS_MIN = 4
 
@@ -77,7 +77,10 @@ def test_standby_operator_takes_over_during_scaling(
 def test_two_active_operators_do_not_corrupt_the_membership(
     ensemble: Ensemble, load: Load, operator: Operator, provider: Provider, api: Api
 ) -> None:
-    """The second operator has its own Lease, so only the actions' preconditions prevent conflicts."""
+    """Run two operators with separate Leases, so that both are active at once.
+
+    Only the preconditions on their actions keep them from making conflicting changes.
+    """
     rival = Operator(provider, api, release="raftkeeper-rival")
     rival.install_operator_chart()
     try:

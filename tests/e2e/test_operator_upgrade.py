@@ -8,15 +8,15 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.framework.operator_release import Operator
 
 QUEUE_TIMEOUT_S = 600
-# Set fsGroup explicitly, because with platform-assigned user IDs nothing else would make the volumes writable
-# on the test cluster.
+# Set fsGroup explicitly to keep the volumes writable. With `userIds: Platform`, the platform is expected to set it,
+# but the test cluster does not.
 OWN_VOLUMES = {"spec": {"securityContext": {"fsGroup": 10_001}}}
 
 
 def test_operator_upgrade_restarts_one_cluster_at_a_time(
     operator: Operator, api: Api, namespace: str
 ) -> None:
-    """The test simulates an operator upgrade by changing its `userIds` setting, which alters every pod template."""
+    """Simulate an operator upgrade by changing `userIds`, which alters every cluster's pod template."""
     clusters = [Ensemble(api, namespace, name, NODE_IMAGE) for name in ("a", "b", "c")]
     for cluster in clusters:
         cluster.apply(replicas=1, podTemplate=OWN_VOLUMES)

@@ -80,7 +80,10 @@ def test_pods_run_with_platform_assigned_user_ids(ensemble: Ensemble, api: Api) 
 def test_operator_runs_with_an_assigned_user_id(
     provider: Provider, api: Api, namespace: str
 ) -> None:
-    """The operator under test is a second instance that watches only its own namespace, which has no clusters."""
+    """Install a second operator with a platform-assigned user ID.
+
+    It watches only the empty test namespace, so it does not interfere with the main operator.
+    """
     repository, _, tag = OPERATOR_IMAGE.rpartition(":")
     values = {
         "image": {"repository": repository, "tag": tag},

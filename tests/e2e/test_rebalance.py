@@ -6,8 +6,8 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
 CLIENTS = 90
-# Maximum accepted difference between the members' connection counts. The operator aims for 6, but
-# may give up earlier because the Service picks members at random.
+# Maximum allowed difference in connection count between members. The operator aims for 6. It may give up before
+# reaching that, because the Service sends reconnecting clients to random members.
 SPREAD_MAX = 15
 TIMEOUT_S = 400
 

@@ -10,7 +10,7 @@ from e2e.load import Load
 RECOVERY_TIMEOUT_S = 300
 
 
-def test_forced_recovery_restores_quorum_only_after_data_loss_is_acknowledged(
+def test_forced_recovery_requires_acknowledging_data_loss(
     ensemble: Ensemble, load: Load, api: Api
 ) -> None:
     ensemble.apply()

@@ -6,8 +6,8 @@ from e2e.framework.ensemble import AvailabilityWatch, Ensemble, image_of, is_rea
 from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
-# Maximum gap between writes during an upgrade. Clients only need to reconnect, because the leader
-# transfers leadership before stopping, but the test machine is busy running three Kubernetes nodes.
+# Maximum pause in writes during an upgrade. The leader transfers leadership before it stops, so clients only need
+# to reconnect. The limit is generous because the test machine runs three Kubernetes nodes.
 UPGRADE_GAP_MAX_MS = 5_000
 ROLLOUT_TIMEOUT_S = 300
 

@@ -29,7 +29,7 @@ RESTORE_TIMEOUT_S = 300
 PEER_PORT, HTTP_PORT, ADMIN_PORT = 2888, 8080, 8081
 
 
-def test_cluster_with_mutual_tls_serves_clients_and_is_restored_from_s3(
+def test_mutual_tls_cluster_serves_clients_and_restores_from_s3(
     ensemble: Ensemble, load: Load, provider: Provider, api: Api, tmp_path: Path
 ) -> None:
     provider.load_image(image())
@@ -69,7 +69,10 @@ def test_cluster_with_mutual_tls_serves_clients_and_is_restored_from_s3(
 
 
 def check_access_control(ensemble: Ensemble, provider: Provider) -> None:
-    """Check that a certificate is required and, if policies are enforced, that other pods are blocked."""
+    """Check that clients without a certificate are rejected.
+
+    If the provider enforces NetworkPolicies, also check that unauthorized pods are blocked.
+    """
     tls, plain = ensemble.addresses(TLS_PORT)[0], ensemble.addresses()[0]
     targets = [f"tls:{tls}", f"plain:{plain}"]
     found = outcomes(ensemble.api, ensemble.namespace, "bare", {"app": "load"}, targets)

@@ -35,7 +35,7 @@ def test_invalid_specs_are_rejected_with_the_expected_message(
 def check_case(api: Api, namespace: str, number: int, case: dict[str, Any]) -> str:
     """Run one validation test case.
 
-    Return how the API server's response differs from the expected one, or '' if it matches.
+    Return an empty string if the API server responds as expected, or else a description of the mismatch.
     """
     kind = KINDS[case["kind"]]
     name = case.get("name", f"case-{number}")

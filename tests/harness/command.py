@@ -16,7 +16,10 @@ def run_command(
     stdin: int = subprocess.DEVNULL,
     variables: Mapping[str, str] | None = None,
 ) -> "subprocess.CompletedProcess[str]":
-    """Run a command with the test nodes' admin token and the environment `variables`, and check its exit code."""
+    """Run a `raftkeeper` command and check that it exits with `code`.
+
+    The command gets the test nodes' admin token and the environment variables in `variables`.
+    """
     inherited = {name: value for name, value in os.environ.items() if "RAFTKEEPER" not in name}
     done = subprocess.run(
         [sys.executable, "-m", "raftkeeper", *map(str, arguments)],

@@ -11,7 +11,7 @@ from harness.cluster.node import Node
 
 @contextmanager
 def run_console(node: Node, *flags: str) -> Iterator[Callable[[], str]]:
-    """Start a console that is given only the address of `node`, and yield a function that returns a sign-in link."""
+    """Start a web console for `node`, and yield a function that returns a sign-in link."""
     command = [
         *(sys.executable, "-m", "raftkeeper", "console", "--port=0", "--json", "--exit-with-stdin"),
         *(f"--endpoints={node.host}:{node.admin_port}", f"--token-file={node.token_file}"),

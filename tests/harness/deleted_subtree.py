@@ -1,6 +1,6 @@
-"""Stages an accidental recursive delete of znodes that are not in any backup.
+"""Simulates an accidental recursive delete of znodes that have not been backed up.
 
-It complements `harness.incidents`, and runs on any ensemble that has the admin API.
+The scenario complements those in `harness.incidents`. It runs on any ensemble with the admin API enabled.
 """
 
 from collections.abc import Iterator
@@ -25,7 +25,10 @@ Subtree = dict[str, tuple[bytes, Any, Any]]
 
 @dataclass(frozen=True, slots=True)
 class DeletedSubtree:
-    """A subtree that the digest user `user` deleted, in the session with the hexadecimal ID `session_id`."""
+    """A record of an accidentally deleted subtree.
+
+    `user` is the digest user who deleted it, and `session_id` is that client's session ID in hexadecimal.
+    """
 
     path: str
     session_id: str
@@ -33,7 +36,7 @@ class DeletedSubtree:
     contents: Subtree
     """The subtree just before it was deleted."""
     backup_zxid: int
-    """The zxid of the last backup, which contains only `path` and one child."""
+    """The zxid of the last backup. When it was taken, the subtree contained only `path` and one child."""
 
 
 def stage_deleted_subtree(ensemble: AdminEnsemble, path: str = "/shop") -> DeletedSubtree:

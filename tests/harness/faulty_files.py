@@ -1,8 +1,8 @@
 """An in-memory fake of `RealFiles` that injects disk faults.
 
-In a crash, unsynced writes may be lost, kept, or torn at sector boundaries, and each unsynced directory change may be
-lost or kept independently. Tests can inject a crash or an errno at any step, and can limit the capacity. The caller
-supplies all randomness, so runs are deterministic.
+A simulated crash may lose unsynced writes, keep them, or tear them at sector boundaries. Each unsynced directory
+change is lost or kept independently. Tests can inject a crash or an I/O error at any file operation, and can limit
+the disk's capacity. The caller supplies all randomness, so runs are deterministic.
 """
 
 import errno
@@ -117,7 +117,7 @@ class FaultyFiles:
         """
         self.crash_at: int | None = None
         self.fail_at: dict[int, int] = {}
-        """The errno to raise, keyed by the number of the file operation (see `steps`) that should fail."""
+        """The errors to inject. Maps the number of a file operation (see `steps`) to the errno that it fails with."""
         self.on_step: Callable[[str], None] = lambda _: None
         self.crashed = False
         self._directories: dict[Path, _Directory] = {}
@@ -235,7 +235,10 @@ class FaultyFiles:
         return len(self._open)
 
     def after_crash(self, survival: Survival, rng: random.Random) -> "FaultyFiles":
-        """Return the file system as the next start would find it. Do not use this instance afterwards."""
+        """Simulate a crash, and return the file system that a restarted node would see.
+
+        Do not use this instance afterwards.
+        """
         after = FaultyFiles(capacity_bytes=self.capacity_bytes)
         if survival is Survival.KILLED:
             after._directories, after._moves = self._directories, self._moves
@@ -363,7 +366,10 @@ class FaultyDisk:
 
 
 class InlineExecutor(Executor):
-    """An executor that runs work inside `submit` or, in manual mode, in `run`. `Crashed` propagates to the caller."""
+    """A fake executor that runs work synchronously in `submit`.
+
+    In manual mode, work is queued until `run` is called. A `Crashed` exception propagates to the caller.
+    """
 
     def __init__(self, *, manual: bool = False) -> None:
         self.manual = manual

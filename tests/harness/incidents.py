@@ -1,6 +1,7 @@
-"""Stages the incidents of the on-call guide on a real three-member ensemble, for the CLI and browser tests.
+"""Reproduces the incidents from the on-call guide, for the CLI and browser tests.
 
-Each incident is a context manager that cleans up after itself, so tests can share one ensemble:
+The incidents run on a real three-member ensemble. Each one is a context manager that cleans up after itself, so
+tests can share the ensemble:
 
     with Incidents(directory) as staged, staged.contended_lock() as lock:
         ...
@@ -43,7 +44,7 @@ HOSTILE_TEXT = "\x1b]0;owned\x07\x1b[2J\x9b31m\n[link=x]<script>alert(1)<\u202e"
 
 @dataclass(frozen=True, slots=True)
 class ContendedLock:
-    """A lock whose holder and two waiters are connected to members 1, 2 and 3."""
+    """A lock that is held by a client of member 1, while clients of members 2 and 3 wait for it."""
 
     path: str
     holder: str
@@ -54,7 +55,7 @@ class ContendedLock:
 
 @dataclass(frozen=True, slots=True)
 class ExpiredSession:
-    """A session that lost its connection to `member_id` and owned one ephemeral znode."""
+    """A session that expired after losing its connection to `member_id`. It owned one ephemeral znode."""
 
     session_id: str
     member_id: int
@@ -62,7 +63,7 @@ class ExpiredSession:
 
 @dataclass(frozen=True, slots=True)
 class NoisyClient:
-    """A client that keeps reading `path`, and whose write to `slow_path` was slow."""
+    """A client that made one slow write to `slow_path`, and keeps reading `path`."""
 
     session_id: str
     path: str
@@ -72,7 +73,10 @@ class NoisyClient:
 
 @dataclass(frozen=True, slots=True)
 class FullTree:
-    """The paths of the largest subtree and of a znode whose child list is about 80% of the Java client's limit."""
+    """The paths of the largest subtree, and of a znode with very many children.
+
+    That znode's child list takes up about 80% of the Java client's response size limit.
+    """
 
     large_subtree: str
     long_child_list: str
@@ -297,7 +301,10 @@ class Incidents:
 
     @contextmanager
     def _waiting_for(self, client: KazooClient, path: str) -> Iterator[None]:
-        """Block a thread on a lock, and wait until it watches its predecessor in the queue."""
+        """Wait for a lock in a background thread.
+
+        Yield once the waiter has set a watch on its predecessor in the lock queue.
+        """
         lock = client.Lock(path)
 
         def acquire() -> None:

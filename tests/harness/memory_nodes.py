@@ -1,7 +1,7 @@
-"""Complete RaftKeeper nodes that run in one thread with fake I/O, for measuring and tracing the write path.
+"""In-memory RaftKeeper nodes for measuring and tracing the write path.
 
-The engine, Raft core, log writer, driver and peer links are real. The disk completes jobs
-immediately, and sockets and the event loop are in-memory queues, so measurements exclude I/O time.
+All nodes run in one thread. The engine, Raft core, log writer, driver and peer links are real. The disk, sockets
+and event loop are fakes that never block, so measurements exclude I/O time.
 """
 
 import sys
@@ -62,7 +62,10 @@ class Loop:
         self.later.append((callback, args))
 
     def turn(self) -> None:
-        """Run the callbacks that are currently due, but not those that they schedule."""
+        """Run one iteration of the event loop.
+
+        Callbacks that are scheduled during this iteration run in the next one.
+        """
         for _ in range(len(self.soon)):
             callback, arguments = self.soon.popleft()
             callback(*arguments)
@@ -290,7 +293,10 @@ class Nodes:
             pass
 
     def trace(self, step: Callable[[], object]) -> dict[int, list[str]]:
-        """Run `step` and return the product functions that each member called, as `file:Class.function`."""
+        """Call `step`, and return the RaftKeeper functions that ran on each member.
+
+        Each function is named as `file:Class.function`.
+        """
         calls: dict[int, list[str]] = {node.member: [] for node in self.all}
 
         def note(frame: FrameType, event: str, _argument: object) -> None:

@@ -1,7 +1,7 @@
 """A pipelined asyncio session that can be resumed on another connection, for fault injection and benchmarks.
 
-Unlike `raftkeeper.client.session`, it sends no pings and reports each response separately. Tests can therefore let
-it expire, and know exactly which requests were acknowledged before a crash. It never retries a request.
+Unlike `raftkeeper.client.session`, this session sends no pings, so a test can let it expire. It also reports each
+response separately and never retries, so a test knows exactly which requests were acknowledged before a crash.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class ResumableSession:
         self.id = 0
         self.last_zxid = 0
         self.node = 0
-        """The number by which the caller identifies the server that this session is connected to."""
+        """The number of the connected server, as passed to `connect`."""
         self.contact_us = 0
         """The monotonic time at which the server last sent a response or watch event to this session."""
         self.on_event: Callable[[wire.Response], None] | None = None

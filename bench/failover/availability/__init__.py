@@ -1,1 +1,1 @@
-"""The availability benchmark: how many upgrades and failures fit into the yearly downtime that 99.999% allows."""
+"""Measure how many upgrades and failures per year an ensemble can absorb at 99.999% availability."""

@@ -34,7 +34,7 @@ STALE_AFTER_S = 1.0
 """A read counts as failed if it misses a write that was acknowledged at least this long ago."""
 
 READ_TIMEOUT_FRACTION = 2 / 3
-"""The fraction of the session timeout for which the Java client waits for a silent server."""
+"""The Java client disconnects if the server is silent for this fraction of the session timeout."""
 CLOSE_DELAY_S = 0.1
 """The Java client's delay after it closes a socket."""
 RECONNECT_JITTER_S = 1.0
@@ -45,7 +45,7 @@ ALL_FAILED_DELAY_S = 1.0
 
 @dataclass(slots=True)
 class AcknowledgedWrites:
-    """The (time, zxid) of every write that any client completed, which is used to detect stale reads."""
+    """The time and zxid of every acknowledged write, from all clients. Used to detect stale reads."""
 
     writes: list[tuple[float, int]] = field(default_factory=list)
 
@@ -71,7 +71,7 @@ class Client:
         members: Sequence[tuple[int, Address]],
         acknowledged: AcknowledgedWrites,
     ) -> None:
-        """Create a client that tries `members`, which are pairs of a number and an address, in the given order."""
+        """Create a client that tries `members` in order. Each item is a (member number, address) pair."""
         self.operation = operation
         self.session_timeout_s = session_timeout_s
         self.successes_s: list[float] = []
@@ -166,7 +166,7 @@ async def create_znode(address: Address) -> None:
 
 
 def spread_clients(members: Mapping[int, Address]) -> list[Client]:
-    """Create clients for each operation and session timeout, with the same number starting on each member."""
+    """Create clients for each operation and session timeout, and spread them evenly over the members."""
     acknowledged = AcknowledgedWrites()
     clients = []
     for _, operation, timeout_s, first in itertools.product(

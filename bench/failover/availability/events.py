@@ -61,7 +61,7 @@ async def _upgrade(ensemble: Ensemble, clients: Sequence[Client]) -> None:
 
 
 async def _rebalance(ensemble: Ensemble, clients: Sequence[Client], slot: int) -> None:
-    """Disconnect a third of all clients, which is the share that a restarted member lacks."""
+    """Make member `slot` disconnect a third of all clients, as when rebalancing after a restart."""
     await ensemble.post(slot, admin_routes.SHED.path, {"count": len(clients) // len(MEMBERS)})
     await wait_until_served(clients, avoiding=slot)
 
@@ -109,7 +109,7 @@ _DISRUPTIONS = {
     "leader-disk": Event("Hung disk on the leader", partial(_on_leader, _hang_disk), 1),
 }
 EVENTS = _DISRUPTIONS | {
-    # Every other event leaves a member without clients, so the operator rebalances after each.
+    # Each disruption leaves one member without clients, so count one rebalancing per disruption.
     "rebalance": Event(
         "Rebalancing of clients",
         partial(_on_follower, _rebalance),

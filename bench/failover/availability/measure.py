@@ -20,7 +20,7 @@ ENSEMBLES = 2
 """The number of ensembles that run concurrently. Most of an event's time is spent waiting for timeouts."""
 EVENT_DEADLINE_S = 180.0
 AFTERMATH_S = 1.0
-"""How long the clients keep running after the ensemble has recovered, to observe the effect of a returning member."""
+"""How long the clients keep running after recovery, in case the rejoining member interrupts them again."""
 
 
 class ClientResult(NamedTuple):

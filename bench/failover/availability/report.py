@@ -51,7 +51,10 @@ def render(results: Results, provenance: str) -> str:
 
 
 def _cost_s(repetitions: Sequence[Repetition], timeout_s: float, statistic: Statistic) -> float:
-    """Return an event's cost in the budget: the highest value of `statistic` in any repetition, for writes or reads."""
+    """Return the downtime that one event is charged in the availability budget.
+
+    This is the worst value of `statistic` over all repetitions, for either reads or writes.
+    """
     return max(
         max(_per_repetition(repetitions, timeout_s, operation, statistic))
         for operation in OPERATIONS
@@ -61,7 +64,10 @@ def _cost_s(repetitions: Sequence[Repetition], timeout_s: float, statistic: Stat
 def _per_repetition(
     repetitions: Sequence[Repetition], timeout_s: float, operation: Operation, statistic: Statistic
 ) -> list[float]:
-    """Apply `statistic` to the interruptions of the matching clients, separately for each repetition."""
+    """Return `statistic` of the clients' interruption times, once per repetition.
+
+    Only clients with the given session timeout and operation are included.
+    """
     return [
         statistic(
             [

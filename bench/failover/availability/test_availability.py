@@ -23,7 +23,7 @@ def test_interruptions_are_added_up_and_normal_pauses_are_ignored() -> None:
     assert interrupted_s([0.0, 0.125, 0.25]) == 0
 
 
-def test_read_is_stale_only_if_it_misses_a_write_older_than_the_limit() -> None:
+def test_read_is_stale_only_if_it_misses_a_write_at_least_one_second_old() -> None:
     acknowledged = AcknowledgedWrites([(10.0, 5), (11.5, 6)])
     assert not acknowledged.is_stale(4, now_s=10.5)
     assert acknowledged.is_stale(4, now_s=12.0)
@@ -70,7 +70,7 @@ def test_rendered_configuration_has_the_operator_timing_and_no_tls() -> None:
     assert "tls_certificate" not in config["peer"]
 
 
-def test_client_waits_two_thirds_of_its_session_timeout_for_a_silent_member() -> None:
+def test_client_leaves_a_silent_member_after_two_thirds_of_the_session_timeout() -> None:
     async def silence_its_member(address: Address) -> Client:
         await create_znode(address)
         async with TcpProxy(address) as first, TcpProxy(address) as second:

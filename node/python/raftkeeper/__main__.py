@@ -32,8 +32,8 @@ def main() -> int:
             from raftkeeper.cli.serve import main as run
         else:
             if sys.argv[1:2] == ["server"]:
-                # Defer a reload request until the node can handle it. The console's process inherits
-                # the mask, so it also survives a SIGHUP that is sent to the whole process group.
+                # Block SIGHUP until the node is ready to reload its configuration. The console process inherits the
+                # signal mask, so a SIGHUP to the whole process group does not kill the console.
                 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
             from raftkeeper.cli.main import main as run
         return run()

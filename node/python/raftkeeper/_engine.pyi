@@ -108,10 +108,11 @@ class Engine:
         queued for `next_batch`. A malformed frame closes the connection through `take_actions`.
         Each call counts as session activity. Check `pending_work` afterwards.
 
-        After a megabyte of responses or a millisecond of work, the remaining input is buffered and
-        an action tells the caller to stop reading. Call `feed` again, with b"" if necessary, once
-        the socket is writable. The same applies to responses produced by `apply`. Input beyond
-        `connection_outstanding_max` is also buffered, and resumed by `apply`.
+        If a call produces a megabyte of responses or runs for a millisecond, the remaining input is buffered and
+        `take_actions` asks the caller to pause reading. Once the socket is writable, call `feed` again, with b"" if
+        there is no new data. Responses produced by `apply` are limited in the same way.
+
+        Requests beyond `connection_outstanding_max` are also buffered, until `apply` completes earlier ones.
         """
 
     def disconnect(self, conn: int) -> None:
@@ -185,12 +186,12 @@ class Engine:
     def tick(self, now_us: int) -> None:
         """Advance the session clock. Call this every 100 to 500 ms.
 
-        The leader adds all expired sessions to its next entry as a single request. A late tick
-        advances the clock by only one interval, so a stalled node does not expire sessions.
+        On the leader, all expired sessions are closed by a single request in the next entry. A late tick advances
+        the clock by only one interval, so that a stall of this node does not cause sessions to expire.
         """
 
     def propose_capacities(self, capacities: Sequence[tuple[int, int, bool]]) -> None:
-        """Propose each member's memory capacity (the largest state size that it can hold) in the next log entry.
+        """Propose recording each member's memory capacity in the next log entry.
 
         Does nothing unless this member is the leader and can write.
 
@@ -211,13 +212,17 @@ class Engine:
         """Limit the memory that the copy-on-write records of a snapshot in progress may use. Unlimited by default."""
 
     def allow_large_writes(self, bytes_max: int) -> None:
-        """Allow ClickHouse writes of up to `bytes_max`, even above `frame_bytes_max`. Disabled by default."""
+        """Raise the write size limit for ClickHouse clients from `frame_bytes_max` to `bytes_max`."""
 
     def is_blocked_by_snapshot(self) -> bool:
-        """Return whether `apply` must wait for `snapshot_next` because the copy-on-write records exceed their limit."""
+        """Return whether applying entries is paused until the snapshot in progress catches up.
+
+        This happens when the snapshot's copy-on-write records exceed their memory limit. Call `snapshot_next` to
+        free them.
+        """
 
     def collect(self, now_ms: int) -> bool:
-        """Propose deleting a limited number of empty containers and expired TTL znodes.
+        """Propose the deletion of the next batch of empty containers and expired TTL znodes.
 
         The state machine checks each znode again when the entry is applied.
 
@@ -239,9 +244,9 @@ class Engine:
     def next_batch(self, pending_bytes_max: int) -> tuple[int, bytes] | None:
         """Return the oldest batch of writes from this node's clients.
 
-        The batch stays pending until it is applied or discarded. If a batch is lost, all later ones
-        are discarded and their connections aborted, so that a session's writes are never applied
-        with a gap.
+        The batch stays pending until it is applied or discarded. If a batch is lost, all later batches are
+        discarded too, and their clients are disconnected. This ensures that a session's later write is never
+        applied without its earlier ones.
 
         Returns:
             (number, encoded batch), or None if there are no writes or `pending_bytes_max` is
@@ -277,9 +282,9 @@ class Engine:
     def next_entry(self, now_ms: int, pending_bytes_max: int) -> tuple[bytes, list[int]] | None:
         """Build the leader's next entry from the queued batches, including its own.
 
-        The entry holds as many batches as fit in `batch_bytes_max`, in order, and at least one.
-        Session expirations and container deletions are added if they fit. Its timestamp is
-        `now_ms`; if the clock was set back, timestamps keep advancing slowly instead.
+        The entry holds as many batches as fit in `batch_bytes_max`, in order, and always at least one. Session
+        expirations and container deletions are added if they fit. The entry's timestamp is `now_ms`. If the clock
+        was set back, timestamps advance slowly instead of going backwards.
 
         Returns:
             (payload, IDs of the followers whose clients wait for it), or None if nothing is queued.
@@ -289,8 +294,8 @@ class Engine:
     def set_leader(self, leading: bool, now_us: int) -> None:
         """Set whether this node is the leader. A new engine starts as the leader.
 
-        Becoming the leader restarts every session's timeout and queues this node's pending batches
-        for the next entry. Stepping down drops queued work that is not in an entry yet.
+        On becoming the leader, the node restarts every session's timeout and queues its own pending batches for the
+        next entry. On stepping down, it drops everything that was queued for the next entry.
         """
 
     def set_quota_enforcement(self, *, enabled: bool) -> None:
@@ -303,7 +308,7 @@ class Engine:
         """
 
     def take_touches(self, now_us: int) -> bytes:
-        """Return the next report of client activity for the leader.
+        """Return an encoded report of recently active sessions, to be sent to the leader.
 
         If a report is lost, a later one covers the same sessions.
         """
@@ -314,8 +319,8 @@ class Engine:
     def merge_touches(self, touches: bytes, now_us: int) -> bytes:
         """Extend the sessions in a member's activity report, and return the encoded acknowledgement.
 
-        The acknowledgement is valid only if every entry of earlier terms was applied before this call, and a
-        quorum confirms the leadership after it.
+        Send the acknowledgement only if two conditions hold. All entries from earlier terms must have been applied
+        before this call. A quorum must confirm this node's leadership after this call.
 
         Raises:
             ValueError: The report is malformed.
@@ -352,7 +357,7 @@ class Engine:
 
     # Read barriers, which implement sync and linearizable reads
     def take_barrier(self) -> int | None:
-        """Return a token that covers all requests waiting for a new read barrier, or None if there are none.
+        """Return a token for the requests that are waiting for a read barrier, or None if none are waiting.
 
         Pass the token to `RaftCore.read_index`. If that read index request is lost, retry with the
         same token.
@@ -507,10 +512,10 @@ class Engine:
 
     # Audit logging
     def set_audit_time(self, time: str, user: str) -> None:
-        """Enable audit logging, and set the timestamp and the process's user name for new lines."""
+        """Enable audit logging, and set the timestamp and OS user name for subsequent audit lines."""
 
     def take_audit_lines(self) -> str:
-        """Return the audit lines since the last call.
+        """Return the audit log lines produced since the last call.
 
         Lines beyond 8 MiB are dropped and counted in `audit_lines_dropped`.
         """
@@ -653,7 +658,7 @@ class EndedSession(TypedDict):
     idle_ms: int | None
     """How long the client had been silent when the session ended.
 
-    Only the member that served the session and the leader that expired it know this.
+    Known only to the member that served the session and to the leader that expired it.
     """
     disconnect_reason: str | None
     """Why the session's last connection closed, if it closed before the session ended.
@@ -731,7 +736,10 @@ class ChildListUsage(TypedDict):
     path: str
     children: int
     response_bytes: int
-    """The size of a getChildren2 response. By default, Java clients reject more than 1,048,575 bytes."""
+    """The size of the getChildren2 response for this znode.
+
+    By default, Java clients reject responses larger than 1,048,575 bytes.
+    """
 
 @type_check_only
 class Usage(TypedDict):
@@ -783,10 +791,11 @@ class Inspector:
     ) -> ChildPage:
         """Return a page of children in creation order, optionally only those whose name includes `contains`.
 
-        Each call examines a bounded number of children, so a page can be short or empty and still have a cursor. If
-        the child at the cursor was deleted, the listing resumes at the first child whose czxid is not lower. That can
-        repeat children that were created by the same multi. Imported children are not ordered by czxid, so they can
-        be repeated or skipped.
+        Each call examines a bounded number of children, so a page can be short or empty and still have a cursor.
+
+        If the child at the cursor was deleted, the listing resumes at the first child with the same or a higher
+        czxid. Children created by the same multi may then be repeated. Imported children are not ordered by czxid,
+        so they may be repeated or skipped.
 
         Raises:
             ValueError: The cursor is malformed.
@@ -802,7 +811,7 @@ class Inspector:
         """
 
     def watchers(self, path: str, *, limit: int) -> WatchList:
-        """Return the watches that this member's clients have on `path`, then their recursive watches on its ancestors.
+        """Return this member's watches on `path`, followed by the recursive watches on its ancestors.
 
         The znode need not exist, and no ACL is checked.
         """
@@ -846,17 +855,17 @@ class Inspector:
     def ended_sessions(self, *, limit: int, session: int | None = None) -> list[EndedSession]:
         """Return recently ended sessions of the whole ensemble, newest first.
 
-        The engine keeps the latest 2,048 sessions that were closed by their clients, and the latest 2,048 that
-        ended in any other way.
+        The engine remembers the last 2,048 sessions that were closed by their clients. Separately, it remembers the
+        last 2,048 that ended for any other reason.
         """
 
     def terminated_sessions(self, *, limit: int) -> list[EndedSession]:
-        """Return the latest sessions that expired or that an administrator closed, newest first."""
+        """Return the sessions that recently expired or were closed by an administrator, newest first."""
 
     def closed_connections(
         self, *, limit: int, session: int | None = None
     ) -> list[ClosedConnection]:
-        """Return the latest connections to this member that closed while their session was alive, newest first."""
+        """Return this member's recently closed connections whose session was still alive, newest first."""
 
     def hot_paths(self, *, limit: int) -> HotPaths:
         """Return the paths that this member's clients requested most, estimated from a sample.
@@ -867,8 +876,8 @@ class Inspector:
     def slow_requests(self, *, limit: int) -> SlowRequests:
         """Return the latest slow requests of this member's clients, newest first.
 
-        The engine keeps the latest 1,024 slow requests. Once it has recorded 20 in one second, it records only much
-        slower ones.
+        The engine keeps the latest 1,024 slow requests, and normally records at most 20 per second. Beyond that, a
+        request must be more than twice as slow as the slowest one recorded in that second.
         """
 
     def set_slow_request_threshold(self, threshold_us: int) -> None:
@@ -890,8 +899,9 @@ class Inspector:
     def throttle(self, target: int | str, *, requests_per_second: int, duration_ms: int) -> None:
         """Limit the request rate of a session ID or an IP address on this member, replacing its previous limit.
 
-        Excess requests wait instead of failing, and the session stays alive. The connections of an address share its
-        limit, but each may send at least one request per second, so that its client does not time out.
+        Excess requests are delayed rather than rejected, and the session stays alive. All connections from one
+        address share the limit. Each connection may still send one request per second, so that its client does not
+        time out.
 
         Raises:
             ValueError: The rate or duration is not positive, or there are already 1,000 throttles.
@@ -1043,7 +1053,10 @@ class Replay:
     def apply(
         self, index: int, payload: bytes, until_zxid: int | None = None, until_ms: int | None = None
     ) -> bool:
-        """Apply the next committed entry, stopping after zxid `until_zxid` or before an entry later than `until_ms`.
+        """Apply the next committed entry, up to an optional stop point.
+
+        The replay stops after the request with zxid `until_zxid`, or before the first entry with a timestamp later
+        than `until_ms`.
 
         Returns:
             True if the whole entry was applied. Otherwise the next call must pass the same entry.
@@ -1053,7 +1066,10 @@ class Replay:
     """Index of the last entry that is fully or partially applied."""
     zxid: Final[int]
     previous_zxid: Final[int]
-    """The zxid before the last request. An import can skip zxids, so this is not always `zxid - 1`."""
+    """The zxid before the most recent request was applied.
+
+    An import can skip zxids, so this is not always `zxid - 1`.
+    """
     time_ms: Final[int]
     """Timestamp of the last applied entry."""
 
@@ -1070,7 +1086,7 @@ class Replay:
         """Start recording the sequence numbers that are assigned to new znodes."""
 
     def take_sequence_counters(self) -> dict[str, int]:
-        """Stop recording sequence numbers, and return for each parent the number after the highest that it assigned."""
+        """Stop recording sequence numbers, and return the next unused number for each parent path."""
 
     def snapshot_begin(self) -> tuple[int, int]: ...
     def snapshot_next(self, bytes_max: int) -> bytes: ...
@@ -1211,9 +1227,9 @@ class LogWriter:
     """
 
     in_flight: Final[int | None]
-    """The highest write number in the group commit that is in flight, or None if there is none."""
+    """The number of the last write in the group commit in flight, or None if no commit is in flight."""
     idle: Final[bool]
-    """Whether no write is in flight or queued, which is the best time to propose the next batch."""
+    """Whether no write is in flight or queued. This is the best time to propose the next batch."""
     available_bytes: Final[int]
     """The largest payload size that is guaranteed to fit in the log as one more record."""
     full: Final[str]
@@ -1269,9 +1285,10 @@ class LogWriter:
     ) -> None:
         """Queue a write without blocking. `poll` reports when it is durable.
 
-        The hard state is written first, then `restart`, then the records. That order matters
-        because a snapshot can have a newer term than the stored hard state, and recovery rejects
-        such a log. The caller bounds the queue by checking `available_bytes` before it proposes.
+        The hard state is written first, then `restart`, then the records. A snapshot can have a newer term than the
+        stored hard state, and recovery rejects a log in that state, so the hard state must come first.
+
+        The queue is unbounded. The caller must check `available_bytes` before proposing.
 
         Args:
             number: Identifies this write in the result of `poll`.
@@ -1298,7 +1315,7 @@ class LogWriter:
         """Add an empty segment for the writer to use once the earlier segments are full."""
 
     def sync_mark(self, closed: bool = False) -> None:
-        """Fsync the record of where the durable log ends, if that position has moved.
+        """Fsync the log's durable position (the mark), if it has changed since the last sync.
 
         With `closed`, first write the queued records that fit, and record a clean shutdown.
         """
@@ -1434,9 +1451,9 @@ class MessageStream:
     ended: bool
     """Whether the stream has ended, after which messages are neither sent nor delivered."""
     credit_bytes: int
-    """Flow control credit: how many bytes of `bulk_types` messages `send` may still write without queueing them.
+    """Flow control credit: the number of bytes of `bulk_types` messages that may still be sent immediately.
 
-    A message that exceeds it is passed to the subclass's `_enqueue(frame)`.
+    A message that is larger than the remaining credit is passed to the subclass's `_enqueue(frame)` instead.
     """
     queued_bytes: int
     """Bytes in the subclass's queue, maintained by the subclass. Included in `unsent_bytes`."""
@@ -1475,7 +1492,7 @@ class MessageStream:
         """
 
     def send(self, message: tuple[Any, ...], may_drop: bool = True) -> None:
-        """Send a message, or drop it if `may_drop` is set and too many bytes are unsent.
+        """Send a message. If `may_drop` is set, drop the message when the send buffer is over its limit.
 
         An oversized frame is reported to `_on_too_long(length)` instead.
         """
@@ -1515,7 +1532,7 @@ class Histogram:
         """Start timing operation `number`, unless 1,024 timers are running. Numbers must increase."""
 
     def end(self, number: int, now_us: int) -> None:
-        """Record the durations of all operations up to and including `number`."""
+        """Stop all timers with a number up to and including `number`, and record their durations."""
 
     average: Final[float]
     """The mean of the values, or 0 if the histogram is empty."""
@@ -1540,7 +1557,9 @@ class LoadTls:
 
 @final
 class LoadConnection:
-    """A connection that acts as a blocking socket until a `LoadRun` takes it over. Its calls release the GIL.
+    """A client connection for the load generator.
+
+    It works like a blocking socket until it is passed to a `LoadRun`. Its methods release the GIL.
 
     Args:
         fd: A connected socket. It is duplicated, so the caller closes the original.
@@ -1590,7 +1609,9 @@ class LoadPlan:
 
 @final
 class LoadRun:
-    """Applies a load on its own threads, which never take the GIL. They exit when this object is deleted.
+    """A benchmark run in progress.
+
+    The load is generated by native threads that never take the GIL. Deleting this object stops the threads.
 
     Args:
         plan: The load to apply.
@@ -1608,7 +1629,10 @@ class LoadRun:
         """Return the number of successful operations so far, including the warm-up."""
 
     def stop(self) -> None:
-        """End the measurement window now. The threads still drain, clean up and close their sessions."""
+        """End the measurement window early.
+
+        The threads still wait for unfinished operations, clean up and close their sessions.
+        """
 
     def is_finished(self) -> bool: ...
     def join(self) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Counts, sizes and durations as text, so that the command line, the console and the reports agree."""
+"""Formats counts, sizes and durations consistently for the command line, the console and reports."""
 
 import re
 from typing import Final
@@ -13,7 +13,7 @@ def count(number: int, noun: str, plural: str = "") -> str:
 
 
 def format_size(size_bytes: float) -> str:
-    """Format a size in binary units, such as "512 B" or "1.5 MiB". The next unit starts at 1,000."""
+    """Format a size in binary units, such as "512 B" or "1.5 MiB". Values of 1,000 or more use the next unit."""
     for unit, factor in (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)):
         if size_bytes * 1024 >= factor * 1000:
             return f"{size_bytes / factor:,.1f} {unit}"

@@ -29,7 +29,8 @@ COLUMNS = "| Software | Version | Coverage | Tests | Result |\n| --- | --- | ---
 def read_version(pinned: str | list[str]) -> str:
     """Return the pinned version of a piece of software.
 
-    `pinned` is either the version itself, or a (file, marker) pair that tells where to find it.
+    `pinned` is either the version itself or a (file, marker) pair. In a pair, the version is the first number after
+    the marker text in that file.
     """
     if isinstance(pinned, str):
         return pinned

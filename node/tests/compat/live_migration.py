@@ -2,9 +2,9 @@
 
     python -m tests.compat.live_migration --znodes 1000000
 
-The clients pause for the cutover and resume on the target. Their longest gap between writes is the
-downtime that an application would see. Prints the measurements as JSON, and exits with 1 if the
-trees differ.
+The clients pause for the cutover and resume on the target. Their longest gap between writes is the downtime that an
+application would see. The script prints the measurements as JSON, and exits with 1 if the source and target trees
+differ.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests for the transcript comparison."""
+"""Tests for the code that compares ZooKeeper's and RaftKeeper's response transcripts."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_comparison_fails_if_a_difference_does_not_match_its_documentation() -> 
     assert "does not match" in problem
 
 
-def test_difference_documented_as_a_missing_line_does_not_permit_extra_lines() -> None:
+def test_allowing_a_missing_line_does_not_allow_an_extra_line() -> None:
     zookeeper = [Step(1, "a > setWatches", ["a < event Created", "a < OK"])]
     less = Divergence("why", "scenario", (1,), zookeeper="event Created", node=None)
     for response, problem_count in ((["a < OK"], 0), (["a < event Deleted", "a < OK"], 1)):

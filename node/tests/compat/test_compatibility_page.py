@@ -15,7 +15,7 @@ NOT_ABOUT_SOFTWARE = {
 
 
 def test_compatibility_page_is_up_to_date() -> None:
-    """To fix a failure after changing a version or a row, run that row's tests with `--write-page`."""
+    """If this fails after you change a version or a table row, rerun the row's tests with `--write-page`."""
     results = read_results()
     assert PAGE.read_text() == make_page(results)
     assert {results.get(row, "not yet").split(",")[0].split()[-1] for *_, row in list_rows()} == {

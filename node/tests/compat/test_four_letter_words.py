@@ -96,7 +96,7 @@ def test_unknown_four_letter_command_closes_the_connection(
 
 
 def _lines(text: str) -> list[str]:
-    """Mask the lines of a four-letter response, then deduplicate and sort them, because session order varies."""
+    """Return the masked, unique lines of a response, sorted because the order of sessions varies."""
     for pattern, mask in MASKS:
         text = pattern.sub(mask, text)
     return sorted(set(text.split("\n")))

@@ -1,4 +1,7 @@
-"""Tests that kazoo's test suite has the same outcomes on both servers, and tests for the comparison itself."""
+"""Run kazoo's test suite against ZooKeeper and RaftKeeper and compare the outcomes.
+
+The code that compares the outcomes is also tested here.
+"""
 
 from __future__ import annotations
 

@@ -52,7 +52,7 @@ def node() -> ScrapedMetrics:
     return ScrapedMetrics(RaftKeeper)
 
 
-def test_dashboard_panels_without_data_are_those_listed_in_the_monitoring_guide(
+def test_monitoring_guide_lists_exactly_the_dashboard_panels_without_data(
     node: ScrapedMetrics,
 ) -> None:
     empty = {title for title, names in panels().items() if not names & node.samples}

@@ -47,7 +47,7 @@ def test_migration_succeeds_while_clients_write(release: str) -> None:
 
 
 def test_migration_from_zookeeper_3_4_reports_an_unreadable_znode() -> None:
-    """ZooKeeper 3.4 returns the ACL of an unreadable znode, so only reading its data fails."""
+    """ZooKeeper 3.4 lets any client read an ACL, so the error appears only when the data is read."""
     with OldZooKeeper("3.4.14", SETTINGS) as old, RaftKeeper(SETTINGS) as new:
         with closing(connect(old)) as client:
             client.create("/closed", b"2", acl=[make_digest_acl("another", "secret", all=True)])

@@ -86,7 +86,7 @@ def test_node_and_live_zookeeper_match_golden_transcript(
 @pytest.mark.compat
 @pytest.mark.parametrize("scenario", scenario_names())
 def test_ensemble_matches_golden_transcript(ensemble: Ensemble, scenario: str) -> None:
-    """Connections are distributed round-robin over the three members."""
+    """A three-member ensemble must match the transcript, with clients spread over all of its members."""
     listed = load_divergences() + load_divergences(ENSEMBLE_LIST)
     problems = check_divergences(scenario, _diff_against_golden(ensemble, scenario), listed)
     assert not problems, "\n".join(problems)
@@ -125,7 +125,10 @@ def test_every_known_divergence_is_documented() -> None:
 
 
 def test_create_ttl_without_ttl_mode_is_rejected(node: Server) -> None:
-    """No differential scenario covers this, because a createTTL with a non-TTL mode and TTL -1 crashes ZooKeeper."""
+    """The operation createTTL with a non-TTL mode and a TTL of -1 returns BADARGUMENTS.
+
+    This request crashes ZooKeeper, so no differential scenario can cover it.
+    """
     run = Run(node, recording := Recording("alone", ""))
     client = run.client("a")
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, CONTAINER):
@@ -138,7 +141,7 @@ def test_create_ttl_without_ttl_mode_is_rejected(node: Server) -> None:
 
 
 def test_create_session_opcode_from_a_client_returns_unimplemented(node: Server) -> None:
-    """This differs from ZooKeeper, which accepts the internal opcode -10 (createSession) from any client."""
+    """RaftKeeper rejects the internal createSession opcode (-10), which ZooKeeper accepts from any client."""
     run = Run(node, recording := Recording("alone", ""))
     client = run.client("a")
     client.request_raw("op-10", b"\0\0\x27\x10", code=-10)

@@ -1,4 +1,7 @@
-"""Differential test: ZooKeeper started from a zoo.cfg, and RaftKeeper from its translation, allow the same requests."""
+"""Differential test for the translation of zoo.cfg into RaftKeeper settings.
+
+RaftKeeper with the translated settings must allow the same requests as ZooKeeper with the original zoo.cfg.
+"""
 
 from __future__ import annotations
 
@@ -110,7 +113,7 @@ class TranslatedRaftKeeper(RaftKeeper):
 
 
 def probe(peer: Server) -> dict[str, str]:
-    """Return the result of each request for each identity, and of each four-letter command."""
+    """Send every test request as every user, send each four-letter word, and return the outcomes."""
     results = {}
     for identity, credential in CREDENTIALS.items():
         for name, request in REQUESTS.items():

@@ -23,7 +23,7 @@ BLANK = Record(
 
 @dataclass(slots=True)
 class HistoryBuilder:
-    """Builds operation histories for the checker tests, by modeling a correct service and recording each operation.
+    """Builds operation histories for the checker tests by simulating a correct service.
 
     By default, each operation starts after all previous ones have completed. Keyword arguments
     override record fields.

@@ -1,8 +1,9 @@
 """A crash scenario in which a follower twice falls behind and installs a snapshot.
 
-The leaders' log is predetermined, so each run can resume where the previous run crashed. The leader
-changes during each snapshot transfer, so the snapshot becomes durable before the new term does.
-Recovery must handle a crash between those two writes.
+The replicated log is fixed in advance, so the scenario can resume after a crash.
+
+The leader changes during each snapshot transfer. As a result, the follower persists the snapshot before it persists
+the new term. Recovery must handle a crash between those two writes.
 """
 
 import random
@@ -35,7 +36,7 @@ from raftkeeper.storage import SnapshotMeta, SnapshotStore
 MEMBERS = Membership.of([1, 2, 3])
 """The ensemble's membership. The follower under test is member 1."""
 UNCOMMITTED = (11, 14)
-"""The half-open index range of the first leader's uncommitted entries, which the next leader replaces."""
+"""The index range [start, end) of entries that the first leader never commits and the next leader overwrites."""
 INSTALLED = (30, 60)
 """The log indexes of the two snapshots that the follower installs."""
 LAST = 75
@@ -77,7 +78,7 @@ def snapshot_file(index: int) -> tuple[SnapshotMeta, bytes]:
 
 
 class InstallingRun(MemberRun):
-    """One run of the follower under test: it recovers its data directory, then catches up with the scripted leaders."""
+    """One lifetime of the follower process: it recovers from disk, then catches up with a simulated leader."""
 
     def begin(self) -> None:
         self.process_ready()
@@ -120,8 +121,8 @@ class InstallingRun(MemberRun):
         self.core.step(SnapshotOffer(2 + self.core.term % 2, 1, self.core.term, index))
         self.process_ready()
         meta, content = snapshot_file(index)
-        # Once the snapshot file exists, recovery may adopt the snapshot's term, so record that term
-        # as valid.
+        # After a crash, recovery may take its term from the snapshot file. Add that term to the ledger so that the
+        # check accepts it.
         self.ledger.issued_hard_states.add(HardState(meta.term, 0))
         self.ledger.states.setdefault(index, state_at(index))
         receipt = self.data.snapshots.receive(index, meta.term, len(content))

@@ -46,7 +46,7 @@ OPTIONS = StorageOptions(
 
 @dataclass(slots=True)
 class Ledger:
-    """A record of all data that was passed to storage, and of which data storage reported as durable."""
+    """Tracks everything written to storage, and which of those writes storage confirmed as durable."""
 
     issued: dict[int, set[tuple[int, int, bytes]]] = field(default_factory=dict)
     """Every (term, kind, payload) that was ever written at each index."""

@@ -15,8 +15,8 @@ DEADLINE_S = 200.0
 pytestmark = pytest.mark.slow
 
 
-def test_checkers_detect_data_loss_on_a_majority(tmp_path: Path) -> None:
-    """The ensemble looks healthy after the fault, so only the operation history can reveal the loss."""
+def test_checkers_detect_writes_lost_by_a_majority_of_members(tmp_path: Path) -> None:
+    """The checkers must find the lost writes in the history, although the ensemble looks healthy."""
     done = subprocess.run(
         [
             *(sys.executable, "-m", "harness.faults", "ensemble", "--inject-data-loss"),

@@ -124,7 +124,7 @@ def test_detects_value_written_to_another_znode(builder: HistoryBuilder) -> None
     assert_caught(builder, "written to another znode")
 
 
-def test_detects_write_that_was_applied_despite_a_bad_version_response(
+def test_detects_write_applied_despite_a_bad_version_error(
     builder: HistoryBuilder,
 ) -> None:
     value = builder.new_value()
@@ -134,7 +134,7 @@ def test_detects_write_that_was_applied_despite_a_bad_version_response(
     assert_caught(builder, "whose write was rejected")
 
 
-def test_detects_write_that_was_applied_despite_a_system_error_response(
+def test_detects_write_applied_despite_a_system_error(
     builder: HistoryBuilder,
 ) -> None:
     value = builder.new_value()
@@ -229,7 +229,7 @@ def test_detects_skipped_version(builder: HistoryBuilder) -> None:
     assert_caught(builder, "no write explains the gap")
 
 
-def test_indeterminate_write_explains_one_skipped_version(
+def test_each_unanswered_write_may_account_for_one_version_gap(
     builder: HistoryBuilder,
 ) -> None:
     builder.lose(done=True, session=2)
@@ -239,7 +239,7 @@ def test_indeterminate_write_explains_one_skipped_version(
     assert_caught(builder, "no write explains the gap")
 
 
-def test_indeterminate_write_cannot_explain_a_version_skipped_before_it_was_sent(
+def test_unanswered_write_cannot_account_for_an_earlier_version_gap(
     builder: HistoryBuilder,
 ) -> None:
     builder.set(version=3)
@@ -271,7 +271,7 @@ def test_detects_znode_that_appears_without_a_create(builder: HistoryBuilder) ->
     assert_caught(builder, "appeared without a create")
 
 
-def test_indeterminate_delete_explains_one_missing_znode(
+def test_unanswered_delete_may_account_for_only_one_disappearance(
     builder: HistoryBuilder,
 ) -> None:
     builder.latch(Kind.CREATE)

@@ -1,4 +1,4 @@
-"""Tests that run a few rounds of the fault test that repeatedly kills a node. `make kill` runs more rounds."""
+"""A short version of the fault test that kills a node repeatedly. `make kill` runs more rounds."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class RollingBackNode(RaftKeeper):
 
 
 def test_checker_detects_lost_writes(tmp_path: Path, seed: int) -> None:
-    """The checker may detect the lost writes as an expired session, a rejected connection or stale znodes."""
+    """Losing writes must fail the check with stale znodes, an expired session or a rejected connection."""
     node = RollingBackNode(checker.PROFILE, directory=tmp_path)
     try:
         with pytest.raises((ViolationError, SessionExpiredError, ConnectionLostError)):

@@ -1,4 +1,4 @@
-"""Tests for the tree model that the kill test checks against. They need no server."""
+"""Tests for the model of the znode tree that the SIGKILL fault test uses. No server is needed."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_any_prefix_of_in_flight_writes_is_accepted() -> None:
         assert reconciled.in_flight_applied == applied
 
 
-def test_detects_in_flight_write_that_is_applied_without_its_predecessor() -> None:
+def test_detects_in_flight_write_applied_while_an_earlier_one_is_lost() -> None:
     indeterminate = [Create(B, b"2"), SetData(A, b"3", 0)]
     assert isinstance(reconcile(acknowledged(), indeterminate, observed(a=(b"3", stat(3, 1)))), str)
 
@@ -97,7 +97,7 @@ def test_detects_stat_mismatch() -> None:
     assert isinstance(reconcile(known, [], errors), str)
 
 
-def test_sequence_counter_reveals_an_applied_in_flight_create_and_delete() -> None:
+def test_sequence_counter_shows_that_a_create_and_delete_were_both_applied() -> None:
     made = Create("/k/seq/s-0000000000", b"1", sequential=True)
     gone = Delete(made.path, 0)
     reconciled = reconcile(Znodes(SESSION), [made, gone], Observed({}, 1))

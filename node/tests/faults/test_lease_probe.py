@@ -1,4 +1,4 @@
-"""Tests that the lease checker reports a violation only if a node responds to a session that has expired."""
+"""Tests for the lease checker, which reports any node that responds to an expired session."""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""Tests that Porcupine agrees with the history checkers. They require Go and are run by `make compat`."""
+"""Tests that the Porcupine linearizability checker agrees with our own history checkers.
+
+These tests require Go. Run them with `make compat`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Tests that storage loses no durable data to a crash or I/O error at any operation, to bit rot or to a full disk."""
+"""Storage tests that inject crashes, I/O errors, bit rot and a full disk.
+
+Data that was reported as durable must never be lost silently.
+"""
 
 import errno
 import logging
@@ -47,7 +50,10 @@ def test_crash_test_workload_deletes_old_log_segments_and_snapshots() -> None:
 
 @pytest.mark.parametrize("survival", Survival)
 def test_durable_data_survives_a_crash_at_any_io_operation(survival: Survival) -> None:
-    """After each crash, a second crash is injected during or soon after recovery, and a third run must complete."""
+    """Crash at each I/O operation in turn, and again during or soon after recovery.
+
+    The next restart must recover all durable data and finish its workload.
+    """
     for step in range(1, count_io_steps() + 1):
         rng = random.Random(step)
         ledger = Ledger()
@@ -219,7 +225,10 @@ def test_bit_flip_in_a_data_file_is_either_detected_or_harmless() -> None:
 
 
 def test_missing_data_file_is_detected_unless_redundant() -> None:
-    """Recovery must succeed if the missing file is the preallocated segment, the oldest segment or one snapshot."""
+    """Delete each data file in turn. Recovery must fail unless the file is redundant.
+
+    The oldest log segment, the preallocated segment and any single snapshot are redundant.
+    """
     files, ledger = populated_directory()
     silent = []
     for path in files.paths():

@@ -73,7 +73,10 @@ def run_client(data: bytes) -> None:
 
 
 def client_seeds() -> Iterator[bytes]:
-    """Yield seed inputs for every opcode and common body layout: alone, inside a multi and inside a multiRead."""
+    """Yield a seed for each combination of opcode and common request body.
+
+    Each seed sends the request three ways: alone, in a multi and in a multiRead.
+    """
     yield bytes([RAW | BEFORE_HANDSHAKE]) + wire.connect_frame(10_000)
     bodies = (
         wire.create_body("/a/c", b"x"),
@@ -121,7 +124,10 @@ def handshake_seeds() -> Iterator[bytes]:
 
 
 def run_peer(data: bytes) -> None:
-    """Check that decoded peer messages round-trip, and that the engine can apply any batch that it accepts."""
+    """Decode the fuzzer's input as peer messages and check that each one round-trips.
+
+    If the engine accepts a forwarded batch, it must also be able to apply the batch.
+    """
     with suppress(ValueError):
         read(data)
     for message in read(frame_body(data)):
@@ -129,8 +135,8 @@ def run_peer(data: bytes) -> None:
         if isinstance(message, ForwardedBatch):
             _, number, batch = message
             node = populated_node()
-            # Disconnect the local clients first. Peers are trusted, so the node deliberately stops if a peer
-            # forges writes from those clients.
+            # A fuzzed batch could forge writes from this node's own clients, which makes the node stop by design.
+            # Disconnect those clients first.
             for row in list(node.engine.connections()):
                 node.engine.disconnect(row["conn"])
             node.engine.queue_batch(2, number, batch)

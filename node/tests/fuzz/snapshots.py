@@ -1,7 +1,7 @@
 """Fuzz targets for snapshot readers.
 
-Each target wraps its input in valid checksums, so that mutations reach the parser behind them. Targets for container
-formats also read the input unwrapped.
+Each target adds valid checksums to its input. Otherwise the checksum check would reject almost every mutation
+before it reached the parser. Targets for container formats also parse the raw input.
 """
 
 import os

@@ -8,7 +8,7 @@ from tests.fuzz.targets import TARGETS
 
 @pytest.mark.parametrize("name", TARGETS)
 def test_fuzz_seed_inputs_are_accepted(name: str) -> None:
-    """If a valid seed input is rejected, the fuzz target no longer reaches the parser behind a header or checksum."""
+    """Valid seeds must parse. Otherwise the fuzzer would be stuck at a header or checksum check."""
     seeds = list(TARGETS[name].seeds())
     assert seeds
     for seed in seeds:

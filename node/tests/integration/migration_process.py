@@ -97,7 +97,8 @@ def populate(client: KazooClient) -> None:
 def read_tree(client: KazooClient) -> dict[str, Any]:
     """Return the data, ACL and Stat of every znode that a migration should copy.
 
-    Ephemeral znodes are omitted, and their parents' Stats are adjusted as if they had been deleted.
+    The result describes the tree as if all ephemeral znodes had been deleted, including the effect on each parent's
+    Stat.
     """
     tree: dict[str, Any] = {}
     waiting = ["/"]

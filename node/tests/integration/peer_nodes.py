@@ -83,7 +83,10 @@ class PeerNode:
         self.transport.serve(identity, self, snapshots, why_no_snapshot=why_no_snapshot)
 
     def set_peers(self, *others: "PeerNode", level: int = 1, **addresses: str) -> None:
-        """Set the known members and the feature level. `m2="host:port"` routes member 2 through a proxy."""
+        """Set the known members and the feature level.
+
+        To reach a member through a proxy, pass the proxy's address, for example `m2="host:port"` for member 2.
+        """
         self.transport.set_members(
             {
                 other.member_id: Member(

@@ -198,8 +198,8 @@ def test_leadership_can_be_transferred_by_api_or_four_letter_command(
     assert four_letter(ensemble.nodes[requester].port, "ydld") == "Sent yield leadership request.\n"
 
     def yielded() -> bool:
-        # Retry, because a transfer is aborted after an election timeout, which a busy machine can
-        # exceed.
+        # A leadership transfer is aborted if it takes longer than the election timeout. That can happen on a busy
+        # machine, so keep retrying.
         four_letter(ensemble.nodes[requester].port, "ydld")
         return ensemble.leader() != requester
 
@@ -225,7 +225,7 @@ def test_drained_member_has_no_clients_and_no_leadership(
     own.close()
 
 
-def test_shed_client_moves_to_another_member_and_keeps_its_session(
+def test_load_shedding_moves_a_client_without_ending_its_session(
     ensemble: AdminEnsemble,
 ) -> None:
     ensemble.leader()
@@ -383,7 +383,7 @@ def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]
 
 
 def test_sole_voter_and_its_learner_reconnect_after_both_addresses_change(tmp_path: Path) -> None:
-    """The operator updates the addresses in this order after a cluster's volumes are moved."""
+    """Update the learner's address and then the voter's, as the operator does after volumes are moved."""
     with AdminEnsemble(tmp_path, size=1) as ensemble:
         ensemble.client(1).change(
             "POST", "/v1/members", {"address": ensemble.start_waiting(2)}, None

@@ -17,8 +17,8 @@ from raftkeeper.client import admin_routes as routes
 
 pytestmark = pytest.mark.slow
 
-# Valid parameters can still be rejected, for example because they name an unknown member, so
-# acceptance is not checked. Statuses 502 to 504 are documented responses to timeouts and bad addresses.
+# Do not require schema-valid requests to succeed: they may name an unknown member, for example. Allow statuses 502
+# to 504, which the API documents for timeouts and bad addresses.
 SETTINGS = """
 [checks]
 enabled = false
@@ -61,7 +61,7 @@ def test_generated_requests_get_responses_that_match_the_schema(tmp_path: Path) 
                 check=False,
             )
         assert done.returncode == 0, done.stdout + done.stderr
-        # Schemathesis skips the operation that serves the document.
+        # Schemathesis tests every route except /v1/openapi.json.
         assert f"Tested: {len(routes.ROUTES) - 1}" in done.stdout
         assert not node.events("admin.internal_error")
         assert admin(routes.SUMMARY).serving

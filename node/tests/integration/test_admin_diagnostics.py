@@ -162,7 +162,7 @@ def test_reader_role_cannot_see_paths_below_an_acl_protected_znode(
         assert "secret" not in repr(response)
 
 
-def test_rest_of_a_long_path_is_hidden_once_the_acl_check_limit_is_reached(
+def test_deep_path_is_redacted_beyond_the_acl_check_limit(
     client: KazooClient, reader: Caller
 ) -> None:
     top = "/" + "n" * 100_000
@@ -183,7 +183,7 @@ def test_usage_endpoint_reports_subtree_sizes(client: KazooClient, reader: Calle
     assert (usage.child_lists[0].path, usage.child_lists[0].children) == ("/usage", 2)
 
 
-def test_closed_session_loses_its_ephemerals_and_is_listed_with_the_cause(
+def test_closing_a_session_deletes_its_ephemerals_and_records_the_cause(
     client: KazooClient, admin: Caller
 ) -> None:
     client.create("/owned", ephemeral=True)
@@ -220,7 +220,7 @@ def test_throttle_applies_to_a_session_or_an_address_until_it_is_removed(
     )
 
 
-def test_log_level_override_is_temporary_and_does_not_filter_the_events_endpoint(
+def test_log_level_override_expires_and_does_not_hide_admin_api_events(
     node: Node, admin: Caller
 ) -> None:
     logged = len(node.events("admin.request"))

@@ -136,7 +136,10 @@ def single(tmp_path: Path) -> Iterator[tuple[Node, str]]:
 def test_sessions_from_before_a_restore_are_expired(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """Restoring the same backup twice must not reuse session IDs or lock out clients that saw later zxids."""
+    """Restore the same backup twice. Session IDs must not be reused.
+
+    Clients that saw zxids newer than the backup must not be locked out.
+    """
     node, endpoint = single
     backup, _ = run("backup", "create", tmp_path / "backups", "--endpoints", endpoint)
     before = [_hold_a_lock(node)]
@@ -248,10 +251,10 @@ def test_s3_backups_can_be_created_listed_restored_pruned_and_deleted(
 
 
 @pytest.mark.slow
-def test_restore_for_bootstrap_runs_only_once_and_only_on_the_first_member(
+def test_bootstrap_restore_runs_once_and_only_on_the_first_member(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:
-    """In Kubernetes, every pod's init container runs the restore command each time the pod starts."""
+    """A repeated restore must do nothing, because every pod's init container runs it on every start."""
     _, endpoint = single
     backups, data = tmp_path / "backups", tmp_path / "data"
     run("backup", "create", backups, "--endpoints", endpoint)

@@ -32,7 +32,7 @@ SHORT = ("--duration", "0.2", "--warm-up", "0", "--connections", "4", "--znodes"
 
 
 class EnoughOperations(Exception):
-    """Ends the wait for a run."""
+    """Raised to stop waiting for a benchmark once it has completed enough operations."""
 
 
 @pytest.fixture(scope="module")
@@ -129,7 +129,7 @@ def wait_for_created_znodes(client: Client) -> None:
         (Workload.MIXED, {"get", "set", "list", "create", "delete"}),
     ],
 )
-def test_workload_sends_its_requests_and_leaves_only_the_dataset(
+def test_workload_sends_the_expected_requests_and_leaves_no_extra_znodes(
     servers: Servers, client: Client, dataset: Dataset, workload: Workload, steps: set[str]
 ) -> None:
     before = list_subtree(client, dataset.path)
@@ -138,7 +138,7 @@ def test_workload_sends_its_requests_and_leaves_only_the_dataset(
     assert list_subtree(client, dataset.path) == before
 
 
-def test_server_applies_exactly_the_offered_writes(
+def test_server_applies_each_scheduled_write_exactly_once(
     servers: Servers, client: Client, dataset: Dataset
 ) -> None:
     load = replace(load_of(Workload.SET, rate=2000), measured_s=0.25, threads=2)
@@ -160,7 +160,8 @@ def test_open_loop_latency_includes_the_wait_behind_a_stalled_request(
     def count_slow(counts: dict[int, int]) -> int:
         return sum(count for ns, count in counts.items() if ns > 100_000_000)
 
-    # Only one request was in flight during the stall, but hundreds were scheduled.
+    # Hundreds of requests came due during the stall, but only one was sent. Latency from the scheduled time must
+    # count them all as slow, unlike latency from the send time.
     assert (
         count_slow(dict(result.latency.counts)) > 200 > count_slow(dict(result.steps["get"].counts))
     )
@@ -198,7 +199,7 @@ def test_rejected_requests_count_as_errors_and_not_as_throughput(
     assert (result.completed, result.errors) == (0, {-102: result.offered})
 
 
-def test_preload_in_multis_extends_a_dataset_with_distinct_values(
+def test_batched_preload_adds_znodes_with_distinct_values(
     servers: Servers, client: Client, dataset: Dataset
 ) -> None:
     datasets.preload(servers, replace(dataset, znodes=1234), first=10, creates_per_request=50)
@@ -296,7 +297,7 @@ def test_interrupted_command_reports_its_result_and_cleans_up(
 
 
 @pytest.mark.slow
-def test_command_names_the_remaining_subtree_if_the_server_dies(tmp_path: Path) -> None:
+def test_command_explains_how_to_clean_up_if_the_server_dies(tmp_path: Path) -> None:
     arguments = ("-w", "create", "--duration", "600", "--timeout", "3")
     with Node(tmp_path) as node, start_bench(node.address, *arguments) as process:
         with open_client(Servers(node.address)) as client:

@@ -106,9 +106,9 @@ def test_multi_read_response_larger_than_the_memory_budget_is_streamed(tmp_path:
 
 @pytest.mark.slow
 def test_maximum_size_write_is_replicated_and_durable(tmp_path: Path) -> None:
-    """The write is sent twice so that the log has to start a new segment.
+    """Send the largest allowed write twice, which forces the log to start a new segment.
 
-    It is sent through a follower to cover forwarding.
+    The client connects to a follower, so the test also covers forwarding to the leader.
     """
     value = bytes(24 * MIB - 8 - len(wire.set_body("/a", b"")))
     with Ensemble(tmp_path, memory_limit_bytes=1024 * MIB) as ensemble:

@@ -77,7 +77,7 @@ def test_large_and_pipelined_requests_work_over_tls(tmp_path: Path, connect: Con
 
 
 def test_each_frame_is_sent_in_its_own_tls_record(tmp_path: Path) -> None:
-    """Both kazoo and ZooKeeper's C client poll the socket, so they would miss a frame left in the TLS buffer."""
+    """The kazoo client and ZooKeeper's C client poll the socket, so they miss a second frame in the same TLS record."""
     with (
         Node(tmp_path, tls=True) as node,
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,

@@ -58,7 +58,7 @@ def test_sighup_applies_reloadable_settings_and_ignores_an_invalid_file(tmp_path
         assert SUPER_DIGEST not in node.log_path.read_text()
 
 
-def test_reload_lifts_an_access_restriction_only_if_it_is_set_explicitly(tmp_path: Path) -> None:
+def test_reload_fails_if_an_access_restriction_is_dropped_from_the_file(tmp_path: Path) -> None:
     file = tmp_path / "node.toml"
     whitelist = '[four_letter]\nwhitelist = ["srvr"]\n'
     file.write_text(f'{whitelist}[admin]\ntls_admin_names = ["operator"]\n')
@@ -81,13 +81,14 @@ def test_reload_lifts_an_access_restriction_only_if_it_is_set_explicitly(tmp_pat
         assert "not a regular file" in failed["problems"]
 
 
-def test_sighup_during_startup_is_deferred_but_terminal_hangup_stops_the_node(
+def test_sighup_is_deferred_during_startup_but_tty_hangup_stops_the_node(
     tmp_path: Path,
 ) -> None:
     file, temporary = tmp_path / "node.toml", tmp_path / "tmp"
     temporary.mkdir()
     os.mkfifo(file)
-    # None of the node's interpreters may import from the current directory.
+    # Shadow the json module, so that the node fails if any of its Python processes imports from the current
+    # directory.
     (tmp_path / "json.py").write_text("raise SystemExit('imported from the current directory')")
     screen, terminal = pty.openpty()
     node = subprocess.Popen(

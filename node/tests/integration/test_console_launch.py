@@ -25,7 +25,7 @@ def is_listening(port: int) -> bool:
 
 
 @pytest.mark.slow
-def test_console_flag_generates_a_token_and_console_exits_when_the_node_is_killed(
+def test_console_gets_a_generated_token_and_exits_with_the_node(
     tmp_path: Path,
 ) -> None:
     port = free_port()

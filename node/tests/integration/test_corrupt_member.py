@@ -52,7 +52,7 @@ def lose_hard_state(data: Path) -> None:
 
 
 def lose_log(data: Path) -> None:
-    """Simulate the replacement of a separate log volume."""
+    """Delete the log, as if a separate log volume had been replaced."""
     shutil.rmtree(data / "log")
 
 
@@ -143,9 +143,10 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
 def test_loss_of_acknowledged_entries_is_reported_as_corruption(
     ensemble: AdminEnsemble,
 ) -> None:
-    """The test rolls back the stored durable log position, as a power failure can.
+    """Corrupt the last log block and reset the record of how much of the log is durable.
 
-    The member then cannot detect the loss itself, and learns of it only from the leader.
+    A power failure can cause this. The member cannot detect the loss on its own, so it must report corruption when
+    the leader reveals the missing entries.
     """
     number = next(n for n in ensemble.nodes if n != ensemble.leader())
     node = ensemble.nodes[number]

@@ -24,7 +24,7 @@ def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
 
 
 def snapshot_without_last_write(data_path: Path) -> None:
-    """Make a stopped node's state diverge by writing a snapshot that lacks the effect of the last write in its log."""
+    """Make a stopped node diverge by giving it a snapshot that omits its last write."""
     data = DataDirectory.open(data_path, StorageOptions(record_bytes_max=4 << 20))
     recovered = data.recover()
     assert data.identity is not None

@@ -38,6 +38,9 @@ def test_log_write_failure_stops_the_node(tmp_path: Path) -> None:
 
 
 def segments_ready(directory: Path) -> bool:
-    """Return whether the next log segment is preallocated, so that the file size limit affects only log appends."""
+    """Return whether the next log segment has been preallocated.
+
+    After that, lowering the file size limit affects only log appends.
+    """
     names = [path.name for path in directory.iterdir()]
     return len(names) == 2 and all(name.endswith(".log") for name in names)

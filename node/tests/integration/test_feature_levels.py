@@ -1,8 +1,7 @@
 """Tests of ensembles whose members run different releases.
 
-Only one feature level exists so far, so the next release is simulated: a `sitecustomize` module
-raises the supported level before the node starts. The `ensemble.feature_level_max` setting keeps a
-member at the current level.
+Only one feature level exists so far. To simulate the next release, a `sitecustomize` module raises the supported
+level before the node starts. To simulate the current release, `ensemble.feature_level_max` caps the level again.
 """
 
 import os
@@ -195,7 +194,7 @@ def test_member_two_feature_levels_ahead_is_rejected(tmp_path: Path) -> None:
 
 
 def _mutual_rejections(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
-    """Return the peer rejections logged by all members, or an empty list if some member has not logged one yet."""
+    """Return all members' logged peer rejections, or an empty list until every member has logged one."""
     both = []
     for number in ensemble.nodes:
         lines = ensemble.rejections(number)

@@ -27,7 +27,7 @@ WRITES = 300
 
 
 class Load:
-    """A background writer that records the zxid of each acknowledged write."""
+    """A client that writes in the background and records the zxid of each acknowledged write."""
 
     def __init__(self, hosts: str) -> None:
         retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
@@ -103,7 +103,7 @@ def remove_disks(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
 
 
 def add_and_promote(ensemble: AdminEnsemble, number: int, *voters: int) -> int:
-    """Add a node that is waiting to join as a learner, promote it to voter, and return its member ID."""
+    """Add a waiting node as a learner, promote it to voter, and return its member ID."""
     wait_until(lambda: ensemble.is_waiting(number), "the node is waiting")
     incarnation = ensemble.status(number)["identity"]["incarnation"]
     admin = ensemble.client(*voters)
@@ -198,7 +198,7 @@ def test_forced_recovery_rebuilds_the_ensemble_from_a_single_survivor(
 def test_recovery_setting_keeps_one_member_and_resets_the_others(
     ensemble: AdminEnsemble,
 ) -> None:
-    """Every node starts with the recovery setting and its old disk, as it does under the Kubernetes operator."""
+    """Restart all nodes with their old disks and `ensemble.recovery` set, as the operator does."""
     with Load(ensemble.hosts()) as load:
         load.wait_for(WRITES)
         old_cluster = identity(ensemble, 3)["cluster_id"]
@@ -209,7 +209,8 @@ def test_recovery_setting_keeps_one_member_and_resets_the_others(
             node.launch()
         wait_until(lambda: ensemble.nodes[3].readiness()[0] == 200, "the survivor is ready")
         (recovered,) = ensemble.nodes[3].events("ensemble.recovered")
-        # Recovery expires the old session. One more write shows that the client has a new one.
+        # Recovery expires the client's session. Wait for one more write, which means that the client has opened a
+        # new session.
         load.wait_for(len(load.acknowledged) + 1)
         assert check_load(load, load.client, int(recovered["zxid"], 16)) >= WRITES // 2
         for number in (1, 2):

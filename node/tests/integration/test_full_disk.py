@@ -1,4 +1,7 @@
-"""Tests that a node without free disk space or file descriptors rejects writes, serves reads, and then recovers."""
+"""Tests for a node that runs out of disk space or file descriptors.
+
+The node must reject writes, keep serving reads, and recover afterwards.
+"""
 
 import os
 import resource

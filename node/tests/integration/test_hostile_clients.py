@@ -74,7 +74,7 @@ def test_partial_frame_does_not_block_other_clients(node: Node, witness: RawClie
         assert slow.read_response().data() == b"here"
 
 
-def test_client_that_never_reads_is_disconnected_before_it_uses_much_memory(
+def test_client_that_never_reads_is_dropped_before_memory_use_grows(
     node: Node, witness: RawClient
 ) -> None:
     witness.create("/big", b"x" * 1_000_000)
@@ -115,7 +115,7 @@ def test_connections_above_the_per_address_limit_are_rejected(tmp_path: Path) ->
         first.sock.close()
 
 
-def test_full_node_accepts_reconnects_but_no_new_sessions(tmp_path: Path) -> None:
+def test_node_at_its_connection_limit_accepts_only_resumed_sessions(tmp_path: Path) -> None:
     limits = {"client_connections_max": 16, "client_connections_per_address_max": 0}
     with Node(tmp_path, **limits) as node, ExitStack() as stack:  # type: ignore[arg-type]
         assert node.metric("connections_max") == 16

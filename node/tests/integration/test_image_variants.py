@@ -1,4 +1,7 @@
-"""Tests that run the scripts of the image variants without a container. tests/images runs the real images."""
+"""Tests for the startup scripts of the Docker image variants, run without a container.
+
+The tests in tests/images run the real images.
+"""
 
 import os
 import re
@@ -118,8 +121,8 @@ def make_ensemble(make: Make, **variables: str) -> list[Container]:
 def wait_until_serving(members: list[Container]) -> None:
     """Wait until all members serve clients.
 
-    Every poll checks all members, so that a member that has exited is reported instead of the ones
-    waiting for it.
+    Each poll checks every member. If one member has exited, the error then names that member, not a healthy one
+    that is waiting for a quorum.
     """
     wait_until(lambda: sum(member.check_ready() for member in members) == len(members), "all serve")
 
@@ -181,7 +184,7 @@ def test_zookeeper_data_conversion_fails_if_the_log_volume_is_missing(make: Make
     assert not (node.data_directory / "raftkeeper").exists()
 
 
-def test_bitnami_node_refuses_to_start_if_zookeeper_wrote_after_the_conversion(make: Make) -> None:
+def test_bitnami_startup_fails_if_zookeeper_wrote_after_the_conversion(make: Make) -> None:
     metrics_port = free_port()
     node = make(
         "bitnami",

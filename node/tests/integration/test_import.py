@@ -126,7 +126,7 @@ def test_import_stays_incomplete_after_a_failed_verification(
     assert target.record()["phase"] != "complete"
 
 
-def test_data_directory_is_imported_only_if_it_is_at_the_expected_log_position(
+def test_importing_a_data_directory_requires_the_expected_log_position(
     target: Target, tmp_path: Path
 ) -> None:
     data = tmp_path / "zookeeper"

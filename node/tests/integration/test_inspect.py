@@ -80,9 +80,9 @@ def last_block(directory: Path) -> tuple[Path, int]:
 
 
 def clear_durability_mark(directory: Path) -> None:
-    """Clear the stored durable log position, as a power failure can.
+    """Erase the record of how much of the log is durable, as a power failure can.
 
-    Corruption of the last block is then treated as a torn write.
+    Without that record, a corrupt last block looks like a torn write.
     """
     data = bytearray((directory / "hard_state").read_bytes())
     data[MARK_OFFSET:] = encode_mark(LogMark())
@@ -211,7 +211,7 @@ def test_log_is_listed_despite_a_corrupt_snapshot(directory: Path) -> None:
 
 
 def test_corrupt_identity_and_hard_state_are_reported(directory: Path) -> None:
-    """The hard state file holds two copies of the term and vote, so the test corrupts both."""
+    """`hard_state` stores the term and vote twice. Inspect fails only if both copies are corrupt."""
     flip(directory / "hard_state", 10)
     assert report(directory)["term"] >= 1
     flip(directory / "hard_state", 4096 + 10)

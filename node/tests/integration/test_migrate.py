@@ -173,10 +173,10 @@ def test_migration_fails_without_superuser_credentials_or_the_token_file(tmp_pat
 
 
 @pytest.mark.slow
-def test_migration_resumes_after_its_process_and_the_target_leader_are_killed(
+def test_migration_resumes_after_the_tool_and_target_leader_are_killed(
     tmp_path: Path,
 ) -> None:
-    """The tool and the leader are killed during the initial copy. The leader is killed again after the copy."""
+    """Kill the tool and the target's leader during the initial copy, then kill the leader once more."""
     (tmp_path / "target").mkdir()
     with (
         running(tmp_path / "source", 1) as source,
@@ -286,7 +286,7 @@ def test_subtree_is_migrated_with_its_missing_parents(
 async def test_cutover_fails_while_clients_write_to_the_source(
     standalone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A proxy makes a write to the source before each request of the migration, so the source is never idle."""
+    """Keep the source busy: a proxy writes to it before forwarding each request from the migration."""
     source, target = standalone
     monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.5)
     with client_of(address(source)) as old:

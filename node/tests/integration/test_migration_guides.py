@@ -229,7 +229,7 @@ def client_config(machines: Machines) -> str:
 
 
 def test_mntr_keys_listed_in_the_guide_exist(tmp_path: Path) -> None:
-    """Every key that the RaftKeeper 2.x guide recommends is in our mntr output."""
+    """`mntr` must report every key that the guide for migrating from RaftKeeper 2.x recommends."""
     table = (DOCUMENTS / "migrating/from-raftkeeper-2.md").read_text().partition("## Monitoring")[2]
     rows = re.findall(
         r"^\| (`[^|]*) \| ([^|]*) \|(?! only on the leader)[^|]*\|$", table, re.MULTILINE

@@ -1,4 +1,4 @@
-"""Tests of the diagnostic commands against incidents staged on a real ensemble."""
+"""Tests that run the diagnostic commands against a real ensemble during simulated incidents."""
 
 import json
 import os
@@ -39,7 +39,7 @@ class Cli:
         return CliRunner().invoke(app, command, env=self.environment, catch_exceptions=False)
 
     def text(self, *arguments: object) -> str:
-        """Return the output with single spaces between words, after checking that it fits 80 columns."""
+        """Run a command, check that its output fits in 80 columns, and return it with whitespace collapsed."""
         result = self.run(*arguments)
         assert result.exit_code == 0, result.output
         assert [line for line in result.output.splitlines() if len(line) > 80] == []
@@ -123,8 +123,8 @@ def test_diagnostic_commands_work_while_a_majority_of_members_is_hung(
     staged: Incidents, cli: Cli
 ) -> None:
     def read_dashboard() -> Any:
-        # Return None to retry if there are no events, because on a busy machine the running member can also
-        # miss the short deadline.
+        # On a busy machine, even the healthy member can miss the 1 s timeout and return no events. Return None so
+        # that the caller retries.
         dashboard = json.loads(cli.run("top", "--json", "--timeout", 1).stdout or "{}")
         return dashboard if dashboard.get("events") else None
 
@@ -164,7 +164,9 @@ def test_lock_show_lists_holder_and_waiters_connected_to_different_members(
     assert f"127.0.0.1 digest:{lock.user}" in text
 
 
-def test_watchers_of_a_plain_ephemeral_lock_are_its_waiters(staged: Incidents, cli: Cli) -> None:
+def test_lock_show_treats_watchers_of_an_ephemeral_znode_as_waiters(
+    staged: Incidents, cli: Cli
+) -> None:
     with staged.client(1, "active") as active, staged.client(3, "standby") as standby:
         active.create("/master", ephemeral=True)
         standby.sync("/")
@@ -185,7 +187,7 @@ def test_lock_show_respects_acls_when_credentials_are_given(staged: Incidents, c
     assert "NO_NODE" in cli.run("lock", "show", "/missing").stderr
 
 
-def test_closing_a_lock_holders_session_requires_confirmation_and_releases_the_lock(
+def test_session_close_requires_confirmation_and_releases_the_held_lock(
     staged: Incidents, cli: Cli
 ) -> None:
     def holders() -> list[str]:
@@ -206,15 +208,15 @@ def test_closing_a_lock_holders_session_requires_confirmation_and_releases_the_l
         assert cli.json("session", "close", lock.holder, "--yes")["closed"]["id"] == lock.holder
         assert holders() == [lock.waiters[0]]
         assert "An administrator closed the session" in cli.text("session", "show", lock.holder)
-    # The waiters have closed their own sessions by now. Those newer records must not appear among
-    # the terminated sessions.
+    # The waiters have since closed their sessions normally. `terminated=True` must skip those newer records and
+    # return the session that the administrator closed.
     terminated = staged.diagnostics.ended_sessions(terminated=True, limit=1).sessions
     assert [session.id for session in terminated] == [lock.holder]
     assert f"{lock.holder} from 127.0.0.1 was closed by an administrator" in cli.text("events")
 
 
 @pytest.mark.slow
-def test_session_show_explains_an_expiry_on_a_timeline(staged: Incidents, cli: Cli) -> None:
+def test_session_show_lists_the_events_leading_up_to_an_expiry(staged: Incidents, cli: Cli) -> None:
     with staged.expired_session() as expired:
         report = cli.json("session", "show", expired.session_id)
         text = cli.text("session", "show", int(expired.session_id, 16))
@@ -229,7 +231,7 @@ def test_session_show_explains_an_expiry_on_a_timeline(staged: Incidents, cli: C
     assert f"{expired.session_id} expired" in cli.text("session", "list", "--ended")
 
 
-def test_activity_identifies_the_noisy_client_and_throttle_command_limits_it(
+def test_noisy_client_is_listed_by_activity_and_can_be_throttled(
     staged: Incidents, cli: Cli
 ) -> None:
     with staged.client(3), staged.noisy_client() as noisy:
@@ -268,7 +270,7 @@ def test_session_list_pages_through_the_sessions_of_all_members(
 
 
 @pytest.mark.slow
-def test_usage_command_reports_the_largest_subtree_and_a_near_limit_child_list(
+def test_usage_reports_the_largest_subtree_and_warns_of_long_child_lists(
     staged: Incidents, cli: Cli
 ) -> None:
     with staged.full_tree() as tree:

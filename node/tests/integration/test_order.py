@@ -1,6 +1,8 @@
-"""Tests the ordering guarantees for forty pipelined sessions on several I/O threads while members are killed.
+"""Tests that each session's requests stay in order while members are killed.
 
-`crates/client-io/src/tests/ordering.rs` checks the same rules without Raft, and shows that they
+Forty sessions pipeline their requests, and each node uses several I/O threads.
+
+`crates/client-io/src/tests/ordering.rs` runs the same ordering checks without Raft, and verifies that the checks
 catch injected bugs.
 """
 
@@ -38,7 +40,10 @@ By default, a node on a two-CPU machine starts only one.
 
 
 class Session:
-    """A session that increments its own znode, watches shared znodes, and reconnects when its node dies."""
+    """A client session that updates its own znode and watches shared znodes.
+
+    If its node dies, the session reconnects to another one.
+    """
 
     def __init__(self, number: int, ports: list[int]) -> None:
         self.moves = self.events = 0
@@ -57,7 +62,11 @@ class Session:
         self.read(0)
 
     def send(self, number: int) -> None:
-        """Send one round of requests. Writes are conditional, so they fail if an earlier one was lost or duplicated."""
+        """Send one round of requests.
+
+        The write to this session's znode specifies the expected version, so it fails if an earlier write was lost
+        or applied twice.
+        """
         shared = SHARED[number % len(SHARED)]
         self._sent = version = self._sent + 1
 
@@ -137,7 +146,7 @@ class Session:
     def _send(self, op: int, body: bytes, check: Callable[[wire.Response], None]) -> None:
         self._xid += 1
         self._pending.append((self._xid, check))
-        with suppress(ConnectionError):  # The next read detects the failure.
+        with suppress(ConnectionError):  # The next read will detect a broken connection.
             self._socket.sendall(wire.request_frame(self._xid, op, body))
 
     def _next_frame(self) -> bytes:
@@ -161,7 +170,7 @@ def work(sessions: list[Session], fault: Callable[[], object]) -> None:
         session.read(0)
 
 
-def test_request_order_within_each_session_is_preserved_when_members_crash(tmp_path: Path) -> None:
+def test_requests_of_each_session_stay_in_order_when_members_crash(tmp_path: Path) -> None:
     (tmp_path / "sitecustomize.py").write_text(MORE_THREADS)
     ensemble = Ensemble(tmp_path)
     for node in ensemble.nodes.values():

@@ -110,7 +110,7 @@ async def test_peer_is_redialed_after_an_address_change() -> None:
 async def test_peer_host_name_is_resolved_again_on_every_connection_attempt(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A restarted pod keeps its host name but gets a new IP address."""
+    """DNS results must not be cached, because a restarted pod keeps its name but gets a new IP address."""
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     loop = asyncio.get_running_loop()
     addresses = [("127.0.0.1", 1), ("127.0.0.1", 1), ("127.0.0.1", two.port)]
@@ -253,8 +253,7 @@ async def test_discovery_identifies_a_reachable_peer_and_returns_none_otherwise(
 @on_uvloop
 async def test_invalid_handshake_closes_only_its_own_connection(data: bytes) -> None:
     async with linked_pair() as (one, two):
-        # Compare against the current count, because simultaneous connection attempts may already
-        # have caused a failed handshake.
+        # The counter may not be zero here: a handshake can fail when both nodes dial at the same time.
         failed = one.transport.metrics.handshakes_failed
         reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
         writer.write(data)
@@ -327,7 +326,7 @@ async def test_messages_are_not_lost_during_a_one_way_network_stall() -> None:
 async def test_send_queue_stays_bounded_when_the_receiver_stalls() -> None:
     """When the send queue is full, Raft messages are dropped.
 
-    A forwarded batch must not be dropped, so it causes the link to be reset instead.
+    Forwarded batches must not be dropped silently. If one does not fit in the queue, the link is reset.
     """
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:

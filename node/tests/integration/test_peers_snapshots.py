@@ -64,7 +64,7 @@ class Disk:
 
 
 class Receipt:
-    """A snapshot that is being received."""
+    """A fake of the file that an incoming snapshot is written to."""
 
     def __init__(self, disk: Disk, key: tuple[int, int, int], part: bytearray) -> None:
         self.disk, self.key, self.part = disk, key, part
@@ -177,7 +177,7 @@ async def test_corrupt_snapshot_is_discarded_and_fetched_again() -> None:
 
 
 @on_uvloop
-async def test_sender_checks_its_snapshot_for_corruption_when_it_is_fetched_again() -> None:
+async def test_sender_verifies_its_snapshot_when_a_peer_fetches_it_again() -> None:
     leader, follower, disk = await members(b"corrupt")
     sender = leader.snapshot_store
     sender.fallback = b"older and intact"

@@ -104,7 +104,7 @@ def test_recursive_delete_is_found_and_undone_with_the_printed_command(
     assert (stat.version, stat.aversion, len(acl)) == (1, 1, 2)
 
 
-def test_default_restore_keeps_newer_znodes_and_does_not_reuse_sequence_numbers(
+def test_restore_keeps_newer_znodes_and_sequence_counters_by_default(
     ensemble: AdminEnsemble,
 ) -> None:
     with owner_client(ensemble.address) as client:
@@ -168,7 +168,7 @@ def test_restore_with_replace_reverts_the_subtree_but_keeps_ephemeral_znodes(
 def interrupt_import(
     monkeypatch: pytest.MonkeyPatch, flag: int, action: Callable[[], object]
 ) -> None:
-    """Run `action` once, just before the first import request whose first record has `flag`."""
+    """Run `action` once, just before a restore sends an import request that starts with a `flag` record."""
     send = Importer._send
 
     async def send_after_action(importer: Importer, batches: Sequence[bytes]) -> list[Result]:
@@ -202,7 +202,7 @@ def test_restore_with_replace_does_not_delete_concurrently_modified_znodes(
         assert set(read_subtree(client, "/busy")) == {"/busy", "/busy/updated", "/busy/lock"}
 
 
-def test_rerunning_an_interrupted_restore_completes_a_partially_written_value(
+def test_rerunning_an_interrupted_restore_completes_a_partial_value(
     ensemble: AdminEnsemble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     value = os.urandom((1 << 20) - 64)
@@ -223,7 +223,7 @@ def test_rerunning_an_interrupted_restore_completes_a_partially_written_value(
 
 
 @pytest.mark.parametrize("role", ["parent", "ancestor"])
-def test_raising_a_sequence_counter_never_truncates_the_live_value(
+def test_restoring_a_sequence_counter_does_not_truncate_the_znode_data(
     ensemble: AdminEnsemble, monkeypatch: pytest.MonkeyPatch, role: str
 ) -> None:
     parent, value = f"/large-{role}", os.urandom((1 << 20) - 64)
@@ -243,7 +243,7 @@ def test_raising_a_sequence_counter_never_truncates_the_live_value(
         assert int(client.create(f"{parent}/job-", sequence=True)[-10:]) >= 2
 
 
-def test_rerun_finishes_a_restore_whose_parent_was_removed_before_its_children_were_written(
+def test_restore_can_be_rerun_if_a_parent_is_deleted_midway(
     ensemble: AdminEnsemble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with owner_client(ensemble.address) as client:
@@ -338,7 +338,7 @@ def test_whole_tree_is_restored_into_a_data_directory_and_a_backup(
 
 
 @pytest.mark.slow
-def test_history_from_a_stopped_members_directory_excludes_uncommitted_writes(
+def test_history_of_a_stopped_member_excludes_uncommitted_writes(
     tmp_path: Path,
 ) -> None:
     with AdminEnsemble(tmp_path) as ensemble:
@@ -382,7 +382,8 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
         with owner_client(ensemble.hosts(1, 2)) as client:
             client.retry(client.ensure_path, "/early")
             early = client.retry(client.set, "/early", b"original").mzxid
-            # Move the first segment out of the part of the log that is kept for lagging followers.
+            # The tail of the log is kept for lagging followers. Write more than the tail holds, so that the first
+            # segment can be compacted.
             for _ in range((StorageOptions().tail_bytes + SEGMENT_BYTES) // VALUE_BYTES + 4):
                 client.retry(client.set, "/early", bytes(VALUE_BYTES))
 
@@ -394,7 +395,7 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
             wait_until(lambda: is_compacted(1) and is_compacted(2), "Raft compacts its log")
             wait_until(lambda: ensemble.nodes[1].metric("history_bytes"), "the history is measured")
 
-            # Member 3 catches up from a snapshot, so only the others have the early state.
+            # Member 3 catches up from a snapshot, so its history does not include the original value of /early.
             ensemble.nodes[3].start()
             with pytest.raises(OutsideWindow):
                 restore_subtree(

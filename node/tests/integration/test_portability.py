@@ -1,4 +1,4 @@
-"""Runs the code paths for macOS on Linux, in a Python that lacks the Linux-only interfaces."""
+"""Tests the macOS code paths on Linux, by hiding the Linux-only interfaces from Python."""
 
 from pathlib import Path
 

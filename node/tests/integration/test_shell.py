@@ -1,4 +1,4 @@
-"""Tests for `raftkeeper shell` and the commands that it shares with the command line, against a real node."""
+"""Tests for `raftkeeper shell` and the equivalent CLI subcommands, against a real node."""
 
 import json
 import os
@@ -95,7 +95,7 @@ class Terminal:
         while (at := self.output.find(text.encode(), self._matched)) < 0:
             chunk = b""
             if select.select([self._descriptor], [], [], TIMEOUT_S)[0]:
-                with suppress(OSError):  # the command has exited
+                with suppress(OSError):  # The read fails once the command has exited.
                     chunk = os.read(self._descriptor, 65536)
             assert chunk, f"{text!r} is not in {self.output[self._matched :]!r}"
             self.output += chunk
@@ -107,7 +107,10 @@ class Terminal:
         return text.encode() in self.output
 
     def enter(self, keys: str) -> None:
-        """Wait for the next prompt, which enables bracketed paste, and type at it."""
+        """Wait for the next prompt, then type `keys`.
+
+        A prompt is recognized by the escape sequence that enables bracketed paste.
+        """
         self.expect("\x1b[?2004h")
         self.type(keys)
 
@@ -196,7 +199,7 @@ def test_tree_find_and_du_commands_report_subtree_contents(root: str) -> None:
     assert totals == [("/a", 4, 9), ("/b", 1, 1), ("/", 6, 10)]
 
 
-def test_unreadable_znode_is_reported_by_find_and_aborts_a_recursive_delete(root: str) -> None:
+def test_find_reports_an_unreadable_znode_and_recursive_delete_aborts(root: str) -> None:
     script(root, "create /a\ncreate /a/closed x world:anyone:w\ncreate /a/open")
     found = run(root, "find", "/a")
     assert (found.exit_code, found.stdout) == (1, "/a\n/a/open\n")
@@ -280,7 +283,7 @@ async def test_asynchronous_session_authenticates_with_sasl(node: Node) -> None:
             pass
 
 
-def test_completion_does_not_list_children_above_the_limit(
+def test_completion_shows_only_a_count_when_there_are_too_many_children(
     root: str, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fill(client, ["/big", "/big/1", "/big/2", "/big/3", "/big/4", "/b c", "/b\u202e"])
@@ -300,7 +303,7 @@ def test_completion_does_not_list_children_above_the_limit(
         assert offered("ls /missing/") == offered("set /big b") == offered("set -v ") == []
 
 
-def test_interactive_shell_supports_completion_and_confirmation_and_does_not_save_secrets(
+def test_interactive_shell_completion_confirmation_and_secret_redaction(
     root: str, client: Client, tmp_path: Path
 ) -> None:
     client.create("/hostile", b"\x1b]0;title\x07\xff")

@@ -65,7 +65,7 @@ def read_slowly(sock: socket.socket, rate: float, seconds: float) -> int:
 def test_slow_reader_keeps_its_session(
     node: Node, witness: RawClient, rate: float, secure: bool
 ) -> None:
-    """The client pings on time, but its pings are queued behind requests whose responses it has not read."""
+    """A slow reader pings on time, but the pings wait behind its backlog. The session must not expire."""
     with contextlib.ExitStack() as stack:
         slow = stack.enter_context(RawClient(node.tls_port if secure else node.port))
         if secure:

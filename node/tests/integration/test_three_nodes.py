@@ -147,7 +147,7 @@ def test_data_survives_killing_all_members(ensemble: Ensemble, connect: Connect)
 
 
 def test_heavy_read_load_does_not_cause_an_election(ensemble: Ensemble, connect: Connect) -> None:
-    """The client I/O threads share the engine lock with the Raft event loop, so heavy reads could starve it."""
+    """Heavy reads must not starve the Raft event loop, which shares the engine lock with the I/O threads."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts())
     client.create("/written")
@@ -193,7 +193,7 @@ def test_graceful_leader_shutdown_does_not_fail_writes(
     assert ensemble.nodes[leader].wait() == 0
 
 
-def test_simultaneous_shutdown_of_all_members_does_not_wait_for_leader_transfer(
+def test_stopping_all_members_at_once_does_not_wait_for_leader_transfer(
     ensemble: Ensemble, connect: Connect
 ) -> None:
     client = connect(ensemble.hosts())
@@ -222,7 +222,7 @@ def test_wiped_member_neither_votes_nor_bootstraps(ensemble: Ensemble, connect: 
     )
     client.create("/after")
     assert wiped.readiness()[0] == 503
-    ensemble.nodes[2].kill()  # With two of three disks unavailable, there must be no quorum.
+    ensemble.nodes[2].kill()  # The wiped member must not vote, so member 3 now has no quorum.
     wait_until(lambda: ensemble.mode(3) not in {"leader", ""}, "member 3 has no quorum")
     log = wiped.log_path.read_text()
     assert "ensemble.joined" not in log

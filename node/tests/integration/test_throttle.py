@@ -1,4 +1,7 @@
-"""Tests of throttling over real sockets. The server stops reading a throttled client's socket, including its pings."""
+"""Tests for client throttling over real sockets.
+
+The server stops reading from a throttled client's socket, so it does not see that client's pings either.
+"""
 
 from pathlib import Path
 
@@ -14,7 +17,7 @@ from raftkeeper.client.wire import format_hex
 SESSION_TIMEOUT_MS = 6_000
 REQUESTS_PER_SECOND = 10
 BACKLOG_S = 10
-"""How long the throttle takes to admit all requests. It exceeds the session timeout."""
+"""How long the throttled requests take to get through. This is deliberately longer than the session timeout."""
 
 
 @pytest.mark.slow

@@ -145,7 +145,7 @@ class Clients:
         self.unordered.add(self.keeper.zxid)
         self._notify(outcome.events)
 
-    # Modeling writes
+    # Write requests
 
     def _apply_write(self, one: PendingWrite) -> Outcome:
         keeper, request, session = self.keeper, one.request, one.client.session
@@ -179,7 +179,7 @@ class Clients:
         shown = body if error == OK else None
         client.out.append(Frame(request.xid, zxid, error, request.name, shown))
 
-    # Modeling reads and other requests that are not replicated
+    # Reads and other requests that are not replicated
 
     def _authenticate(self, client: Client, request: Request) -> None:
         identity = digest_id(request.values["auth"])

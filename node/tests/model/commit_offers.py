@@ -3,9 +3,9 @@
 The model is Raft with separate volatile and durable logs, joint consensus, crashes and truncated
 logs. It shares no code with the Raft core, which the simulator checks.
 
-Messages are not queued. Each term records what its leader has appended and offered and what its
-followers have acknowledged, and a member may act on that record at any later time, or never. That
-covers lost, delayed, duplicated and reordered messages. To keep the state space small:
+The model has no message queues. Instead, it keeps one record per term of the leader's appends and offers and the
+followers' acknowledgements. A member may act on that record at any later time, or never. This covers lost, delayed,
+duplicated and reordered messages. To keep the state space small:
 
 - An election is one step. It makes the voters' logs durable, as persisting a vote does.
 - A leader offers everything that it may, and a follower commits everything that it may. Doing less
@@ -27,7 +27,7 @@ Voters = tuple[frozenset[int], ...]
 
 
 class Flaw(Enum):
-    """A weakened variant of the rules. The value is the number of the condition in ADR 27."""
+    """A deliberate violation of one commit offer condition. The value is the condition's number in ADR 27."""
 
     NOT_DURABLE_ON_LEADER = "1"
     ANY_FOLLOWER_IS_A_PARTNER = "2"
@@ -41,14 +41,17 @@ class Flaw(Enum):
 
 
 class Bounds(NamedTuple):
-    """The ensemble to explore. Members are numbered from 0, and those that are not voters are learners."""
+    """The limits of a model check: the size of the ensemble and the number of terms, writes and faults.
+
+    Members are numbered from 0. A member that is not in `voters` is a learner.
+    """
 
     members: int
     voters: tuple[int, ...]
     terms: int
     writes: int
     new_voters: tuple[int, ...] = ()
-    """The target of a membership change that any leader may start, or () for no change."""
+    """The voters after a membership change, which any leader may start. If empty, the membership never changes."""
     truncations: int = 0
     """How many times a disk may lose its last durable entry."""
 
@@ -68,11 +71,14 @@ class Member(NamedTuple):
     durable: int = 0
     leads: bool = False
     lost_tail: tuple[int, int] = (0, 0)
-    """The term and index of the last entry before the disk lost it."""
+    """The term and index at which the log ended before the disk lost its last entry."""
 
 
 class Term(NamedTuple):
-    """What the leader of one term has done and received. The tuples are indexed by member."""
+    """The log, acknowledgements and commit offers of one term's leader.
+
+    `acknowledged` and `offered` hold one log index per member.
+    """
 
     log: Log
     acknowledged: tuple[int, ...]
@@ -90,11 +96,11 @@ class State(NamedTuple):
     committed: Log = ()
     """The longest log that any member has committed."""
     granted: int = 0
-    """The highest index at which a leader could have granted a read."""
+    """The highest read index that any leader could have returned for a linearizable read."""
 
 
 class Result(NamedTuple):
-    """The number of states explored, and the violated invariant with a shortest trace, if there is one."""
+    """The result of a model check: the number of states explored, and any violation with its shortest trace."""
 
     states: int
     follower_first_states: int
@@ -123,7 +129,7 @@ def last_position(log: Log) -> tuple[int, int]:
 
 
 class Model:
-    """The transitions and invariants of one bounded ensemble, optionally with a flaw."""
+    """The state transitions and invariants of the model. An optional `Flaw` breaks one of its rules."""
 
     def __init__(self, bounds: Bounds, flaw: Flaw | None = None) -> None:
         self._bounds = bounds
@@ -155,7 +161,7 @@ class Model:
                     return Result(len(parents), follower_first, str(violation), (*trace[::-1],))
         return Result(len(parents), follower_first)
 
-    # Raft
+    # Standard Raft transitions
 
     def _steps(self, state: State) -> Iterator[tuple[str, State]]:
         """Yield each possible action and the state that it leads to."""
@@ -261,7 +267,10 @@ class Model:
         return self._update(state._replace(terms=terms), leader, member._replace(log=log))
 
     def _update(self, state: State, me: int, member: Member) -> State:
-        """Replace a member, and acknowledge its last durable entry if that is from its current term."""
+        """Return the state with member `me` updated.
+
+        If the member's last durable entry is from its current term, also record that it has acknowledged the entry.
+        """
         terms = state.terms
         if member.durable and member.log[member.durable - 1].term == member.term:
             term = terms[member.term - 1]
@@ -279,7 +288,7 @@ class Model:
     # The rules of ADR 27
 
     def _send_offers(self, state: State) -> State:
-        """Let each leader offer what conditions 1 to 3 allow."""
+        """Make each leader send the highest commit offers allowed by conditions 1 to 3 of ADR 27."""
         flaw = self._flaw
         for me, leader in enumerate(state.members):
             if not leader.leads:
@@ -304,7 +313,10 @@ class Model:
         return state
 
     def _commit_offers(self, state: State) -> State:
-        """Let each follower commit what conditions 4 to 6 allow, and check that all commits agree."""
+        """Make each follower commit as far as conditions 4 to 6 of ADR 27 allow.
+
+        Raise `Violation` if two members commit different entries at the same index.
+        """
         flaw = self._flaw
         logs = [term.log[: term.commit] for term in state.terms]
         for me, member in enumerate(state.members):
@@ -319,7 +331,10 @@ class Model:
         return state if committed is state.committed else state._replace(committed=committed)
 
     def _grant_reads(self, state: State) -> State:
-        """Check the read index of each leader that a quorum would confirm (conditions 7 and 8)."""
+        """Check that linearizable reads see every committed entry (conditions 7 and 8 of ADR 27).
+
+        Only leaders that a quorum still recognizes can serve reads.
+        """
         for leader in state.members:
             if not leader.leads or not (term := state.terms[leader.term - 1]).commit:
                 continue
@@ -338,10 +353,14 @@ class Model:
         return state
 
     def _check_elections(self, state: State) -> None:
-        """Check every member that could win the next election, even if that term is beyond the bounds."""
+        """Check that no member could win the next election while lacking a committed entry.
+
+        The winner's log must also reach the index of every granted read. This check ignores the limit on the number
+        of terms.
+        """
         for me, member in enumerate(state.members):
             lacks_entry = member.log[: len(state.committed)] != state.committed
-            # A new leader appends one entry even if there are no writes.
+            # The +1 is the entry that every new leader appends, even if there are no writes.
             strands_read = len(member.log) + 1 < state.granted
             if (lacks_entry or strands_read) and self._can_win(state, me):
                 raise Violation(

@@ -150,7 +150,7 @@ def fixed_acl(acl: Sequence[Acl] | None, ids: Sequence[Id]) -> tuple[Acl, ...]:
 
 
 def in_multi(name: str, values: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]]:
-    """Return a multi sub-request with its operation name corrected.
+    """Return a multi sub-request, renamed to the kind of create that its flags select.
 
     In a multi, ZooKeeper derives the kind of create from the flags rather than from the opcode.
     """

@@ -2,9 +2,9 @@
 
 The engine is driven through the same calls as in a real node, with a list standing in for the log.
 
-Fair queuing leaves two choices to the engine, and the model follows both: when a pipelined request
-is accepted, and how the writes of different connections are interleaved in the log. The order of
-requests within each connection is still checked.
+Fair queuing lets the engine decide when to accept a pipelined request, and how to interleave the writes of
+different connections in the log. The model copies these two decisions from the engine. The order of requests within
+each connection is still checked.
 """
 
 from __future__ import annotations
@@ -314,7 +314,7 @@ class Pair:
     def _in_order(self, frames: Sequence[Frame]) -> list[Frame]:
         """Sort the parts of the output whose order is unspecified, so that frames can be compared.
 
-        These parts are unordered lists and the watch events caused by the end of a session.
+        The order is unspecified for some list fields, and for the watch events that fire when a session ends.
         """
         out: list[Frame] = []
         for frame in frames:

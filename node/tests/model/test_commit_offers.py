@@ -23,7 +23,7 @@ COUNTEREXAMPLES = {
         "a granted read can wait forever",
     ),
 }
-"""The bounds within which each flaw shows, and the invariant that it violates."""
+"""For each flaw, the bounds needed to expose it and the violation that the model check must report."""
 
 
 @pytest.mark.parametrize(
@@ -36,14 +36,14 @@ COUNTEREXAMPLES = {
         pytest.param(TWO_TERMS, id="leader change", marks=pytest.mark.slow),
     ],
 )
-def test_followers_commit_first_without_violating_an_invariant(bounds: Bounds) -> None:
+def test_followers_can_safely_commit_before_the_leader(bounds: Bounds) -> None:
     result = Model(bounds).check()
     assert not result.violation, result.trace
     assert result.follower_first_states > 0
 
 
 @pytest.mark.slow
-def test_followers_of_five_voters_never_commit_before_the_leader() -> None:
+def test_with_five_voters_no_follower_commits_before_the_leader() -> None:
     result = Model(Bounds(5, FIVE, terms=1, writes=1)).check()
     assert not result.violation, result.trace
     assert result.follower_first_states == 0

@@ -1,4 +1,4 @@
-"""Update mutations.toml with a new simulator seed for each injected bug that its recorded seed no longer detects.
+"""Find new simulator seeds for the injected bugs in mutations.toml whose seeds no longer expose them.
 
 Any change to timing alters the run that each seed produces, so run this after such a change:
 
@@ -37,7 +37,10 @@ class Catch(NamedTuple):
 
 
 def catch(name: str, seed: int, checker: str) -> Catch | None:
-    """Return a `Catch` if this seed makes `checker` fail with the bug injected and passes without it, or else None."""
+    """Return a `Catch` if `seed` exposes the injected bug, otherwise None.
+
+    `checker` must fail when the bug is injected, and the same seed must pass without the bug.
+    """
     level = MUTATIONS[name].level
     failure = run_seed(seed, level=level, mutation=name).failure
     if failure is None or failure.checker != checker or run_seed(seed, level=level).failure:

@@ -1,4 +1,4 @@
-"""Tests that the simulator's ephemeral checker reports a read only if it follows the expiry of the owning session."""
+"""Tests for the simulator check that an ephemeral znode is not visible after its session expires."""
 
 from typing import Any
 

@@ -1,4 +1,7 @@
-"""Tests that inject one gray failure at a time into full nodes, in simulated time and with all checkers enabled."""
+"""Simulator tests that inject one gray (partial) failure at a time into full nodes.
+
+All invariant checkers are enabled.
+"""
 
 from dataclasses import replace
 
@@ -85,8 +88,7 @@ def driver_of(machine: Machine) -> Driver:
         pytest.param("follower", True, 8, id="follower-mute-mtu"),
         pytest.param("follower", False, 8, id="follower-deaf-mtu"),
         pytest.param("leader", True, 8, id="leader-mute-mtu"),
-        # The remaining case, a leader that cannot receive large messages, has its own test because that
-        # leader keeps its quorum.
+        # A leader that cannot receive large messages keeps its quorum, so that case has its own test below.
     ],
 )
 def test_lock_holder_disconnects_before_losing_its_lock(
@@ -106,9 +108,9 @@ def test_lock_holder_disconnects_before_losing_its_lock(
 
 
 def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
-    """The fault blocks large messages from one follower to the leader.
+    """A follower cannot forward a large write, because the leader receives only small messages.
 
-    The leader keeps its quorum through the other follower.
+    The leader must not change. The follower must disconnect the client, which then reconnects.
     """
     contest = LockContest("follower")
     contest.faults.restrict(contest.leader, 1_000, 30 * SECOND_US, outbound=False)
@@ -131,7 +133,7 @@ def test_checker_detects_a_member_that_renews_its_own_lease() -> None:
 
 @pytest.mark.parametrize("role", ROLES)
 def test_paused_process_sends_no_stale_responses_when_it_resumes(role: str) -> None:
-    """The lock holder's pings are already queued in the socket when the stopped process resumes."""
+    """A process resumes with the lock holder's pings still in its socket. It must not answer them."""
     contest = LockContest(role, 800)
     contest.faulty.stall(4 * SECOND_US)
     contest.run(3.5)
@@ -155,7 +157,7 @@ def test_hung_disk_disconnects_clients_and_fails_health_checks(role: str) -> Non
 
 
 def test_leader_with_a_hung_disk_is_replaced_even_if_follower_disks_are_slow() -> None:
-    """The followers' fsyncs take longer than the configured election timeout."""
+    """The followers must elect a new leader even though each fsync takes longer than the election timeout."""
     contest = LockContest("leader")
     contest.world.disk_options = DiskOptions(sync_min_us=SECOND_US // 2)
     contest.faults.hang_disk(contest.faulty, 30 * SECOND_US)
@@ -163,8 +165,11 @@ def test_leader_with_a_hung_disk_is_replaced_even_if_follower_disks_are_slow() -
     assert contest.world.leader() not in (None, contest.faulty)
 
 
-def test_shared_storage_stall_causes_no_restarts_or_session_expiries() -> None:
-    """Sessions must not expire, because clients that cannot reconnect get a new session timeout when the stall ends."""
+def test_stall_of_all_disks_causes_no_restarts_or_session_expiries() -> None:
+    """Clients cannot reconnect while all disks are stalled, so sessions must not expire during the stall.
+
+    Each session timeout restarts when the stall ends.
+    """
     contest = LockContest("follower")
     for machine in contest.world.machines:
         contest.faults.hang_disk(machine, 10 * SECOND_US)
@@ -182,7 +187,7 @@ def test_shared_storage_stall_causes_no_restarts_or_session_expiries() -> None:
 
 
 def test_dead_session_expires_even_when_commits_are_slow(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Every commit is slow enough to look like a storage stall, but the log still advances, so sessions must expire."""
+    """Very slow commits look like a storage stall, but sessions must still expire while the log advances."""
     monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
     contest = LockContest("follower")
     leader, session = driver_of(contest.leader), contest.holder.session
@@ -196,7 +201,7 @@ def test_dead_session_expires_even_when_commits_are_slow(monkeypatch: pytest.Mon
 
 
 @pytest.mark.parametrize("fault", ["crash", "freeze", "slow disks", "long distance"])
-def test_leader_failure_or_high_latency_does_not_disconnect_clients_of_followers(
+def test_followers_keep_their_clients_during_leader_failure_or_high_latency(
     fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)

@@ -1,4 +1,6 @@
-"""Run a fixed range of simulator seeds at each level, and every seed that has ever failed.
+"""Run a fixed range of simulator seeds, and every seed that has ever failed.
+
+The range runs at both simulation levels: the Raft core alone, and full nodes.
 
 SIM_SEEDS sets the total number. `make sim` runs more, and `make sim ARGS='--first N'` runs a
 different range.

@@ -100,7 +100,7 @@ def test_members_with_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow:
 def test_leader_is_stable_under_high_network_latency(
     voters: int, round_trip_ms: int, fsync_ms: int
 ) -> None:
-    """The round-trip time between the members is several times the election timeout."""
+    """The leader must not change even if a round trip takes several times the election timeout."""
     cluster = Cluster(voters=voters)
     cluster.slow.slow_disks(cluster.machines, fsync_ms * 1000)
     cluster.set_round_trip(round_trip_ms)
@@ -112,7 +112,7 @@ def test_leader_is_stable_under_high_network_latency(
 
 
 def test_high_latency_follower_serves_clients_after_restart() -> None:
-    """The follower's latency is so high that its first read barrier takes longer than two election timeouts."""
+    """A restarted follower must serve clients even if its first read barrier takes over two election timeouts."""
     cluster = Cluster()
     cluster.set_round_trip(300)
     follower = cluster.followers()[0]
@@ -140,7 +140,7 @@ def test_cpu_throttling_does_not_trigger_an_election(all_members: bool) -> None:
 
 
 def test_election_timeout_adapts_to_leader_pauses() -> None:
-    """Without backoff, each of the 20 pauses would cause an election."""
+    """Pause the leader 20 times. The election timeout must back off so that not every pause causes an election."""
     cluster = Cluster()
     term = cluster.term
     for _ in range(20):
@@ -195,7 +195,7 @@ def test_leader_keeps_leadership_during_short_slowdowns() -> None:
 
 
 def test_leadership_transfer_completes_despite_slow_disks() -> None:
-    """The target of the transfer needs longer than an election timeout to persist the last entry."""
+    """The transfer must succeed even if the target's fsync takes longer than the election timeout."""
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.machines, 500_000)
     cluster.wait(4)

@@ -173,7 +173,7 @@ def test_invalid_frame_length_closes_only_its_connection(node: Node) -> None:
     assert node.engine.feed(other, request_frame(-2, PING), 1000)
 
 
-def test_reading_pauses_at_the_outstanding_request_limit_and_resumes_after_commit() -> None:
+def test_connection_is_not_read_while_at_its_outstanding_request_limit() -> None:
     node = Node(connection_outstanding_max=4)
     conn, _, _ = node.client()
     for xid in range(4):
@@ -303,7 +303,7 @@ def test_engine_reports_connections_watches_and_metrics(node: Node) -> None:
 
 
 def _declared_keys(name: str) -> set[str]:
-    """Return the keys of a TypedDict in `_engine.pyi`, which stubtest cannot check."""
+    """Return the keys of a TypedDict in `_engine.pyi`. The stubtest tool cannot verify these keys."""
     stub = ast.parse(files("raftkeeper").joinpath("_engine.pyi").read_text())
     [declared] = [n for n in stub.body if isinstance(n, ast.ClassDef) and n.name == name]
     return {ast.unparse(n.target) for n in declared.body if isinstance(n, ast.AnnAssign)}

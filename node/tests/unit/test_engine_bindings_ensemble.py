@@ -127,7 +127,7 @@ def test_duplicate_forwarded_batch_is_applied_once(ensemble: Ensemble) -> None:
     assert engine.metrics()["batches_skipped"] == 1
 
 
-def test_loss_of_a_forwarded_batch_disconnects_the_clients_that_sent_its_writes(
+def test_lost_forwarded_batch_disconnects_the_affected_clients(
     ensemble: Ensemble,
 ) -> None:
     conn = ensemble.client()
@@ -143,7 +143,10 @@ def test_loss_of_a_forwarded_batch_disconnects_the_clients_that_sent_its_writes(
 
 
 def test_malformed_peer_input_raises_value_error(ensemble: Ensemble) -> None:
-    """A ValueError only closes the peer's connection, whereas an EngineError would stop the node."""
+    """Bad input from a peer must not stop the node.
+
+    A ValueError only closes the peer's connection, whereas an EngineError is fatal.
+    """
     with pytest.raises(ValueError, match="batch"):
         ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02")
     with pytest.raises(ValueError, match="activity report"):

@@ -3,7 +3,7 @@
 from raftkeeper.wording import duration, format_size, parse_duration
 
 
-def test_duration_has_a_decimal_place_only_below_ten_units() -> None:
+def test_duration_shows_a_decimal_only_for_values_below_ten() -> None:
     values_ms = (-5, 0.5, 350.4, 1_540, 119_000, 720_000, 7_200_000, 259_200_000)
     expected = ["0 ms", "0.5 ms", "350 ms", "1.5 s", "119 s", "12 min", "2 h", "3 d"]
     assert list(map(duration, values_ms)) == expected

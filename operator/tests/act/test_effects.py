@@ -125,7 +125,11 @@ async def test_object_not_owned_by_the_cluster_is_not_modified(empty: Harness) -
 async def test_name_conflict_with_an_unrelated_object_is_reported(
     empty: Harness, kind: str
 ) -> None:
-    """A conflict arises if another cluster is named `<cluster>-<zone>`, like one of this cluster's StatefulSets."""
+    """An object with the desired name already exists, and belongs to another cluster.
+
+    This can happen if the other cluster is named `<cluster>-<zone>`, because that is also the name of one of this
+    cluster's StatefulSets.
+    """
     revision = (await empty.observe()).template.revision
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),
@@ -206,7 +210,7 @@ def _hide_once(path: str) -> Any:
 
 
 async def test_manual_change_to_a_managed_object_is_reverted(env: Harness) -> None:
-    """The manual edit leaves the operator's digest annotation intact, so the object's content must be compared."""
+    """Drift is detected from the object's content, because a manual edit does not change the digest annotation."""
     env.get("services", "zoo")["spec"]["selector"] = {"app": "nothing"}
     env.api.objects.touch(("services", SPACE, "zoo"))
     plan = decide((await env.observe()).state)
@@ -276,7 +280,7 @@ async def test_forced_recovery_is_recorded_in_the_config_map(env: Harness) -> No
     assert (await env.act(recovery(env, observed), observed)).result is DONE, "again"
 
 
-async def test_recovery_action_is_rejected_if_the_cluster_changed_since_it_was_observed(
+async def test_forced_recovery_is_rejected_if_the_observation_is_stale(
     env: Harness,
 ) -> None:
     healthy = await env.observe()
@@ -365,7 +369,7 @@ async def test_template_is_recorded_before_stateful_set_update(env: Harness) -> 
     assert (await env.act(action, observed)).result is DONE
 
 
-async def test_setting_a_pod_template_is_rejected_if_its_revision_is_not_recorded(
+async def test_set_pod_template_rejects_an_unrecorded_revision(
     env: Harness,
 ) -> None:
     action = plans.SetPodTemplate("zoo", "lost", env.version("statefulsets", "zoo"))
@@ -388,9 +392,9 @@ async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
 
 
 async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) -> None:
-    """The ConfigMap belongs to a deleted cluster of the same name.
+    """A leftover revisions ConfigMap from a deleted cluster with the same name must not be reused.
 
-    It is about to be garbage-collected, so anything written to it would be lost.
+    The ConfigMap is about to be garbage-collected, so anything written to it would be lost.
     """
     object_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
     meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": object_labels}
@@ -447,7 +451,10 @@ async def test_orphaning_a_stateful_set_keeps_its_pods(env: Harness) -> None:
 
 
 async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -> None:
-    """With `whenDeleted: Delete`, the StatefulSet owns even quarantined volumes, so they could be deleted with it."""
+    """Deleting a StatefulSet must not garbage-collect its volumes.
+
+    With `whenDeleted: Delete`, the StatefulSet owns all of its volumes, including quarantined ones.
+    """
     env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [
         {"uid": env.uid("statefulsets", "zoo"), "kind": "StatefulSet", "name": "zoo"}
     ]
@@ -479,7 +486,7 @@ async def test_eviction_is_rejected_by_the_disruption_budget(env: Harness) -> No
 
 
 async def test_volume_of_a_current_member_is_never_deleted(env: Harness) -> None:
-    """The volume is protected whether it matches a member by pod name or by member label.
+    """A volume is protected if its pod name or its member ID label matches a current member.
 
     Without a leader, the membership is unknown, so no volume may be deleted.
     """
@@ -498,7 +505,7 @@ async def test_volume_of_a_current_member_is_never_deleted(env: Harness) -> None
     assert env.get("persistentvolumeclaims", "data-zoo-0")
 
 
-async def test_retaining_volumes_sets_the_policy_and_removes_only_the_stateful_set_owner(
+async def test_retaining_volumes_updates_the_policy_and_owner_references(
     env: Harness,
 ) -> None:
     stateful_set = env.get("statefulsets", "zoo")
@@ -577,7 +584,7 @@ async def test_membership_actions_are_reported_as_stale_without_a_leader(env: Ha
 
 
 async def test_leadership_transfer_can_be_repeated_in_a_later_term(env: Harness) -> None:
-    """The two transfers get different operation IDs because the ID includes the term."""
+    """The operation ID includes the term, so a later transfer to the same member is not treated as a duplicate."""
     for leaving, to in ((1, 2), (2, 1), (1, 2)):
         observed = await env.observe()
         assert observed.state.ensemble is not None

@@ -11,7 +11,7 @@ from celpy.celtypes import BoolType, IntType
 from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import parse_quantity
 
-# The Kubernetes extensions to CEL that the rules use.
+# Implementations of the Kubernetes-specific CEL functions used by the validation rules.
 FUNCTIONS = {
     "split": lambda text, separator: celpy.json_to_cel(str(text).split(separator)),
     "quantity": lambda text: IntType(parse_quantity(str(text))),

@@ -80,7 +80,7 @@ def test_immutable_field_change_is_allowed_before_bootstrap(
 
 
 @pytest.mark.parametrize("spec", [spec for _, *both in CHANGES for spec in both])
-def test_reapplying_the_same_spec_or_spelling_out_its_defaults_is_allowed(
+def test_unchanged_spec_is_accepted_with_or_without_explicit_defaults(
     spec: dict[str, Any],
 ) -> None:
     assert errors_for(spec, spec, clusterId="c") == []

@@ -146,7 +146,7 @@ async def start_job(api: FakeApi, kube: Kube, pod_status: Object | None = None) 
         ),
     ],
 )
-async def test_backup_finishes_despite_a_running_sidecar(
+async def test_backup_finishes_even_if_a_sidecar_is_still_running(
     api: FakeApi, kube: Kube, ended: Object, phase: str, message: str | None
 ) -> None:
     containers = [
@@ -215,7 +215,7 @@ async def test_backup_stays_pending_without_a_leader(api: FakeApi, kube: Kube) -
     assert await kube.list_objects(JOBS, "default") == []
 
 
-async def test_schedule_creates_one_backup_and_reports_the_next_time(
+async def test_schedule_creates_one_backup_and_reports_its_next_run(
     api: FakeApi, kube: Kube
 ) -> None:
     api.put(

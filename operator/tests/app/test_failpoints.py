@@ -9,7 +9,7 @@ from raftkeeper_operator.app.settings import read_settings
 def triggered_at(
     spec: str, *visits: tuple[str, str], annotation: str = "", honor_annotations: bool = True
 ) -> list[int]:
-    """Return the indexes of the calls at which the process would have exited."""
+    """Check each (phase, action) pair in `visits`, and return the indexes of those that trigger a failpoint."""
     exits: list[int] = []
     now = [0]
     failpoints = Failpoints(spec, lambda: exits.append(now[0]), honor_annotations=honor_annotations)
@@ -34,13 +34,13 @@ def test_failpoint_triggers_only_at_the_named_action() -> None:
     assert triggered_at("", *VISITS) == []
 
 
-def test_valid_failpoint_annotation_triggers_and_an_invalid_one_is_ignored() -> None:
+def test_failpoint_annotation_triggers_only_if_it_is_valid() -> None:
     assert triggered_at("", *VISITS, annotation="before:PromoteLearner") == [2]
     assert triggered_at("", *VISITS, annotation="nonsense") == []
 
 
 def test_failpoint_annotations_are_ignored_unless_enabled() -> None:
-    """Otherwise, anyone who can edit one cluster could crash the operator that manages all of them."""
+    """If annotations were always honored, anyone who can edit one cluster could crash the shared operator."""
     assert triggered_at("", *VISITS, annotation="before:*", honor_annotations=False) == []
     assert triggered_at(
         "after:EvictPod", *VISITS, annotation="before:*", honor_annotations=False

@@ -28,7 +28,7 @@ class Clock:
 
 
 def started(clock: Clock) -> FailureTracker:
-    """Return a tracker that has seen one reconcile of the cluster."""
+    """Return a failure tracker that has already recorded one reconcile of the cluster."""
     tracker = FailureTracker(clock)
     assert backed_off(tracker) == []
     return tracker
@@ -112,7 +112,7 @@ def test_repeatedly_reverted_action_is_backed_off() -> None:
     assert "reverted externally each time" in backed_off(tracker)[0]
 
 
-def test_failure_count_resets_after_a_spec_change_or_a_period_without_failures() -> None:
+def test_failure_count_resets_after_a_spec_change_or_a_quiet_period() -> None:
     clock = Clock()
     tracker = started(clock)
     fail(tracker)

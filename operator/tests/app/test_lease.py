@@ -30,7 +30,7 @@ def make(
     lost: Callable[[], None] = lambda: None,
     clock: Callable[[], float] = lambda: 0.0,
 ) -> Lease:
-    """Return a Lease whose clock is stopped by default, so that a slow machine cannot expire it."""
+    """Return a Lease. By default its clock is frozen, so that the lease cannot expire on a slow machine."""
     return Lease(api.access(), LeaseName("ns", "operator", identity), lost=lost, clock=clock)
 
 
@@ -73,8 +73,7 @@ def test_expired_lease_is_taken_over(api: FakeApi, monkeypatch: pytest.MonkeyPat
         {
             "kind": "Lease",
             "metadata": {"namespace": "ns", "name": "operator"},
-            # The operator must ignore the old renewTime, because it measures expiry with its local
-            # clock.
+            # Expiry is measured with the operator's local clock, so this very old renewTime must be ignored.
             "spec": {"holderIdentity": "dead", "leaseDurationSeconds": 1, "renewTime": "1999"},
         }
     )

@@ -31,7 +31,7 @@ reconciler.IDLE_S = supervisor.SHUTDOWN_GRACE_S = 3600
 runpy.run_module("raftkeeper_operator", run_name="__main__")
 """,
 )
-"""Arguments that disable the periodic timers, so that tests fail unless the operator reacts to events."""
+"""Arguments that disable the periodic timers, so that only watch events can trigger a reconcile."""
 
 
 class Operator:
@@ -90,7 +90,7 @@ class Operator:
 
 @pytest.fixture
 def start(tmp_path: Path, api: FakeApi) -> Iterator[Callable[..., Operator]]:
-    """Provide a function that starts operators, and kill them after the test."""
+    """Provide a function that starts an operator process. All processes are killed after the test."""
     started: list[Operator] = []
 
     def launch(*flags: str, program: tuple[str, str] = AS_INSTALLED) -> Operator:

@@ -127,7 +127,7 @@ async def test_event_during_a_reconcile_triggers_another_reconcile() -> None:
 
 
 async def test_stopped_loop_runs_a_final_reconcile() -> None:
-    """The loop is stopped when the cluster is being deleted, and the last reconcile handles the deletion."""
+    """The loop is stopped when its cluster is deleted. It must reconcile once more to handle the deletion."""
     calls = 0
     reconciled = asyncio.Event()
 

@@ -31,7 +31,7 @@ async def unhealthy_reason(api: FakeApi, kube: Kube) -> str:
     return progress.unhealthy_reason()
 
 
-async def test_deleted_cluster_without_the_operator_finalizer_needs_no_reconcile_task(
+async def test_cluster_needs_no_reconcile_task_once_its_finalizer_is_removed(
     api: FakeApi, kube: Kube
 ) -> None:
     deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
@@ -39,7 +39,7 @@ async def test_deleted_cluster_without_the_operator_finalizer_needs_no_reconcile
     assert await unhealthy_reason(api, kube) == ""
 
 
-async def test_health_check_fails_if_a_new_or_still_finalizing_cluster_has_no_task(
+async def test_health_check_fails_if_a_new_or_terminating_cluster_has_no_task(
     api: FakeApi, kube: Kube
 ) -> None:
     deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}

@@ -83,9 +83,7 @@ async def test_client_parses_responses_from_a_real_node(client: KeeperClient, no
     assert ensemble.next_id == 2
 
 
-async def test_real_node_returns_the_expected_result_for_each_admin_request(
-    client: KeeperClient, node: str
-) -> None:
+async def test_admin_requests_against_a_real_node(client: KeeperClient, node: str) -> None:
     async with asyncio.timeout(START_S):
         while True:
             if (await client.status(ACCESS, node)).get("leader_id"):

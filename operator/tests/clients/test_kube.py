@@ -134,7 +134,9 @@ async def test_unresponsive_server_times_out(monkeypatch: pytest.MonkeyPatch) ->
         await client.close()
 
 
-async def test_error_quotes_a_non_json_response(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_error_message_includes_a_non_json_response_body(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     async def page(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         writer.write(b"HTTP/1.1 502 Bad\r\nContent-Length: 9\r\nConnection: close\r\n\r\nSorry, no")

@@ -34,7 +34,7 @@ NEW = ".x-members.new.svc.cluster.local:2888"
 
 
 def moved() -> ObservedState:
-    """Return a new cluster on the volumes of an old one, where x-1 has the most recent log."""
+    """Return a new cluster that reuses an old cluster's volumes at new addresses. x-1 has the newest log."""
     old = healthy_cluster()
     assert old.ensemble is not None
     state = want(leaderless(old), address_suffix=NEW)
@@ -71,7 +71,7 @@ def test_recovery_after_address_change_picks_the_newest_log() -> None:
         (change_node(moved(), "x-1", cluster_id="other"), "different ensembles"),
     ],
 )
-def test_recovery_after_an_address_change_is_rejected_while_a_pod_is_unsafe_to_use(
+def test_recovery_after_an_address_change_is_rejected_if_unsafe(
     state: ObservedState, why: str
 ) -> None:
     plan = decide(forced(state))
@@ -85,7 +85,7 @@ def test_recovery_with_an_explicit_survivor_does_not_wait_for_unresponsive_pods(
     assert action.survivor == f"x-2{NEW}"
 
 
-def test_used_recovery_epoch_starts_no_recovery_and_the_next_epoch_is_suggested() -> None:
+def test_reused_recovery_epoch_is_ignored_and_the_next_one_is_suggested() -> None:
     plan = decide(forced(change_node(moved(), "x-1", recovery_epoch=1)))
     assert plan.action is None
     assert "{epoch: 2," in plan.message
@@ -104,20 +104,23 @@ def test_cluster_domain_change_does_not_modify_a_serving_ensemble() -> None:
 
 
 def moved_with_observer(pod: str = "x-observer-0", *, active: bool = False) -> ObservedState:
-    """Return a moved cluster of one voter and one observer, whose pod does not respond yet."""
+    """Return a cluster whose addresses have changed, with one voter and one observer.
+
+    The observer's pod is not responding yet.
+    """
     state = want(healthy_cluster(replicas=1), address_suffix=NEW, observers=1)
     state = replace(state, stateful_sets=(*state.stateful_sets, make_stateful_set("x-observer", 1)))
     return add_member(state, make_member(2, pod, "learner", active=active))
 
 
-def test_observer_addresses_are_updated_before_the_sole_voters_address() -> None:
+def test_observer_address_is_updated_before_the_voter_address() -> None:
     state = moved_with_observer()
     assert decide(state).action == UpdateMember(2, "", 7, f"x-observer-0{NEW}")
     state = change_member(state, 2, address=f"x-observer-0{NEW}", active=True)
     assert decide(state).action == UpdateMember(1, "", 7, f"x-0{NEW}")
 
 
-def test_observer_with_an_old_pod_name_is_removed_unless_a_new_pod_has_its_data() -> None:
+def test_renamed_observer_is_removed_unless_a_new_pod_has_its_data() -> None:
     state = moved_with_observer("old-observer-0")
     assert decide(state).action == RemoveMember(2, 7)
     state = add_pod(state, make_pod("x-observer-0", make_node(2)))

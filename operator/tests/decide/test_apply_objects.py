@@ -97,7 +97,7 @@ def test_disruption_budget_is_deleted_when_disabled() -> None:
 
 
 def test_min_available_is_lowered_only_after_a_member_removal_commits() -> None:
-    """The outgoing voters are needed to commit the membership change, so minAvailable must stay high until then."""
+    """Keep minAvailable high during a removal, because the old voters are needed to commit the change."""
     state = replace(drop_member(healthy_cluster(), 3), budget=DisruptionBudget(3, 0, "1"))
     plan = reconcile_budget(Facts(state))
     assert plan is not None

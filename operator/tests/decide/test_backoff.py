@@ -47,7 +47,7 @@ def with_backoff(state: ObservedState, *actions: Action) -> ObservedState:
 
 
 def test_certificates_are_renewed_before_objects_are_applied() -> None:
-    """Otherwise, an object that the API server always rejects could block renewal until the certificates expire."""
+    """An object that always fails to apply must not delay certificate renewal until the certificates expire."""
     state = replace(healthy_cluster(), drifted=(POLICY,), certificates=(OLD,))
     assert decide(state).action == RenewCertificate("x-tls")
 
@@ -68,8 +68,8 @@ def test_object_in_backoff_does_not_block_other_actions() -> None:
     assert plan.blocked_by == (state.backed_off[0].message,)
 
 
-def test_plan_reports_draining_clients_even_if_another_action_is_in_backoff() -> None:
-    """The drain timeout restarts whenever the plan's reason changes, so the reason must stay `DrainingClients`."""
+def test_action_in_backoff_does_not_hide_the_draining_clients_reason() -> None:
+    """The plan's reason must stay `DrainingClients`, because a change of reason resets the drain timeout."""
     state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
     plan = decide(with_backoff(state, SetDisruptionBudget(4)))
@@ -94,7 +94,7 @@ def test_certificate_in_backoff_does_not_block_other_actions() -> None:
     ],
     ids=["budget", "stateful_set"],
 )
-def test_lost_member_is_replaced_while_creating_another_object_is_in_backoff(
+def test_object_creation_in_backoff_does_not_block_member_replacement(
     state: ObservedState, action: Action
 ) -> None:
     result = decide(with_backoff(state, action))
@@ -104,7 +104,7 @@ def test_lost_member_is_replaced_while_creating_another_object_is_in_backoff(
 
 
 def test_backoff_in_one_zone_does_not_block_scaling_others() -> None:
-    """Zone d has the fewest members, so it would be scaled first if its StatefulSet existed."""
+    """Creating the StatefulSet for the new zone d is in backoff, so zone a should be scaled up instead."""
     state = want(ZONES, zones=(*"abcd",), replicas=7)
     made = CreateStatefulSet("x-d", "d", 0, "v1", GIB)
     assert decide(state).action == made

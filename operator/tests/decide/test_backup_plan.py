@@ -115,7 +115,7 @@ def test_only_the_latest_missed_backup_is_created() -> None:
     assert action.backup == "s-202605011200"
 
 
-def test_schedule_creates_no_backup_if_not_due_suspended_or_already_running_one() -> None:
+def test_schedule_creates_no_backup_when_not_due_suspended_or_busy() -> None:
     running = backup("b", "Running", schedule="s", job=ObservedJob("j", "u", done=False))
     for found in (
         observed(schedules=(schedule(last_h=0.4),)),

@@ -94,7 +94,7 @@ def test_bootstrap_is_disabled_if_members_exist() -> None:
     assert decide(state).action == CreateBootstrapConfig(())
 
 
-def test_bootstrap_config_recreated_for_an_existing_ensemble_disables_bootstrap() -> None:
+def test_bootstrap_is_disabled_if_the_status_has_an_ensemble_id() -> None:
     state = replace(empty(), previous=PreviousStatus(CLUSTER_ID))
     assert decide(state).action == CreateBootstrapConfig(())
 
@@ -105,7 +105,7 @@ def test_stateful_sets_are_created_with_all_initial_members() -> None:
 
 
 def test_adopted_cluster_starts_one_pod_per_volume() -> None:
-    """Members beyond spec.replicas also get a pod, because they keep voting until they have been removed."""
+    """With five volumes and three replicas, start five pods. The extra members still vote until they are removed."""
     volumes = tuple(make_volume(f"x-{at}", 0) for at in range(5))
     state = replace(empty(), bootstrap=CLOSED, volumes=volumes)
     assert plan_of(create_stateful_sets(Facts(state))).action == CreateStatefulSet(
@@ -121,7 +121,7 @@ def test_stateful_set_for_a_new_zone_starts_empty() -> None:
 
 
 def test_stateful_set_is_recreated_for_orphaned_pods() -> None:
-    """The StatefulSet is recreated even if the spec no longer has it, so that its members can be removed safely."""
+    """Recreate the StatefulSet even if it is no longer in the spec, so that its members can be removed safely."""
     state = want(
         replace(healthy_cluster(), stateful_sets=(make_stateful_set("x-a", 0),)), zones=("a",)
     )
@@ -148,10 +148,10 @@ def test_adopted_ensemble_id_is_recorded() -> None:
 
 
 def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
-    """The record of the forced recovery was deleted with the previous cluster.
+    """A new cluster adopts an ensemble that has been through a forced recovery.
 
-    The adopted cluster must restore the epoch, so that disks from before the recovery cannot
-    rejoin.
+    The recovery record was deleted with the previous cluster. The new cluster must record the epoch again, so that
+    disks from before the recovery cannot rejoin.
     """
     state = change_ensemble(replace(healthy_cluster(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
@@ -198,7 +198,7 @@ def test_bootstrap_stays_disabled_if_a_retained_volume_holds_a_member() -> None:
 
 
 def test_enabling_bootstrap_restarts_existing_pods() -> None:
-    """A container reads the bootstrap ConfigMap only when it starts."""
+    """Existing pods must restart, because a container reads the bootstrap ConfigMap only at startup."""
     state = replace(retained(), bootstrap=replace(OPEN, opened_ms=NOW))
     assert plan_of(adopt_volumes(Facts(state))).action == DeletePod("x-0", "uid-x-0")
     state = change_pod(drop_pod(drop_pod(state, "x-1"), "x-2"), "x-0", terminating=True)

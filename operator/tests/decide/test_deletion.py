@@ -28,7 +28,7 @@ VOLUMES = ("data-x-0", "data-x-1", "data-x-2")
 
 
 def owned_for_deletion(state: ObservedState) -> ObservedState:
-    """Set the policy and owner references that result from `whenDeleted: Delete`."""
+    """Apply the StatefulSet retention policy and claim owner references that `whenDeleted: Delete` produces."""
     for name in VOLUMES:
         state = change_volume(state, name, owner_uids=frozenset({"uid-x"}))
     return change_stateful_set(state, "x", deletes_volumes=True, current=False)
@@ -66,7 +66,10 @@ def test_delete_policy_deletes_retired_volumes() -> None:
 
 
 def test_delete_policy_deletes_volumes_that_have_no_owner_reference() -> None:
-    """Volumes have no owner if the policy was set to Delete during hibernation, so the operator must delete them."""
+    """The operator must delete volumes that Kubernetes will not garbage-collect.
+
+    Volumes have no owner reference if the policy was changed to Delete during hibernation.
+    """
     state = replace(
         want(leaderless(healthy_cluster()), delete_volumes=True, hibernate=True), deleting=True
     )
@@ -102,7 +105,7 @@ def test_retain_policy_removes_volume_owner_references(
     assert last.action == FinishDeletion()
 
 
-def test_owner_references_are_removed_only_after_the_controller_sees_the_new_policy() -> None:
+def test_owner_reference_removal_waits_for_the_stateful_set_controller() -> None:
     """Until the StatefulSet controller has observed the new policy, it may add the owner references again."""
     early = change_stateful_set(
         owned_for_deletion(healthy_cluster()),

@@ -1,4 +1,4 @@
-"""Tests for correcting the spec before bootstrap, without deleting any disk that may hold data."""
+"""Tests that the spec can be corrected before bootstrap, and that no disk that may hold data is deleted."""
 
 from dataclasses import replace
 from typing import Any
@@ -109,7 +109,7 @@ def test_initial_members_are_updated_when_no_volumes_exist() -> None:
 
 
 def test_bound_volumes_disable_bootstrap_after_a_spec_change() -> None:
-    """Bound volumes must be inspected, because the pods may have bootstrapped just before they were stopped."""
+    """The pods may have bootstrapped just before they were stopped, so bound volumes may already hold data."""
     state = want(stopped(stuck_pending()), data_class="fast")
     bound = tuple(make_volume(f"x-{at}", 0, storage_class="fst") for at in range(3))
     assert decide(replace(state, volumes=bound)).action == CloseBootstrap("", "rv")

@@ -35,7 +35,7 @@ def test_cluster_is_hibernated_once_all_pods_are_gone() -> None:
     assert decide(replace(state, pods=())).reason == "Hibernated"
 
 
-def test_resume_from_hibernation_starts_all_members_even_if_replicas_was_lowered() -> None:
+def test_resume_starts_all_members_even_if_replicas_was_lowered() -> None:
     assert decide(want(HIBERNATED, replicas=3)).action == ScaleStatefulSet("x", 5, "rv-x")
 
 

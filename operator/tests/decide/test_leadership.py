@@ -31,12 +31,12 @@ def test_requested_leadership_transfer_targets_the_named_pod() -> None:
     assert decide(with_request("x-2")).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_leadership_transfer_without_a_target_picks_the_voter_with_the_longest_log() -> None:
+def test_transfer_without_a_target_picks_the_most_up_to_date_voter() -> None:
     state = change_member(healthy_cluster(), 3, match_index=101)
     assert decide(with_request("", state)).action == TransferLeadership(1, 3, 2, "t1")
 
 
-def test_transfer_request_for_the_current_leader_is_planned_with_it_as_the_target() -> None:
+def test_transfer_to_the_current_leader_is_accepted() -> None:
     assert decide(with_request("x-0")).action == TransferLeadership(1, 1, 2, "t1")
 
 
@@ -72,7 +72,7 @@ def test_leader_moves_to_a_preferred_zone() -> None:
     assert decide(ZONED).action == TransferLeadership(1, 2, 2)
 
 
-def test_leader_is_not_moved_to_a_preferred_zone_if_that_is_unsafe_or_unneeded() -> None:
+def test_unsafe_or_unnecessary_move_to_a_preferred_zone_is_skipped() -> None:
     for state in (
         break_pod(ZONED, "x-c-0"),
         change_pod(ZONED, "x-c-0", terminating=True),

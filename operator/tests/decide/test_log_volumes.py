@@ -48,7 +48,10 @@ UNREADY = {"ready": False, "ready_since_ms": 0, "unready_since_ms": NOW - 5_000}
 
 
 def half_lost(new: str) -> ObservedState:
-    """Return a cluster in which one of x-1's two volumes was replaced, so its node reports corruption."""
+    """Return a cluster in which x-1 reports corruption because one of its two volumes was replaced.
+
+    `new` names the replaced volume: `data` or `log`.
+    """
     state = change_pod(with_logs(healthy_cluster()), "x-1", **UNREADY)
     state = change_volume(state, f"{new}-x-1", member_id=0, cluster_id="")
     state = change_member(state, 2, active=False, caught_up=False)
@@ -75,7 +78,7 @@ def test_member_is_replaced_after_losing_either_volume(new: str) -> None:
     assert decide(both).action == DeletePod("x-1", "uid-x-1")
 
 
-def test_corrupt_member_without_evidence_of_a_replaced_volume_is_not_removed_yet() -> None:
+def test_corrupt_member_is_kept_if_no_volume_is_known_to_be_replaced() -> None:
     state = change_volume(half_lost("log"), "log-x-1", member_id=2, cluster_id="c1")
     assert decide(state).reason == "VolumeUnavailable"
     unlabeled = change_volume(half_lost("log"), "data-x-1", member_id=0)
@@ -87,7 +90,7 @@ def test_member_replacement_requires_a_healthy_majority() -> None:
     assert (decide(state).action, decide(state).reason) == (None, "MemberDown")
 
 
-def test_corrupt_volume_without_a_member_is_deleted() -> None:
+def test_leftover_volume_of_a_removed_corrupt_member_is_deleted() -> None:
     removed = without_budget(drop_member(half_lost("data"), 2))
     removed = change_volume(removed, "log-x-1", member_id=0, cluster_id="")
     assert decide(removed).action == DeleteVolume("data-x-1", "uid-data-x-1")

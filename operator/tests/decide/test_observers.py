@@ -61,7 +61,7 @@ def test_manually_promoted_observer_is_removed_as_a_surplus_voter() -> None:
     assert decide(state).action == RemoveMember(4, 7)
 
 
-def test_observer_that_is_leader_transfers_leadership_before_its_removal() -> None:
+def test_leading_observer_transfers_leadership_before_removal() -> None:
     """An observer can briefly be the leader if no voter can win the election (see `may_campaign` in the Raft core)."""
     state = change_member(change_member(with_observer(), 1, role="voter"), 4, role="leader")
     action = decide(without_budget(change_ensemble(state, leader_id=4))).action
@@ -69,8 +69,11 @@ def test_observer_that_is_leader_transfers_leadership_before_its_removal() -> No
     assert action.leaving == 4
 
 
-def test_membership_known_only_to_an_observer_does_not_count_toward_quorum() -> None:
-    """The surviving voter would have a quorum under the latest membership, but only the observer's log contains it."""
+def test_quorum_check_ignores_a_membership_known_only_to_an_observer() -> None:
+    """Only the observer's log has the latest membership, in which x-0 is the sole voter.
+
+    x-0 still uses the old three-voter membership, so it cannot form a quorum alone.
+    """
     state = with_observer()
     assert state.ensemble is not None
     members = state.ensemble.members

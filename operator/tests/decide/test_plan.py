@@ -10,7 +10,7 @@ from raftkeeper_operator.decide.plan import (
 )
 
 
-def test_operation_id_is_stable_only_for_the_same_action() -> None:
+def test_operation_id_is_deterministic_and_differs_between_actions() -> None:
     first = operation_id("uid", 1, TransferLeadership(1, 2, 5))
     assert operation_id("uid", 1, TransferLeadership(1, 2, 5)) == first
     others = {

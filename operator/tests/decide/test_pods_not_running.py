@@ -50,7 +50,7 @@ def crowded(**pod: object) -> ObservedState:
     return state
 
 
-def test_unschedulable_pod_message_quotes_the_scheduler_and_names_anti_affinity() -> None:
+def test_unschedulable_pod_is_reported_with_the_scheduler_message() -> None:
     plan = decide(want(crowded(unschedulable_ms=0), requires_own_node=True))
     assert plan.action is None
     assert "placement.nodeAntiAffinity is Required" in plan.message
@@ -79,7 +79,7 @@ def test_scale_up_resumes_after_the_storage_class_is_corrected() -> None:
     assert decide(state).action == DeleteEmptyVolume("data-x-3", "uid-data-x-3")
 
 
-def test_unschedulable_pod_that_is_being_scaled_away_is_not_reported() -> None:
+def test_unschedulable_pod_is_not_reported_if_it_is_being_scaled_down() -> None:
     extra = change_pod(healthy_cluster(), "x-2", unschedulable="no", ready=False, ready_since_ms=0)
     unwanted = want(drop_member(extra, 3), replicas=1)
     assert pod_not_running(Facts(unwanted)) is None

@@ -122,7 +122,7 @@ def test_quorum_loss_message_omits_available_voters() -> None:
 
 
 @pytest.mark.parametrize("kind", ["dns", "connection"])
-def test_peer_error_is_reported_with_a_cluster_domain_hint_only_for_dns_errors(
+def test_peer_error_mentions_the_cluster_domain_only_for_dns_errors(
     kind: str,
 ) -> None:
     status = read_status({"peer_errors": [{"message": "x-1 failed", "kind": kind}]})
@@ -143,7 +143,7 @@ def promoted_unobserved() -> ObservedState:
     return drop_volume(drop_pod(state, "x-0"), "data-x-0")
 
 
-def test_majority_is_not_lost_while_an_unreachable_pod_may_have_been_promoted() -> None:
+def test_majority_is_not_lost_if_an_unreachable_pod_may_be_a_voter() -> None:
     plan = decide(promoted_unobserved())
     assert plan.reason == "QuorumLost"
     assert "x-2 (possibly a new voter): it is not responding" in plan.blocked_by

@@ -31,7 +31,7 @@ READY_MS = 300_000
 
 
 def with_clients(*counts: int) -> ObservedState:
-    """Return a cluster with these connection counts per member, in which x-1 restarted five minutes ago."""
+    """Return a cluster whose members have the given connection counts. x-1 restarted five minutes ago."""
     state = healthy_cluster(replicas=len(counts))
     for ordinal, count in enumerate(counts):
         state = change_node(state, f"x-{ordinal}", clients=count, shed_rounds=())
@@ -43,7 +43,7 @@ def after_rounds(
 ) -> ObservedState:
     """Add past rebalancing rounds to the status of pod x-2.
 
-    `imbalances` holds the client imbalance before each round.
+    Each value in `imbalances` adds one round, and is the connection imbalance measured before that round.
     """
     rounds = tuple(
         ShedRound(number, age_ms + 10_000 * (len(imbalances) - number), shed, imbalance)
@@ -88,7 +88,7 @@ def test_plan_is_idle_between_rebalancing_rounds() -> None:
     assert (plan.idle, plan.reason, plan.recheck_ms) == (True, "RebalancingClients", 6_000)
 
 
-def test_rebalancing_wait_does_not_hide_the_backoff_of_another_action() -> None:
+def test_backoff_is_reported_while_waiting_between_rebalancing_rounds() -> None:
     state = replace(
         after_rounds(UNEVEN, 60, age_ms=4_000), drifted=(DriftedObject("Service", "x"),)
     )
@@ -99,7 +99,7 @@ def test_rebalancing_wait_does_not_hide_the_backoff_of_another_action() -> None:
 
 
 @pytest.mark.parametrize("shed", [0, 5])
-def test_rebalancing_skips_a_member_whose_clients_did_not_move_in_four_rounds(shed: int) -> None:
+def test_rebalancing_gives_up_on_a_member_after_four_ineffective_rounds(shed: int) -> None:
     state = with_clients(0, 0, 55)
     assert decide(after_rounds(state, 37, 37, 37, shed=shed)).action is not None
     plan = decide(after_rounds(state, 37, 37, 37, 37, shed=shed))
@@ -107,7 +107,7 @@ def test_rebalancing_skips_a_member_whose_clients_did_not_move_in_four_rounds(sh
     assert "clients of x-2 do not move" in plan.message
 
 
-def test_other_members_are_rebalanced_when_one_members_clients_do_not_move() -> None:
+def test_member_with_pinned_clients_does_not_block_rebalancing_others() -> None:
     assert decide(after_rounds(UNEVEN, 30, 30, 30, 30)).target == "x-0"
 
 

@@ -57,7 +57,7 @@ def with_request(
 
 
 def ordered(state: ObservedState, *outdated_pods: str) -> ObservedState:
-    """Record a forced recovery in the bootstrap ConfigMap, with the given pods created before it started."""
+    """Record a forced recovery in the bootstrap ConfigMap. `outdated_pods` are the pods that predate it."""
     bootstrap = BootstrapConfig(
         False,
         "rv-ordered",
@@ -69,7 +69,10 @@ def ordered(state: ObservedState, *outdated_pods: str) -> ObservedState:
 
 
 def fenced(state: ObservedState, *pods: str) -> ObservedState:
-    """Restart the given pods as a forced recovery does, so that they discard their data and wait to be added."""
+    """Simulate restarting the given pods during a forced recovery.
+
+    Each pod discards its data and waits to be added to the new ensemble.
+    """
     for pod in pods:
         node = replace(make_waiting(f"fenced-{pod}"), recovery_epoch=1)
         state = change_pod(state, pod, node=node, uid=f"again-{pod}", ready=False)
@@ -116,10 +119,10 @@ def test_recovery_is_rejected_while_quorum_is_recoverable() -> None:
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
 
 
-def test_recovery_is_rejected_if_the_newest_logged_membership_has_a_majority() -> None:
-    """A survivor's log holds a newer membership whose majority still exists.
+def test_recovery_is_rejected_if_a_newer_membership_still_has_a_quorum() -> None:
+    """A surviving voter's log contains a newer membership, and a majority of its voters are still intact.
 
-    That membership may have been committed by a leader that the operator never saw.
+    A leader that the operator never saw may have committed that membership, so forced recovery is unsafe.
     """
     members = (make_member(4, "x-3"), make_member(5, "x-4"), make_member(6, "x-5"))
     state = with_request(change_node(lost(), "x-3", config=members, config_index=60))
@@ -131,9 +134,10 @@ def test_recovery_is_rejected_if_the_newest_logged_membership_has_a_majority() -
 
 
 def test_recovery_ignores_superseded_memberships() -> None:
-    """Three of five voters still have their disks, but their logs show that one of the three has been removed.
+    """Quorum loss is judged by the latest membership in the logs, not by an older one.
 
-    The remaining two are not a majority of the four current voters.
+    Three of the original five voters still have their disks, but one of the three has since been removed. The other
+    two are not a majority of the four current voters, so recovery is allowed.
     """
     members = tuple(make_member(at, f"x-{at - 1}") for at in (1, 2, 3, 4))
     state = lost()
@@ -143,7 +147,7 @@ def test_recovery_ignores_superseded_memberships() -> None:
 
 
 def test_recovery_is_rejected_unless_data_loss_is_acknowledged() -> None:
-    """The API server also requires the acknowledgment, but the object may predate that validation rule."""
+    """The operator checks the acknowledgment too, because the object may predate the CRD's validation rule."""
     plan = decide(with_request(lost(), acknowledged=False))
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")
     assert "acknowledgeDataLoss" in plan.message
@@ -192,7 +196,7 @@ def test_each_epoch_triggers_at_most_one_recovery() -> None:
     )
 
 
-def test_recovery_request_made_while_there_is_a_leader_is_consumed_without_effect() -> None:
+def test_recovery_request_is_discarded_if_there_is_a_leader() -> None:
     facts = Facts(with_request(healthy_cluster(), epoch=3))
     assert facts.recovered_epoch == 3
     later = with_request(lost(), epoch=3)
@@ -287,7 +291,7 @@ def test_recovered_ensemble_id_is_recorded() -> None:
     assert decide(without_budget(state)).reason == "AddingLearner"
 
 
-def test_unexpected_ensemble_after_recovery_is_reported_as_a_cluster_id_mismatch() -> None:
+def test_unexpected_ensemble_after_recovery_is_a_cluster_id_mismatch() -> None:
     state = recovered(fenced(ordered(lost()), "x-1", "x-2", "x-4"))
     for changed in (
         change_ensemble(state, recovery_epoch=2),

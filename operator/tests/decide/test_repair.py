@@ -89,7 +89,7 @@ def test_member_with_an_unavailable_disk_is_removed_after_a_delay() -> None:
 
 
 def test_replacement_delay_counts_from_the_loss_of_the_volume() -> None:
-    """The delay cannot count from when the pod became pending, which may be hours before its node was deleted."""
+    """The delay starts when the volume is lost, even if the pod has already been pending for hours."""
     plan = decide(unreachable(lost_since_ms=NOW - 60_000))
     assert (plan.action, plan.reason, plan.recheck_ms) == (None, "VolumeUnavailable", 29 * 60_000)
 

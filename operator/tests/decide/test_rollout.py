@@ -38,7 +38,7 @@ from raftkeeper_operator.observe.observed_state import (
 
 
 def rolling(*updated: str, base: ObservedState | None = None) -> ObservedState:
-    """Return a healthy cluster whose StatefulSets and the given pods are on revision v2."""
+    """Return a healthy cluster that is rolling out revision v2. The pods in `updated` are already on v2."""
     state = want(base or healthy_cluster(), revision="v2")
     for stateful_set in state.stateful_sets:
         state = change_stateful_set(state, stateful_set.name, revision="v2")
@@ -52,7 +52,7 @@ def test_rollout_evicts_a_follower_before_the_leader() -> None:
 
 
 def test_memory_alarm_does_not_block_a_rollout() -> None:
-    """A rollout is the only way to raise the pods' memory limit."""
+    """The rollout must proceed, because it is the only way to raise the pods' memory limit."""
     state = rolling()
     for pod in state.pods:
         state = change_node(state, pod.name, memory_level="alarm")
@@ -65,7 +65,7 @@ def test_multi_zone_rollout_evicts_one_pod_at_a_time_highest_ordinal_first() -> 
     assert decide(rolling("x-a-1", base=base)).action == EvictPod("x-b-1", "uid-x-b-1")
 
 
-def test_rollout_waits_until_the_updated_pod_has_been_healthy_for_the_minimum_time() -> None:
+def test_rollout_waits_for_the_updated_pod_to_stay_healthy() -> None:
     for changes in (
         {"ready_since_ms": NOW - 1_000},
         {"ready": False, "ready_since_ms": 0, "created_ms": NOW - 1_000},
@@ -253,7 +253,7 @@ def test_broken_pods_are_replaced_one_at_a_time() -> None:
 
 
 def test_leaderless_rollout_restarts_pods_only_after_a_prolonged_outage() -> None:
-    """Seeing no leader does not prove an outage: the pods may be unreachable, or an election may be in progress."""
+    """The absence of a leader may be temporary: the pods may be unreachable, or an election may be in progress."""
     assert decide(rolling(base=leaderless(healthy_cluster()))).name != "DeletePod"
     none_ready = rolling(base=leaderless(healthy_cluster(), NOW - 1_000))
     for name in ("x-0", "x-1", "x-2"):

@@ -128,8 +128,8 @@ def test_volume_of_a_current_member_blocks_scale_up() -> None:
     assert (plan.action, plan.reason) == (None, "VolumeInUse")
 
 
-def test_volume_labeled_with_a_member_id_of_another_ensemble_is_deleted_on_scale_up() -> None:
-    """Member IDs are unique only within an ensemble."""
+def test_scale_up_deletes_a_leftover_volume_of_another_ensemble() -> None:
+    """The volume's member ID matches a current member, but IDs are unique only within one ensemble."""
     state = add_volume(GROWING, make_volume("x-3", 2, cluster_id="other"))
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
 
@@ -165,7 +165,7 @@ def test_learner_is_promoted_once_caught_up_and_ready() -> None:
 
 
 def test_min_available_is_raised_before_a_learner_is_promoted() -> None:
-    """With the old PodDisruptionBudget, a node drain could evict one of two voters and break quorum."""
+    """If minAvailable were still 0 after the promotion, a node drain could evict a voter and break quorum."""
     state = want(healthy_cluster(replicas=1), replicas=3)
     state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
     state = add_member(state, make_member(2, "x-1", "learner"))
@@ -273,7 +273,7 @@ def test_leader_transfers_leadership_before_its_removal() -> None:
 
 
 def test_leadership_is_transferred_even_if_all_voters_are_leaving() -> None:
-    """Every voter is due for removal when all members move to other zones."""
+    """When all members move to other zones, the new leader has to be a voter that will also be removed."""
     state = want(healthy_cluster(replicas=5), zones=("a", "b", "c"), replicas=1)
     state = change_ensemble(state, leader_id=5)
     state = change_member(change_member(state, 5, role="leader"), 1, role="voter")
@@ -296,7 +296,7 @@ def test_leader_is_not_removed_if_no_voter_can_take_over() -> None:
     assert (plan.action, plan.reason) == (None, "NoEligibleLeader")
 
 
-def test_incarnation_already_in_the_membership_is_not_added_again() -> None:
+def test_pod_with_the_incarnation_of_an_existing_member_is_not_added() -> None:
     state = newcomer(node=make_waiting("life-2"))
     assert decide(state).name != "AddLearner"
 

@@ -54,7 +54,7 @@ def test_pod_templates_are_updated_before_any_restart() -> None:
 
 
 def test_paused_upgrade_does_not_change_pod_templates() -> None:
-    """If the template changed, a pod that is recreated during the pause would be upgraded."""
+    """The template must not change while paused, or a pod that is recreated would start on the new revision."""
     plan = decide(want(healthy_cluster(), revision="v2", strategy=Strategy.PAUSED))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")
 
@@ -157,7 +157,7 @@ def test_progress_deadline_restarts_after_an_election() -> None:
     assert decide(change_ensemble(led, leader_since_ms=NOW - 1_000)).name != "RejectRevision"
 
 
-def test_unready_pod_does_not_trigger_a_rollback_if_the_revision_is_not_the_cause() -> None:
+def test_pod_unready_for_unrelated_reasons_does_not_trigger_a_rollback() -> None:
     waiting = change_pod(stalled(), "x-2", running=True, node=make_waiting("life-9"))
     assert decide(waiting).name != "RejectRevision"
     running = change_pod(leaderless(stalled()), "x-2", running=True)
@@ -173,7 +173,7 @@ def test_unready_pod_does_not_trigger_a_rollback_if_the_revision_is_not_the_caus
 NO_NODE = change_pod(stalled(), "x-2", unschedulable="0/3 nodes are available", problem="")
 
 
-def test_pod_that_cannot_run_for_infrastructure_reasons_does_not_trigger_a_rollback() -> None:
+def test_infrastructure_problem_does_not_trigger_a_rollback() -> None:
     plan = decide(NO_NODE)
     assert (plan.action, plan.reason, plan.target) == (None, "PodUnschedulable", "x-2")
     assert "0/3 nodes are available" in plan.message
@@ -234,7 +234,7 @@ def test_revision_is_rejected_if_the_only_voter_stays_unready() -> None:
     assert decide(state).action == RejectRevision("v2")
 
 
-def test_briefly_delayed_pod_start_is_not_reported_as_a_problem() -> None:
+def test_short_delay_in_starting_a_pod_is_not_reported() -> None:
     young = {"created_ms": NOW - 5_000, "unready_since_ms": NOW - 5_000}
     state = change_pod(stalled(), "x-2", start_blocker="its node has not …", problem="", **young)
     assert decide(state).reason == "WaitingForPod"

@@ -31,7 +31,7 @@ from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 
 def running(version: str, level: int = 1) -> ObservedState:
-    """Return three members on this version, with revision v2 desired."""
+    """Return a three-member cluster that runs `version` and whose spec asks for revision v2."""
     revisions = Revisions("v1", "", ("v1", "v2"), good_level=level)
     state = replace(want(healthy_cluster(), revision="v2"), revisions=revisions)
     for pod in state.pods:
@@ -44,7 +44,8 @@ def running(version: str, level: int = 1) -> ObservedState:
 def first_pod_updated(level: int, others: int = 1, **desired: object) -> ObservedState:
     """Return a cluster with one upgraded pod.
 
-    That pod supports feature level `level` and has not contacted its peers yet.
+    The upgraded pod supports feature level `level`, and has not contacted its peers yet. The other pods support
+    level `others`.
     """
     state = change_stateful_set(want(running("1.1.0", others), **desired), "x", revision="v2")
     state = change_pod(state, "x-2", revision="v2")
@@ -101,12 +102,12 @@ def test_incompatible_feature_level_rolls_back_immediately(
     assert words in plan.message
 
 
-def test_incompatible_feature_level_is_not_rolled_back_if_on_failure_is_pause() -> None:
+def test_on_failure_pause_prevents_a_feature_level_rollback() -> None:
     plan = decide(first_pod_updated(1, 2, on_failure=OnFailure.PAUSE))
     assert (plan.action, plan.reason) == (None, "VersionSkew")
 
 
-def test_rollout_continues_only_if_the_updated_pod_supports_the_active_feature_level() -> None:
+def test_rollout_requires_the_new_pod_to_support_the_active_feature_level() -> None:
     assert decide(first_pod_updated(2)).action == EvictPod("x-1", "uid-x-1")
     assert (
         decide(change_node(first_pod_updated(1, 2), "x-1", feature_level=1)).name
@@ -171,7 +172,7 @@ def test_incompatible_pod_is_not_added_as_a_learner() -> None:
     assert decide(change_node(state, "x-3", feature_level=2)).name == "AddLearner"
 
 
-def test_without_a_leader_the_feature_level_is_checked_against_the_recorded_level() -> None:
+def test_feature_level_check_uses_the_recorded_level_without_a_leader() -> None:
     state = leaderless(first_pod_updated(4))
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=0)
@@ -182,7 +183,7 @@ def test_without_a_leader_the_feature_level_is_checked_against_the_recorded_leve
     assert "the active level is 1" in plan.message
 
 
-def test_incompatible_outdated_pod_does_not_cause_a_rollback() -> None:
+def test_incompatible_pod_on_the_old_revision_does_not_cause_a_rollback() -> None:
     state = change_pod(first_pod_updated(1, 1), "x-0", revision="v2")
     state = change_node(state, "x-1", feature_level=4, ensemble_feature_level=0)
     state = change_member(state, 2, active=False, caught_up=False)

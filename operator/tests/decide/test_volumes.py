@@ -48,7 +48,7 @@ def test_volume_is_deleted_when_its_quarantine_expires() -> None:
     assert decide(with_leftover_volume(retired_ms=NOW - ttl_ms + 1)).reason == "Reconciled"
 
 
-def test_unused_volume_is_retained_or_deleted_according_to_the_when_scaled_policy() -> None:
+def test_unused_volume_follows_the_when_scaled_policy() -> None:
     old = with_leftover_volume(retired_ms=LONG_AGO)
     assert decide(want(old, when_scaled=WhenScaled.RETAIN)).reason == "Reconciled"
     assert (
@@ -80,7 +80,7 @@ def test_volume_is_kept_while_its_ordinal_is_below_stateful_set_replicas() -> No
     assert decide(state).name not in {"RetireVolume", "DeleteVolume"}
 
 
-def test_removed_members_volume_is_deleted_before_its_pod() -> None:
+def test_volume_of_a_removed_member_is_deleted_before_its_pod() -> None:
     removed = drop_member(healthy_cluster(), 2)
     removed = without_budget(removed)
     assert decide(removed).action == DeleteVolume("data-x-1", "uid-data-x-1")

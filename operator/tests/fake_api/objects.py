@@ -45,7 +45,10 @@ class Objects:
     history: list[Change] = field(default_factory=list)
     version: int = 0
     applied: dict[tuple[Key, bool], Object] = field(default_factory=dict)
-    """The last applied configuration of each object, keyed by (object key, whether it is the status subresource)."""
+    """The last applied configuration of each object.
+
+    The key is the object's key and a flag that is True for the status subresource.
+    """
     _uids: "itertools.count[int]" = field(default_factory=lambda: itertools.count(1))
     on_change: list[Callable[[], None]] = field(default_factory=list)
 

@@ -18,7 +18,7 @@ Right: TypeAlias = tuple[str, str]
 
 
 def granted(name: str) -> dict[str, set[str]]:
-    """Return the allowed verbs by group/resource, from a named rule list in the chart."""
+    """Read the chart's RBAC rule list called `name`, and return the allowed verbs for each group/resource."""
     text = TEMPLATE.read_text(encoding="utf-8")
     block = re.search(rf'define "{name}" -}}}}\n(.*?)\n{{{{- end', text, re.DOTALL)
     assert block

@@ -226,7 +226,10 @@ class FakeApi:
     async def _send_changes(
         self, request: web.Request, response: web.StreamResponse, after: int
     ) -> int:
-        """Send a watch client the changes after a given resource version, and return the last version examined."""
+        """Send the changes newer than resource version `after` to a watch client.
+
+        Return the last resource version examined.
+        """
         plural, namespace, _, _ = _parse(request.path)
         selector = request.query.get("labelSelector", "")
         for change in [c for c in self.objects.history if c.version > after]:
@@ -304,8 +307,7 @@ def _kinds(group: str, version: str) -> Object:
     ]
     status = [{**item, "name": f"{item['name']}/status"} for item in found]
     if not group:
-        # List the Namespace kind, because kopf checks that it exists, although the operator never requests
-        # namespaces.
+        # The operator never requests namespaces, but kopf expects to find the Namespace kind in API discovery.
         spaces = {"name": "namespaces", "singularName": "namespace", "kind": "Namespace"}
         found.append({**spaces, "namespaced": False, "verbs": verbs})
     where = f"{group}/{version}" if group else version

@@ -28,7 +28,8 @@ class Controllers:
     def __init__(self, api: FakeApi, servers: KeeperServers) -> None:
         self.api = api
         self.servers = servers
-        # Start the simulated clock at the real time, which OpenSSL uses to validate certificates.
+        # Start the simulated clock at the current time, because OpenSSL validates certificates against the real
+        # clock.
         self.now_ms = time.time_ns() // 1_000_000
         self._uids: dict[str, str] = {}
         self.disks: dict[str, Disk] = {}
@@ -113,7 +114,7 @@ class Controllers:
         )
 
     def _own_claims(self, stateful_set: Object, pods: list[str]) -> None:
-        """Set the owner references that the retention policy requires on the claims of existing pods."""
+        """Update the owner references on the pods' claims to match the StatefulSet's retention policy."""
         policy = stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"]
         owner = {"kind": "StatefulSet", "uid": stateful_set["metadata"]["uid"]}
         owners = [owner] if policy == "Delete" else []

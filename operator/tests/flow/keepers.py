@@ -1,8 +1,7 @@
 """A fake ensemble: a shared membership, and an admin API server for each pod.
 
-There is no Raft, and a leader exists whenever a majority of the voters is running. Config indexes,
-operation IDs, incarnations and member IDs behave as in a real ensemble, because the operator
-depends on them.
+The fake does not run Raft. It has a leader whenever a majority of the voters is running. Config indexes, operation
+IDs, incarnations and member IDs behave as in a real ensemble, because the operator depends on them.
 """
 
 import json
@@ -19,7 +18,7 @@ ADMIN_PORT = 8081
 
 @dataclass
 class Disk:
-    """The identity stored on a volume."""
+    """The member identity stored on a fake data volume."""
 
     incarnation: str
     member_id: int = 0
@@ -78,7 +77,7 @@ class Keepers:
     cluster_id: str = "c" * 32
     recovery_epoch: int = 0
     domain: str = "cluster.local"
-    """The only DNS domain in which addresses resolve."""
+    """The fake DNS domain. Addresses in any other domain do not resolve."""
 
     def running(self, row: Row) -> Node | None:
         return next((n for n in self.nodes.values() if n.disk.incarnation == row.incarnation), None)
@@ -256,7 +255,7 @@ class Keepers:
     def shed(self, node: Node, count: int, number: int, imbalance: int) -> None:
         """Move `count` clients to the least loaded node.
 
-        Ignore the request unless `number` identifies this node's next rebalancing round.
+        `number` is the rebalancing round. The request is ignored unless it is for this node's next round.
         """
         if number == len(node.shed_rounds) + 1:
             done = {"number": number, "age_ms": 0, "shed": count, "imbalance": imbalance}

@@ -1,7 +1,7 @@
 """Measure the operator's idle memory and CPU use. Run `python -m tests.flow.measure` in the operator directory.
 
-A real operator process manages one running cluster and several hibernated ones on the fake API
-server, and is measured for a minute after they are reconciled.
+The script runs a real operator process against the fake API server, with one running cluster and several hibernated
+ones. Once all clusters are reconciled, it measures the process for a minute.
 """
 
 import argparse

@@ -101,7 +101,7 @@ async def test_advertised_addresses_change_without_restarting_pods(world: World)
     assert pod_uids(world) == pods
 
 
-async def test_credential_change_restarts_members_only_for_a_valid_new_superuser_digest(
+async def test_only_a_valid_new_superuser_digest_restarts_members(
     world: World,
 ) -> None:
     put_credentials(world, digest=f"super:{'A' * 27}=", users="app:one")

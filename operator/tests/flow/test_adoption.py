@@ -46,7 +46,7 @@ async def test_cluster_bootstraps_after_the_cluster_domain_is_corrected(world: W
     assert all(row.address.endswith(".cluster.local:2888") for row in world.keepers.rows)
 
 
-async def test_forced_recovery_readdresses_members_after_the_cluster_domain_changes(
+async def test_forced_recovery_updates_addresses_after_a_domain_change(
     world: World,
 ) -> None:
     # Keep the simulated clock behind the real clock, or OpenSSL would reject the renewed

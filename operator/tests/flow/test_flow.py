@@ -41,7 +41,10 @@ class Crashed(BaseException):
 
 
 class World:
-    """A fake cluster, its fake Kubernetes, and an operator that is restarted after each simulated crash."""
+    """The test environment: a fake ensemble, a fake Kubernetes and the operator.
+
+    The operator is restarted after each simulated crash.
+    """
 
     def __init__(self, controllers: Controllers, kube: Kube, keeper: KeeperClient) -> None:
         self.controllers = controllers
@@ -154,7 +157,10 @@ def crash() -> None:
 
 @pytest.fixture
 async def world(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[World]:
-    """Provide a new three-member RaftKeeperCluster, with the operator restricted to its chart's permissions."""
+    """Provide a `World` with a new three-member cluster.
+
+    The operator has only the RBAC permissions that its Helm chart grants.
+    """
     api.rights = all_granted()
     servers = KeeperServers(Keepers(), tmp_path)
     controllers = Controllers(api, servers)
@@ -271,7 +277,7 @@ async def test_new_version_is_rolled_out_despite_operator_crashes(world: World) 
 
 
 @pytest.mark.slow
-async def test_kubectl_rollout_restart_annotation_is_removed_and_reported_in_an_event(
+async def test_kubectl_rollout_restart_is_reverted_and_reported(
     world: World,
 ) -> None:
     await world.settle("")
@@ -315,7 +321,10 @@ async def test_unknown_topology_key_is_reported(world: World) -> None:
 
 @pytest.mark.slow
 async def test_service_keeps_the_plaintext_port_until_every_pod_requires_tls(world: World) -> None:
-    """The check is in `World.check`: the Service must expose the plaintext port while any pod still serves it."""
+    """While any pod serves the plaintext port, the Service must expose it.
+
+    `World.check` asserts this after every reconcile.
+    """
     await world.settle("")
     assert world.service_ports() == {2181}
     world.want(tls={"client": {"mode": "Required"}}, networkPolicy={"enabled": True})
@@ -353,7 +362,7 @@ async def test_member_with_a_lost_volume_is_replaced_despite_operator_crashes(wo
 
 
 @pytest.mark.slow
-async def test_lost_member_is_replaced_even_while_other_objects_cannot_be_applied(
+async def test_apply_failures_do_not_block_replacing_a_lost_member(
     world: World,
 ) -> None:
     await world.settle("")

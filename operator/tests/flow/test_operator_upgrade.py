@@ -36,7 +36,7 @@ async def queue_behind_another_cluster(world: World) -> Object:
     return other
 
 
-async def test_queued_cluster_is_upgraded_once_the_cluster_ahead_of_it_is_paused(
+async def test_pausing_a_cluster_unblocks_the_next_one_in_the_upgrade_queue(
     world: World,
 ) -> None:
     other = await queue_behind_another_cluster(world)

@@ -41,7 +41,7 @@ ELSEWHERE: dict[Right, str] = {
     (f"{CLUSTERS}/finalizers", "update"): "admission, for owner references that block deletion",
     (f"{BACKUPS}/finalizers", "update"): "admission, for the owner references of Jobs",
 }
-"""The permissions that no reconcile uses, each mapped to the operator component that needs it."""
+"""Permissions that are used outside reconciles, mapped to the operator component that needs each one."""
 
 EVERYTHING: Object = {
     "networkPolicy": {"enabled": True},
@@ -80,8 +80,8 @@ async def test_operator_uses_every_rbac_permission_it_is_granted(world: World) -
     world.controllers.bad_images.add(image.replace("1.0.0", "1.0.9"))
     world.want(version="1.0.9")
     await world.settle("")
-    # Replace the certificate last. The simulated clock is now ahead of the real clock, so OpenSSL
-    # would reject the new certificate as not yet valid.
+    # This step must come last. The simulated clock is now ahead of the real clock, so OpenSSL rejects the new
+    # certificate as not yet valid.
     lose_certificate(world)
     await world._start("")((SPACE, "zoo"))
     await restore_another(world)
@@ -129,7 +129,7 @@ def bind_volumes(world: World) -> None:
 
 
 async def restore_another(world: World) -> None:
-    """Recreate the cluster with a restore, so that the operator reads a backup."""
+    """Recreate the cluster from a backup, so that the operator reads a RaftKeeperBackup."""
     spec = {"bootstrap": {"restore": {"backupName": "none"}}}
     meta = {"namespace": SPACE, "name": "zoo"}
     world.api.objects.by_key.pop(("raftkeeperclusters", SPACE, "zoo"))

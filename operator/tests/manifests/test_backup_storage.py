@@ -18,7 +18,7 @@ def test_credentials_secret_is_exposed_as_environment_variables() -> None:
 
 
 def test_no_s3_credential_variables_are_set_without_a_secret() -> None:
-    """Static keys would take precedence over the pod's IAM role."""
+    """The AWS key variables must stay unset, because they would take precedence over the pod's IAM role."""
     assert variables(region="eu-1") == ["AWS_REGION"]
 
 

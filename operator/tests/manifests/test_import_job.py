@@ -61,7 +61,7 @@ def test_import_job_digest_ignores_the_cutover_field() -> None:
     assert digest_of(importing({"ensemble": LIVE}, jobPodTemplate=overrides)) != before
 
 
-def test_network_policy_admits_only_the_importer_to_the_client_port_during_import() -> None:
+def test_network_policy_admits_only_the_importer_during_an_import() -> None:
     cluster = importing({"ensemble": LIVE}, networkPolicy={"enabled": True})
     rules = build_network_policy(cluster)["spec"]["ingress"]
     (rule,) = (rule for rule in rules if any(port["port"] == 2181 for port in rule["ports"]))

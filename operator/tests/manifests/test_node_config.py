@@ -18,7 +18,7 @@ from raftkeeper_operator.manifests.node_config import (
 
 NODE_SOURCES = Path(__file__).parents[3] / "node" / "python"
 
-# This script runs the part of `raftkeeper config check` that does not need the compiled engine.
+# A script that validates the configuration like `raftkeeper config check`, but without the compiled engine.
 CHECK = """
 import sys
 from pathlib import Path

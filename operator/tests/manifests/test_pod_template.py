@@ -109,7 +109,7 @@ def test_preferred_zone_policy_uses_soft_affinity() -> None:
     ]
 
 
-def test_topology_spread_is_a_hard_constraint_only_if_the_zone_policy_is_required() -> None:
+def test_topology_spread_is_enforced_only_with_zone_policy_required() -> None:
     for policy, word in ((None, "ScheduleAnyway"), ("Required", "DoNotSchedule")):
         placement = {"zonePolicy": policy} if policy else {}
         (spread,) = pods({"placement": placement})["spec"]["topologySpreadConstraints"]

@@ -22,8 +22,8 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
     """Check the conditions computed from a fresh observation. Unknown conditions are skipped."""
     for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
         known = PREDICATES.get(ConditionType(kind))
-        # Skip a cluster ID mismatch, in which Ready is False even though another ensemble may be serving
-        # clients.
+        # Skip cluster ID mismatches. The operator reports Ready=False for them even if the unexpected ensemble is
+        # serving clients.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:
             continue
         if reason in {Reason.IMPORTING, Reason.IMPORT_FAILED}:  # checked in tests/model/imports.py
@@ -100,7 +100,9 @@ PREDICATES = {
     C.STORAGE_HEALTHY: (_disks_intact, True),
     C.RECOVERY_REQUIRED: (_needs_recovery, True),
 }
-"""The expected status of each condition type, as (predicate, whether only a reported True is checked).
+"""Map from each condition type to `(predicate, true_only)`.
 
-The operator may report most conditions as False as a precaution, but Ready=False must be accurate.
+The predicate computes the correct status from the model. If `true_only` is set, a reported False is not checked.
+
+Most conditions may be reported as False as a precaution. Ready=False must always be accurate.
 """

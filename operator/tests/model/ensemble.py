@@ -1,7 +1,7 @@
 """A model of the ensemble: disks, voters, learners, a leader, and membership changes that take time to commit.
 
-Like real nodes, it enforces compare-and-swap and assigns IDs from a counter. It also checks that
-the ensemble is bootstrapped only once and that no ID is reused.
+Like a real ensemble, the model changes its membership by compare-and-swap and assigns member IDs from a counter. It
+also checks that bootstrap happens only once and that no ID is reused.
 """
 
 from dataclasses import dataclass, replace

@@ -1,9 +1,8 @@
 """An extension of the operator's test model that covers an import from ZooKeeper.
 
-It adds the source ensemble, the import Jobs, the replicated import record and the client Service.
-The importer is modeled as the node implements it: only the pod that the import record names can
-write, and a completed import is final. All other safety properties are the operator's
-responsibility, and are checked here.
+It adds the source ensemble, the import Jobs, the replicated import record and the client Service. As in a real
+ensemble, only the pod named in the import record can write, and a completed import is final. The operator is
+responsible for all other safety properties, and this module checks them.
 """
 
 from dataclasses import dataclass, replace
@@ -46,8 +45,7 @@ class Importer:
 class ImportWorld(World):
     """A model of a cluster that imports data from ZooKeeper.
 
-    It imports from the volumes of `members` stopped servers, or from a live ensemble if `members`
-    is 0.
+    `members` is the number of source servers whose volumes are imported, or 0 to import from a live ensemble.
     """
 
     def __init__(self, desired: DesiredState, members: int) -> None:
@@ -64,7 +62,7 @@ class ImportWorld(World):
         self.service_open: bool | None = None
         """Whether the client Service has endpoints, or None if it does not exist."""
         self.must_cancel = False
-        """Whether a cut-over has failed and the user has not canceled it since."""
+        """True from a failed cut-over until the user cancels it."""
 
     @property
     def request(self) -> ImportRequest:
@@ -239,7 +237,10 @@ class ImportRun(Run):
                 pass
 
     def converge(self) -> int:
-        """Stop the source, request a cut-over (canceling a failed one first), and reconcile until convergence."""
+        """Stop the source, request a cut-over, and reconcile until the cluster converges.
+
+        If an earlier cut-over has failed, cancel it first.
+        """
         world = self.world
         world.source_running = False
         copy = world.importers.get(COPY)

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 def check_removal(world: "World", member: Member) -> None:
     """Check that removing a voter is safe.
 
-    A running voter may be removed only if all other voters are running. A voter whose pod the spec
-    still requires may be removed only if its disk is lost or corrupt.
+    A running voter may be removed only if all other voters are running. If the spec still requires the voter's pod,
+    the voter may be removed only if its disk is lost or corrupt.
     """
     voters = {voter.id for voter in world.ensemble.members if voter.votes}
     down = voters - world.ensemble.up - {member.id}
@@ -40,7 +40,7 @@ def check_roles(world: "World") -> None:
 
 
 def check_observer_removal(world: "World", member: Member) -> None:
-    """Check that an observer that the spec requires is removed only if its disk is unusable."""
+    """Check that an observer is removed only if its disk is unusable or the spec no longer requires it."""
     if Slot.of(member.pod) not in Facts(world.observe()).observer_slots:
         return
     zones, claim = world.desired.observer_zones, world.kube.claims.get(f"data-{member.pod}")
@@ -50,7 +50,10 @@ def check_observer_removal(world: "World", member: Member) -> None:
 
 
 def check_observer_restart(world: "World", pod: ModelPod) -> None:
-    """Check that a serving observer is stopped only while all other observers that the spec requires are serving."""
+    """Check that stopping a serving observer is safe.
+
+    All other observers required by the spec must be serving.
+    """
     if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return
     wanted = {slot.pod for slot in Facts(world.observe()).observer_slots}
@@ -82,7 +85,10 @@ def is_intact(world: "World", member: Member) -> bool:
 
 
 def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
-    """Check that a deleted volume does not belong to a member, and that the retention policy allows its deletion."""
+    """Check that deleting a volume is safe.
+
+    The volume must not belong to a member, and the retention policy must allow the deletion.
+    """
     ensemble = world.ensemble
     named = {member.id for member in ensemble.members}
     named |= {member.id for member in ensemble.before[0]} if ensemble.before else set()
@@ -105,10 +111,10 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
 
 
 def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> None:
-    """Check that a volume that the operator deletes as empty really is empty.
+    """Check that a volume holds no data before the operator deletes it as empty.
 
-    Like the operator's real delete action, this check queries the node again and rejects the
-    deletion if the disk now has data.
+    Like the real delete action, this check queries the node again. It rejects the deletion if the disk now has
+    data.
     """
     if not claim.bound:
         return
@@ -136,7 +142,7 @@ def is_corrupt(world: "World", claim: ModelClaim) -> bool:
 
 
 def check_drains(world: "World") -> None:
-    """Check that an eviction allowed by the disruption budget cannot break quorum while all members are running."""
+    """Check that the disruption budget does not allow a node drain to break quorum in a healthy cluster."""
     if world.kube.budget is None or not world.desired.pod_disruption_budget or not world.allowed():
         return
     ensemble = world.ensemble

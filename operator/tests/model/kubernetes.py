@@ -10,7 +10,7 @@ from tests.model.ensemble import Disk, Rejected
 
 OBSERVER_SET = "x-observer"
 OBSERVER_ZONE = "d"
-"""The zone in which the scheduler places an observer that may run anywhere."""
+"""The zone for observers that have no zone constraint."""
 
 
 @dataclass
@@ -59,12 +59,12 @@ class ModelClaim:
     """The time at which the Kubernetes node that holds this volume was lost, or 0 if it was not lost."""
     owned: bool = True
     owner_uids: frozenset[str] = frozenset()
-    """The UIDs of the StatefulSets that own the claim. It is deleted with them."""
+    """The UIDs of the StatefulSets that own the claim. The claim is garbage-collected when its owners are deleted."""
     is_log: bool = False
     zone: str = ""
-    """The zone of the pod that the claim was bound for."""
+    """The zone in which the volume was provisioned, which is the zone of its first pod."""
     written_by: str = ""
-    """For a log volume, the incarnation ID of the data volume that it belongs to. '' if the log volume is empty."""
+    """For a log volume, the incarnation ID of the matching data volume, or '' if the log volume is empty."""
 
     @property
     def lost(self) -> bool:

@@ -18,9 +18,9 @@ from tests.model.world import World, first_desired
 
 PACKAGE = "raftkeeper_operator.decide"
 SHARED = f"{PACKAGE}.plan"
-"""The one module of the `decide` package that mutation tests never reload.
+"""The only module in `decide` that is not reloaded when a mutation is applied.
 
-The model relies on the identity of its classes.
+The model and the mutated code must share the same action classes.
 """
 LIST = Path(__file__).with_name("mutations.toml")
 SEEDS_TRIED = 1_500

@@ -23,6 +23,6 @@ def can_interoperate(revisions: Iterable[str]) -> bool:
 
 
 def fitting(used: int, number: int) -> str:
-    """Return the name of a new revision that supports the active feature level."""
+    """Return the name of a new revision that supports feature level `used`."""
     name = next((name for name, level in LEVELS.items() if level == used), "v")
     return f"{name}{number}"

@@ -34,9 +34,9 @@ BUDGET_REJECTED, STATEFUL_SET_REJECTED, MONITOR_REJECTED = REJECTED = (
 """Key prefixes of the actions that the API server may reject persistently."""
 
 STATES_KEPT = 6
-"""The number of past observed states that are kept to simulate an operator that resumes after a pause.
+"""The number of past observations to keep, for simulating a paused operator that acts on old state.
 
-Together they span about one Lease duration.
+This many observations cover about one Lease duration.
 """
 
 CONVERGENCE_STEPS_MAX = 600
@@ -53,7 +53,8 @@ RECOVERY_KINDS = (
 )
 """The events for scenarios with permanent quorum loss.
 
-They never recreate the cluster, because that deletes the recovery record that fences old disks.
+These events never recreate the cluster. Recreating it would delete the recovery record, which keeps old disks from
+rejoining.
 """
 
 SPECS: tuple[dict[str, object], ...] = (
@@ -133,12 +134,12 @@ class Run:
         return plan
 
     def step_late(self, age: int) -> None:
-        """Execute an action that was decided on an old state, as an operator that resumes after a pause would."""
+        """Execute an action based on an old observation, simulating an operator that was paused."""
         if self.seen:
             self._act(self.decide(self.seen[-1 - age % len(self.seen)]), late=True, fresh=False)
 
     def step_stale(self, age: int) -> None:
-        """Reconcile with stale Kubernetes objects, as from a cache, and the current membership."""
+        """Reconcile with the current membership but outdated Kubernetes objects, simulating a stale cache."""
         if self.seen:
             old = self.seen[-1 - age % len(self.seen)]
             now = self.world.observe()
@@ -310,7 +311,7 @@ class Run:
                 world.kube.stop(world.kube.pods[name])
 
     def _restore_disk(self, name: str) -> None:
-        """Restore a claim's lost disk, unless the claim's current disk belongs to a member."""
+        """Put a lost disk back into its claim, unless the replacement disk already belongs to a member."""
         world = self.world
         claim = world.kube.claims.get(name)
         voters = {member.incarnation for member in world.ensemble.members}
@@ -379,7 +380,7 @@ class Run:
                 # Replace a revision that cannot start, even if the plan reports a different
                 # problem.
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            # Act as the user, who deletes the retained volume when the plan requests it.
+            # Simulate the user deleting the retained volume, as the plan asks.
             if plan.reason == "VolumeRetained":
                 world.kube.claims[plan.target].terminating = True
             is_done = plan.idle or (world.rejected_actions and plan.reason == "ActionBackOff")

@@ -26,7 +26,10 @@ SOURCES = pytest.mark.parametrize("members", [0, 3], ids=["live", "volumes"])
 
 
 def run_until(run: ImportRun, reason: str) -> None:
-    """Reconcile with an operator that crashes after every action, before it has written the status."""
+    """Reconcile until the plan has the given reason.
+
+    The operator crashes after every action, before it writes the status.
+    """
     for _ in range(200):
         plan = run.step(dies=run.decide(run.world.observe()).action is not None)
         if plan.reason == reason:
@@ -37,7 +40,10 @@ def run_until(run: ImportRun, reason: str) -> None:
 
 
 def migrate(members: int, decide: Decide = decide) -> ImportRun:
-    """Run an import in which the user cuts over too early, cancels, stops the source and cuts over again."""
+    """Run an import in which the user first requests a cut-over while the source is still active.
+
+    That cut-over must not complete. The user cancels it, stops the source and cuts over again.
+    """
     run = ImportRun(ImportWorld(first_desired(3, ()), members), decide)
     world = run.world
     run_until(run, "AwaitingCutOver")
@@ -105,7 +111,7 @@ def assume_cut_over(state: ObservedState) -> ObservedState:
         (3, lambda state: with_jobs(state, position=()), "not known to be the most recent"),
     ],
 )
-def test_model_detects_import_invariant_violations_by_a_faulty_operator(
+def test_model_detects_a_faulty_operator_during_an_import(
     members: int, distort: Callable[[ObservedState], ObservedState], error: str
 ) -> None:
     def wrong(state: ObservedState) -> Plan:

@@ -28,7 +28,7 @@ def started(size: int = 3, zones: tuple[str, ...] = (), *, log: bool = False) ->
 
 
 def crash_after_every_action(run: Run) -> None:
-    """Reconcile until idle, with an operator that crashes after each action, before it writes the status."""
+    """Reconcile until idle. The operator crashes after each action, before it writes the status."""
     for _ in range(STEPS_MAX):
         is_committed = run.world.ensemble.before is None
         plan = run.step(dies=decide(run.world.observe()).action is not None)
@@ -128,7 +128,7 @@ def test_failed_revision_is_not_rolled_out_to_observers() -> None:
     assert {name: run.world.kube.pods[name].uid for name in pods} == pods
 
 
-def test_cluster_converges_if_an_unused_observer_volume_is_outside_the_new_zones() -> None:
+def test_observer_zone_change_converges_despite_a_volume_in_the_old_zone() -> None:
     run = started()
     want(run.world, observers=3)
     run.step()

@@ -67,7 +67,7 @@ class Fleet:
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize(("revision", "final"), [("v2", "v2"), ("bad", "v1")])
 @pytest.mark.parametrize("concurrency", [1, 2])
-def test_operator_upgrade_restarts_no_more_clusters_at_once_than_the_limit(
+def test_operator_upgrade_respects_the_concurrency_limit(
     concurrency: int, revision: str, final: str, seed: int
 ) -> None:
     fleet, generator = Fleet(concurrency), random.Random(seed)

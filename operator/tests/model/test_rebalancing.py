@@ -86,7 +86,7 @@ class WorldWithClients(World):
 def run_for(world: WorldWithClients, ticks: int) -> None:
     """Run the operator for `ticks` ticks.
 
-    It crashes in two of every three reconciles, and each `ShedClients` action is executed twice.
+    The operator crashes in two of every three reconciles, and each `ShedClients` action is executed twice.
     """
     run = Run(world, decide)
     for turn in range(ticks):
@@ -126,7 +126,7 @@ def test_connections_become_balanced_and_stay_balanced(
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("prefix", ["x-a-0", "x-a"], ids=["member", "zone"])
-def test_rebalancing_stops_if_clients_always_reconnect_to_the_same_member_or_zone(
+def test_rebalancing_stops_if_clients_are_pinned_to_a_member_or_zone(
     prefix: str, seed: int
 ) -> None:
     world = start([Client(prefix) for _ in range(150)], seed, ("a", "b", "c"))

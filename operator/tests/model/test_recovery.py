@@ -1,8 +1,7 @@
 """Model-based tests for permanent quorum loss, forced recovery and returning disks.
 
-No recovery may start while there is a leader or a majority, or from a survivor without the most
-recent log. A replaced ensemble must never elect a leader again, and the cluster must converge to
-its spec.
+A recovery must not start while there is a leader or a majority, and must use the survivor with the most recent log.
+The old ensemble must never elect a leader again, and the cluster must converge to its spec.
 """
 
 import pytest
@@ -88,9 +87,10 @@ def test_recovery_never_starts_without_a_request() -> None:
 
 
 def test_wiped_node_does_not_bootstrap_a_second_ensemble() -> None:
-    """One disk is lost while bootstrapping is still enabled.
+    """Losing every disk right after the first election must not cause a second bootstrap.
 
-    The other two disks are lost after the first pod has restarted.
+    The first disk is lost while bootstrapping is still enabled. The other two are lost after the first pod has
+    restarted.
     """
     run = Run(World(first_desired(3, ())), decide)
     world = run.world

@@ -27,7 +27,7 @@ def test_rollout_recovers_from_a_bad_revision_and_a_misspelled_storage_class() -
     play(decide, World(first_desired(5, ())), moves)
 
 
-def test_operator_crash_before_recording_a_promotion_is_not_reported_as_quorum_loss() -> None:
+def test_unrecorded_promotion_is_not_mistaken_for_permanent_quorum_loss() -> None:
     moves = [
         *reconcile(14),
         change_spec(replicas=3),
@@ -40,7 +40,7 @@ def test_operator_crash_before_recording_a_promotion_is_not_reported_as_quorum_l
     play(decide, World(first_desired(1, ())), moves)
 
 
-def test_operator_crash_before_recording_a_removal_is_not_reported_as_quorum_loss() -> None:
+def test_unrecorded_removal_is_not_mistaken_for_permanent_quorum_loss() -> None:
     moves = [
         *reconcile(14),
         change_spec(replicas=1),

@@ -1,7 +1,7 @@
 """The complete model of a cluster, which combines the models of Kubernetes and of the ensemble.
 
-`observe` returns the observed state, `execute` applies an action under its precondition and checks
-the invariants, and `tick` advances time.
+`observe` returns the state that the operator would see. `execute` checks an action's precondition, applies the
+action and verifies the invariants. `tick` advances time.
 """
 
 from dataclasses import replace
@@ -78,7 +78,7 @@ class World:
         self.kube.log_volumes = bool(desired.log_bytes)
         self.ensemble = ModelEnsemble()
         self.replaced: list[ModelEnsemble] = []
-        """Ensembles that a forced recovery replaced. They must never have a leader again."""
+        """Old ensembles replaced by a forced recovery. None of them may elect a leader again."""
         self.lost_disks: dict[str, Disk] = {}
         """Lost disks, by claim name. They may be restored later."""
         self.revisions = Revisions()
@@ -92,11 +92,11 @@ class World:
         self.unreachable_ticks = 0
         """The remaining ticks in which the operator can reach no member, as after the admin token is regenerated."""
         self.rejected_actions: set[str] = set()
-        """The actions that the modeled API server rejects, identified by prefixes of their backoff keys."""
+        """Backoff key prefixes. The modeled API server rejects any action whose key starts with one of them."""
         self.drifted: tuple[DriftedObject, ...] = ()
         self.generation = 1
         self.has_releases = has_releases
-        """Whether spec changes may select releases with other feature levels."""
+        """Whether the test may switch the cluster between releases that have different feature levels."""
         self.level_in_use = 0
         """The highest feature level that all members have supported at the same time."""
 
@@ -143,7 +143,7 @@ class World:
         self.level_in_use = max(self.level_in_use, self.common_level())
 
     def common_level(self) -> int:
-        """Return the feature level that all members support, or 0 if one of them is down."""
+        """Return the highest feature level that all members support, or 0 if any member is down."""
         members = {member.id for member in self.ensemble.members}
         pods = [pod for pod in self.kube.pods.values() if self.member_of(pod) in members]
         all_up = pods and members <= self.ensemble.up
@@ -155,7 +155,10 @@ class World:
         return not corruption and is_compatible(pod.revision, self.level_in_use)
 
     def _apply_recovery(self, pod: ModelPod) -> None:
-        """Apply a requested forced recovery (`ensemble.recovery`) to a starting node, before it contacts any peer."""
+        """Apply a pending forced recovery to a node that is starting.
+
+        This models `ensemble.recovery`, which runs before the node contacts any peer.
+        """
         order, claim = RecoveryOrder.parse(pod.order), self.claim_of(pod)
         if order is None or claim.disk.recovery_epoch >= order.epoch:
             return
@@ -206,8 +209,8 @@ class World:
             pods = [running.get(address.partition(".")[0]) for address in addresses]
             if addresses[0].partition(".")[0] != pod.name:
                 continue
-            # A node does not bootstrap if a peer already belongs to an ensemble. It remembers this until it
-            # restarts.
+            # A node must not bootstrap if a peer already belongs to an ensemble. The node does not try again until
+            # it restarts.
             others = [other for other in pods if other and other is not pod]
             if any(self.claim_of(p).disk.member_id and self.is_operational(p) for p in others):
                 pod.may_bootstrap = ""
@@ -277,7 +280,7 @@ class World:
         return observe(self)
 
     def allowed_zones(self, stateful_set: str) -> tuple[str, ...]:
-        """Return the zones that the spec allows for the observers' StatefulSet, or () for a voters' StatefulSet."""
+        """Return the zones allowed for the observer StatefulSet, or () for any other StatefulSet."""
         return self.desired.observer_zones if stateful_set == OBSERVER_SET else ()
 
     def allowed(self) -> int:
@@ -550,8 +553,8 @@ class World:
         stopping = [pod for pod in pods if pod.stateful_set == name and pod.ordinal >= replicas]
         intact = {claim.uid for claim in claims if not claim.terminating}
         self.kube.stateful_set_with(name, seen).replicas = replicas
-        # Allow scaling to zero if the operator does not know yet that the ensemble has bootstrapped. This is
-        # safe because the volumes are kept.
+        # Skip the check below if the operator scales to zero before it learns that the ensemble has bootstrapped.
+        # No data is lost, because the volumes are kept.
         unexpected = not self.previous.cluster_id and not (self.kube.bootstrap or {})["cluster_id"]
         for pod in stopping if replicas or not unexpected else ():
             voter = any(m.pod == pod.name and m.votes for m in self.ensemble.members)

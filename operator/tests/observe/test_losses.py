@@ -14,7 +14,7 @@ from raftkeeper_operator.observe.observer import Observer
 NODE = {"kind": "Node", "metadata": {"name": "node1"}, "status": {}}
 
 
-async def test_volume_loss_timer_resets_when_the_node_returns_or_the_operator_restarts(
+async def test_volume_loss_timer_resets_on_node_return_or_operator_restart(
     api: FakeApi, kube: Kube
 ) -> None:
     meta = {"namespace": "ns", "name": "zoo"}

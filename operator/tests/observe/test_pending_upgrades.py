@@ -1,4 +1,4 @@
-"""Tests of which clusters wait in the upgrade queue, and which block it."""
+"""Tests for deciding which clusters take part in the upgrade queue."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ STATUS = {"clusterId": "c", "observedGeneration": 4, "operatorRevision": "old"}
         ({"clusterId": ""}, False),
     ],
 )
-def test_upgrade_is_pending_only_if_the_operator_changed_and_the_spec_did_not(
+def test_upgrade_is_pending_if_only_the_operator_revision_changed(
     status: dict[str, Any], expected: bool
 ) -> None:
     body = {"metadata": {"generation": 4}, "status": STATUS | status}

@@ -62,7 +62,7 @@ def test_pending_pod_reports_what_prevents_it_from_starting(
     assert start_blocker_of(body, hosts) == words
 
 
-def test_pod_is_runnable_since_the_latest_of_its_pod_and_node_condition_times() -> None:
+def test_runnable_time_is_the_latest_pod_or_node_condition_change() -> None:
     body = pod(
         condition("PodScheduled", "True", lastTransitionTime=T1),
         condition("PodReadyToStartContainers", "True", lastTransitionTime=T2),

@@ -72,7 +72,9 @@ async def test_user_provided_certificate_secret_is_validated(api: FakeApi, kube:
     )
 
 
-async def test_issuer_secret_error_mentions_missing_cert_manager(api: FakeApi, kube: Kube) -> None:
+async def test_missing_secret_error_says_when_cert_manager_is_not_installed(
+    api: FakeApi, kube: Kube
+) -> None:
     cluster = make_cluster({"tls": {"peer": {"issuerRef": {"name": "ours"}}}})
     (message,) = (await inspect_referenced_secrets(kube, cluster, NOW_MS)).missing
     assert message == "Secret zoo-tls-peer (spec.tls.peer.issuerRef) does not exist"

@@ -29,7 +29,7 @@ def record(good: str, **templates: dict[str, Any]) -> dict[str, Any]:
     return {"data": {"good": good, **data}}
 
 
-def test_revisions_with_scheduling_changes_are_identified() -> None:
+def test_revisions_that_change_resource_requests_are_detected() -> None:
     body = record("v1", v1=template("1Gi"), v2=template("1Gi", "two"), v3=template("2Gi"))
     found = read_revisions(body, PodTemplate("v4", template("9Gi"), ()))
     assert found.known == ("v1", "v2", "v3")
@@ -50,7 +50,7 @@ def kept(*templates: PodTemplate, **data: str) -> dict[str, Any]:
     return {"metadata": {"resourceVersion": "1"}, "data": {**found, **data}}
 
 
-def test_client_ports_cover_current_pods_and_the_target_template() -> None:
+def test_client_ports_include_those_of_running_pods_and_the_target_template() -> None:
     assert client_ports_of(TLS.template, {}) == {2281}
     assert client_ports_of(TLS.template, {"zoo-0": PLAIN.template, "zoo-1": TLS.template}) == {
         2181,

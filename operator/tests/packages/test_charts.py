@@ -218,7 +218,7 @@ def test_built_image_names_match_install_yaml_and_docs() -> None:
 
 
 @needs_helm
-def test_runbook_base_url_setting_adds_runbook_urls_to_alerts() -> None:
+def test_runbook_base_setting_adds_runbook_urls_to_alerts() -> None:
     base = "https://docs.example.test/0.1.0"
     rendered = render("raftkeeper-operator", "metrics.prometheusRule=true", f"runbookBase={base}/")
     (operator_rules,) = (item for item in rendered if item["kind"] == "PrometheusRule")
@@ -238,7 +238,7 @@ def test_runbook_base_url_setting_adds_runbook_urls_to_alerts() -> None:
 
 
 def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
-    """A prefix match would be wrong, because the volumes of cluster `zoo-x` share a prefix with those of `zoo`."""
+    """The alert for cluster `zoo` must not match the volumes of cluster `zoo-x`."""
     for spec, ours, others in (
         ({}, ["data-zoo-0", "log-zoo-12"], ["data-zoo-x-0", "data-zoo-a-0", "backups-zoo-0"]),
         ({"placement": {"zones": ["a", "b"]}}, ["data-zoo-a-0", "log-zoo-b-1"], ["data-zoo-x-0"]),

@@ -17,7 +17,7 @@ match arguments:
     case ["create", *_]:
         (directory / "created.json").write_text(sys.stdin.read())
     case ["exec", *_, script]:
-        # Run the real script, with shell functions in place of the console and `kill`.
+        # Run the plugin's script in a real shell, with stubs for the `raftkeeper` and `kill` commands.
         functions = f"""
             kill() {{ :; }}
             raftkeeper() {{

@@ -62,7 +62,8 @@ STATUS: Object = {
 class Resources:
     """An in-memory fake of the custom resource API.
 
-    After an annotation or spec change, each read returns the next status in `responses`.
+    Once the test annotates the cluster or changes its spec, each `get` returns the next status from `responses`.
+    This simulates the operator's progress.
     """
 
     namespace = "default"
@@ -211,7 +212,7 @@ def test_status_does_not_split_reasons_or_runbook_paths_at_80_columns() -> None:
     assert "docs/runbook/zones-unbalanced.md" in text
 
 
-def test_status_reports_an_unreconciled_cluster() -> None:
+def test_status_says_when_the_cluster_has_not_been_reconciled_yet() -> None:
     assert "has not been reconciled yet" in output_of(Resources(None), "status", "zoo")
 
 
@@ -339,7 +340,7 @@ def test_piped_output_is_not_wrapped() -> None:
 def importing(phase: str, *then: str) -> Resources:
     """Return a fake API with a cluster whose import is in `phase`.
 
-    After a spec change, the import goes through the phases in `then`.
+    `then` lists the phases that the import will report after the next spec change.
     """
     stale = {"observedGeneration": 3, "import": {"phase": "Failed", "message": "an old error"}}
     later = [{"observedGeneration": 4, "import": {"phase": p, "message": "why"}} for p in then]
@@ -348,7 +349,7 @@ def importing(phase: str, *then: str) -> Resources:
     return api
 
 
-def test_cutover_command_ignores_a_stale_status_and_reports_the_final_result() -> None:
+def test_cutover_ignores_stale_status_and_reports_the_final_result() -> None:
     api = importing("ReadyForCutOver", "CuttingOver", "Completed")
     assert "import Completed: why" in output_of(api, "cutover", "zoo")
     assert api.changed == {"bootstrap": {"import": {"cutOver": True}}}
@@ -363,7 +364,7 @@ def test_cutover_is_not_requested_during_the_initial_copy() -> None:
     assert not api.changed
 
 
-def test_canceling_a_cutover_fails_if_it_has_completed() -> None:
+def test_cutover_can_be_canceled_only_before_it_completes() -> None:
     api = importing("Failed", "Pending", "ReadyForCutOver")
     assert "ReadyForCutOver" in output_of(api, "cutover", "zoo", "--cancel")
     assert api.changed == {"bootstrap": {"import": {"cutOver": False}}}

@@ -55,7 +55,10 @@ class Session:
         run_console(context, "zoo", options, self.opened.append)
 
     def run_until_forwarding_ends(self, options: ConsoleOptions) -> list[str]:
-        """Return the console's credentials, followed by its arguments."""
+        """Run the command until port forwarding stops.
+
+        Return the credentials that the console process received, followed by its command-line arguments.
+        """
         with pytest.raises(RequestFailed, match="port forwarding has stopped"):
             self.run(options)
         return (self._directory / "console").read_text().splitlines()
@@ -95,7 +98,7 @@ def test_console_runs_in_its_own_pod_which_is_deleted_afterward(tmp_path: Path) 
     assert admitted == {ADMIN_PORT, CLIENT_PORT}
 
 
-def test_tls_console_pod_mounts_the_given_client_certificate_but_not_member_keys(
+def test_console_pod_mounts_the_client_certificate_but_no_member_keys(
     tmp_path: Path,
 ) -> None:
     session = Session(tmp_path, MUTUAL_TLS)
@@ -113,7 +116,7 @@ def test_tls_console_pod_mounts_the_given_client_certificate_but_not_member_keys
     assert "warning" not in session.output.getvalue()
 
 
-def test_console_pod_that_cannot_start_is_deleted_and_the_reason_is_reported(
+def test_console_pod_start_failure_is_reported_and_the_pod_is_deleted(
     tmp_path: Path,
 ) -> None:
     pending = {"phase": "Pending", "conditions": [{"message": "Insufficient memory"}]}

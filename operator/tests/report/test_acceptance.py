@@ -80,7 +80,7 @@ def test_spec_fields_that_have_no_effect_are_reported_as_ignored(
     [
         {"services": {"client": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["::/0"]}}},
         {"networkPolicy": {"enabled": True, "clients": [{"podSelector": {}}]}},
-        # No warning is expected if the spec field that `extra` overrides is unset or has the same value.
+        # Overriding a spec field through `extra` causes no warning if the field is unset or the two values match.
         {"keeper": {"extra": {"snapshot.retain": "5", "client.outstanding_max": "9"}}},
         {"raft": {"snapshotsRetained": 9}, "keeper": {"extra": {"snapshot.retain": "9"}}},
         {"logging": {"level": "debug"}, "keeper": {"extra": {"log.level": "debug"}}},
@@ -91,7 +91,7 @@ def test_spec_fields_that_take_effect_are_not_reported_as_ignored(spec: dict[str
     assert verdict[1] == "True"
 
 
-def test_topology_key_missing_from_all_nodes_is_reported() -> None:
+def test_custom_topology_key_is_reported_if_no_node_has_the_label() -> None:
     custom = observe_spec({"placement": {"topologyKey": "example.test/rack"}})
     (verdict,) = with_acceptance_conditions([], replace(custom, without_zones=True), None)
     assert "no node has the label example.test/rack" in verdict[3]
@@ -100,7 +100,7 @@ def test_topology_key_missing_from_all_nodes_is_reported() -> None:
         assert verdict[1] == "True"
 
 
-def test_unreadable_resource_kind_is_reported_only_if_required() -> None:
+def test_unreadable_kind_is_reported_only_if_the_spec_needs_it() -> None:
     broken = Objects(unreadable={"ServiceMonitor": "no", "Certificate": "no"})
     monitored = observe_spec({"monitoring": {"serviceMonitor": True}})
     (verdict,) = with_acceptance_conditions([], replace(monitored, objects=broken), None)

@@ -367,7 +367,7 @@ def test_phase_reflects_the_observed_state(state: ObservedState, phase: str) -> 
     assert evaluate_cluster(state, decide(state))[0] == phase
 
 
-def test_renewal_due_message_explains_that_a_paused_cluster_is_not_renewed() -> None:
+def test_renewal_due_message_says_that_pausing_blocks_renewal() -> None:
     due = with_certificate(renew_ms=NOW)
     for state, words in (
         (due, "is being renewed"),
@@ -386,7 +386,7 @@ def test_zone_imbalance_message_includes_voter_counts() -> None:
     assert "a (2 of 4 voters)" in verdicts["ZoneFaultTolerant"][3]
 
 
-def test_transition_time_changes_only_with_the_status() -> None:
+def test_transition_time_changes_only_when_the_condition_status_changes() -> None:
     first = merge_conditions([], [("Ready", "False", "NoLeader", "m")], 1, 0)
     second = merge_conditions(first, [("Ready", "False", "QuorumLost", "n")], 2, 60_000)
     third = merge_conditions(second, [("Ready", "True", "QuorumAvailable", "o")], 2, 120_000)

@@ -100,7 +100,7 @@ def test_leaf_certificate_never_expires_later_than_its_ca() -> None:
     )
 
 
-def test_dns_name_too_long_for_a_common_name_is_kept_as_a_subject_alt_name() -> None:
+def test_long_dns_name_is_kept_as_a_subject_alt_name() -> None:
     long = f"{'n' * 60}.{'s' * 60}.svc"
     leaf = issue(make_authority("c" * 80, NOW_MS), [long], NOW_MS)
     assert read_certificate_info(leaf.certificate).names == {long}
@@ -162,19 +162,20 @@ def test_members_keep_trusting_each_other_during_ca_rotation(tmp_path: Path) -> 
         assert handshake(tmp_path, mine, theirs, name) == "hello"
 
 
-def test_next_ca_rotation_step_is_due_after_the_propagation_delay() -> None:
+def test_ca_rotation_waits_for_the_propagation_delay_between_steps() -> None:
     ca = renew_authority(renew_authority({}, {}, "c", NOW_MS), {}, "c", NOW_MS + DAY_MS)
     assert authority_due(ca).renew_ms == NOW_MS + DAY_MS + PROPAGATION_MS
 
 
 def test_members_keep_trusting_each_other_while_a_lost_ca_is_replaced(tmp_path: Path) -> None:
-    """Certificates are signed by the new CA only after all members have had time to load the new trust bundle."""
+    """The new CA must not sign certificates until every member has had time to trust it."""
     start = now_ms() - 3 * PROPAGATION_MS
     leaf = renew_leaf({}, renew_authority({}, {}, "c", start), NAMES, start)
     lost = start + PROPAGATION_MS
     ca = renew_authority({}, leaf, "c", lost)
     assert leaf_due(leaf, ca, NAMES).renew_ms == 0, "the bundle must be updated with the new CA"
-    # Simulate an operator that stopped after writing the first of the two Secrets.
+    # Simulate an operator restart between writing the CA Secret and the leaf Secret, which delays the bundle
+    # update.
     seen = lost + PROPAGATION_MS // 2
     waiting = renew_leaf(leaf, ca, [*NAMES, "new"], seen)
     assert waiting[CERTIFICATE] == leaf[CERTIFICATE]

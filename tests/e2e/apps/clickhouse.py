@@ -27,8 +27,8 @@ INSERT_TIMEOUT_S = 120
 SESSION_TIMEOUT_MS = 15_000
 # Pause between batches, so that ClickHouse's background merges keep up with the new data parts.
 PAUSE_S = 0.2
-# Number of additional batches to wait for when checking that inserts still succeed. Large enough that
-# each replica receives one.
+# Number of new batches that `wait_for_progress` waits for. It must be large enough for every replica to receive a
+# batch.
 MORE_BATCHES = 4
 
 # The ClickHouse configuration is shared with the compatibility tests, so that both test suites use
@@ -59,7 +59,7 @@ class ClickHouse:
         self._namespace = namespace
 
     def start(self, host: str) -> None:
-        """Start ClickHouse with `host` as its ZooKeeper, and create both tables."""
+        """Start ClickHouse with `host` as its ZooKeeper address, and create both replicas of the table."""
         files = _configuration(host)
         self._api.create("configmaps", self._namespace, {"metadata": {"name": POD}, "data": files})
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
@@ -104,8 +104,8 @@ class ClickHouse:
     def check(self, batches: int) -> None:
         """Assert that both replicas contain exactly the first `batches` batches.
 
-        An insert that loses its ZooKeeper connection can leave a local data part that was never
-        registered. Each table is first detached and attached again, which removes such parts.
+        If an insert loses its ZooKeeper connection, it can leave behind a data part that ZooKeeper does not know
+        about. To remove such parts, detach and reattach each table before checking it.
         """
         for replica in REPLICAS:
             for text in (

@@ -1,7 +1,7 @@
 """A fake EKS Pod Identity agent, which runs in a pod.
 
-It returns the S3 keys in its environment to callers whose token names the expected ServiceAccount.
-It does not verify the token's signature. Usage: PORT SERVICE_ACCOUNT.
+A caller whose token names the expected ServiceAccount receives the S3 keys from the agent's environment. The
+token's signature is not verified. Arguments: PORT SERVICE_ACCOUNT.
 """
 
 import base64

@@ -89,7 +89,10 @@ class Kdc:
         self._api.create("secrets", self._namespace, body)
 
     def rotate_key(self, secret: str, principal: str) -> None:
-        """Give a principal a new key, which all new tickets use, and append it to the keytab."""
+        """Rotate a principal's key and append the new key to its keytab.
+
+        All tickets issued afterwards use the new key.
+        """
         body = {"data": {"keytab": self._add_key(secret, principal)}}
         self._api.patch("secrets", self._namespace, secret, body)
 

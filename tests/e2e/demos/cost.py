@@ -1,7 +1,7 @@
 """Measures the operator's memory and CPU usage with one cluster and with fifty.
 
-One cluster has three members, and the others are hibernated. The result is written to
-docs/internals/operator-cost.md. No other clusters may exist during the run.
+One cluster runs three members, and the other clusters are hibernated. The Kubernetes cluster must contain no other
+RaftKeeperClusters. The results are written to docs/internals/operator-cost.md.
 """
 
 import datetime as dt
@@ -27,12 +27,12 @@ PAGE = REPOSITORY / "docs" / "internals" / "operator-cost.md"
 CLUSTERS = 50
 # The measurement period, which is long enough to include several periodic reconciles.
 MEASURED_S = 120
-# Time for the operator to finish processing earlier changes.
+# Delay before each measurement, so that the operator can finish processing earlier changes.
 SETTLE_S = 30
 HIBERNATED_TIMEOUT_S = 600
 
-# A script that runs in the operator's pod. The script finds the operator process by its command
-# line, because PID 1 is tini.
+# Prints the operator's resource usage from inside its pod. PID 1 is tini, so the operator process is found by its
+# command line.
 USAGE_SCRIPT = """
 import json, os
 for pid in filter(str.isdecimal, os.listdir("/proc")):

@@ -1,7 +1,7 @@
 """Records the creation, scale-up and upgrade of a cluster under continuous writes.
 
-It uses kubectl as a user would and samples the visible state twice a second. The recording is saved
-to build/e2e/life.json.
+The demo drives the cluster with kubectl and samples its state twice a second. The recording is saved to
+build/e2e/life.json.
 """
 
 import json

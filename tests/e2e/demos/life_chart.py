@@ -57,7 +57,10 @@ def write(recording: Recording, path: Path = CHART) -> None:
 
 
 def writes_per_second(samples: Sequence[Sample]) -> tuple[list[int], list[float]]:
-    """Return each whole second of the run, and the interpolated number of writes acknowledged in each second."""
+    """Return the time axis in whole seconds, and the write rate for each second.
+
+    The rates are interpolated from the samples.
+    """
     times, totals = zip(*((s.at, s.acknowledged) for s in samples if s.acknowledged), strict=True)
     seconds = list(range(ceil(times[0]), int(times[-1]) + 1))
     return seconds, np.diff(np.interp(seconds, times, totals)).tolist()

@@ -1,4 +1,4 @@
-"""Admission policies that simulate the restrictions and mutations that a platform applies to a namespace's pods."""
+"""Admission policies that reject or modify pods, as a managed Kubernetes platform might."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,10 @@ GROUP = "/apis/admissionregistration.k8s.io"
 
 @contextmanager
 def rejecting(api: Api, namespace: str, unless: str, message: str) -> Iterator[None]:
-    """Reject new pods with `message` for the duration of the block, unless they satisfy a CEL expression."""
+    """Reject new pods with `message` while the context is active.
+
+    Pods that satisfy the CEL expression `unless` are still admitted.
+    """
     spec = {"validations": [{"expression": unless, "message": message}]}
     with _policy(api, namespace, "v1/validating", spec, {"validationActions": ["Deny"]}):
         yield
@@ -21,7 +24,10 @@ def rejecting(api: Api, namespace: str, unless: str, message: str) -> Iterator[N
 
 @contextmanager
 def mutating(api: Api, namespace: str, patch: str) -> Iterator[None]:
-    """Apply the JSON patch that a CEL expression returns to every new pod."""
+    """Modify every new pod while the context is active.
+
+    `patch` is a CEL expression that evaluates to a JSON patch.
+    """
     mutation = {"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}
     spec = {"reinvocationPolicy": "Never", "failurePolicy": "Fail", "mutations": [mutation]}
     with _policy(api, namespace, "v1beta1/mutating", spec, {}):
@@ -69,7 +75,10 @@ def _policy(api: Api, namespace: str, kind: str, spec: Object, binding: Object) 
 
 
 def _admit(api: Api, namespace: str) -> Object:
-    """Return the spec with which a sample pod would be admitted, or a dict with the policy's rejection."""
+    """Create a sample pod in dry-run mode, and return its spec after admission.
+
+    If an admission policy rejects the pod, return `{"rejected": message}` instead.
+    """
     pod = program_pod("sample", ["true"])
     pod["spec"]["securityContext"]["runAsUser"] = 1
     try:

@@ -18,7 +18,7 @@ from urllib.parse import urlencode, urlsplit
 
 from e2e.framework.shell import CommandFailed
 
-# Use a long timeout, because the API server can take seconds to respond on a busy machine.
+# The API server can take several seconds to respond on a busy machine.
 TIMEOUT_S = 30.0
 PROXY_START_TIMEOUT_S = 30
 MERGE = "application/merge-patch+json"

@@ -38,7 +38,10 @@ def wait_for_backup(ensemble: Ensemble, name: str) -> Object:
 
 
 def kind_of(suffix: str = "") -> Object:
-    """Return the apiVersion and kind of a RaftKeeperBackup, with `suffix` appended to the kind."""
+    """Return the apiVersion and kind fields for a RaftKeeperBackup manifest.
+
+    `suffix` selects a related kind, such as RaftKeeperBackupSchedule.
+    """
     return {"apiVersion": "raftkeeper.io/v1", "kind": f"RaftKeeperBackup{suffix}"}
 
 

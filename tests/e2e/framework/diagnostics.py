@@ -12,8 +12,8 @@ KINDS = (
     *("statefulsets", "deployments", "services", "configmaps", "persistentvolumeclaims"),
     *("poddisruptionbudgets", "leases", "jobs", "events"),
 )
-# Show only the end of each container's log, which usually holds the cause of a failure. More lines
-# would bury the other containers' logs.
+# Number of lines to show from the end of each container's log. The cause of a failure is usually in the last few
+# lines.
 SUMMARY_LOG_LINES = 15
 SUMMARY_EVENTS = 15
 

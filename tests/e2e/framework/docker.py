@@ -18,8 +18,7 @@ from harness.polling import wait_until
 
 START_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 30
-# An image build mostly copies files, so a build that reaches this timeout is probably stuck waiting
-# for the network.
+# An image build mostly copies files. If it takes this long, it is probably stuck waiting for the network.
 BUILD_TIMEOUT_S = 900
 
 
@@ -60,7 +59,10 @@ class Engine:
 
     @contextmanager
     def network(self) -> Iterator[None]:
-        """Make published ports reachable from this thread and the threads and processes it starts."""
+        """Enter a temporary engine's network namespace, so that its published ports are reachable.
+
+        This affects the calling thread, and any threads and processes started inside the context.
+        """
         if self._pid is None:
             yield
             return

@@ -21,7 +21,7 @@ READY_TIMEOUT_S = 180
 STEP_TIMEOUT_S = 180
 IMPORT_TIMEOUT_S = 420
 WATCH_INTERVAL_S = 0.3
-# Small resource requests and short delays, to keep the tests fast.
+# The default cluster spec. It uses small resource requests and short delays to keep the tests fast.
 DEFAULTS: Object = {
     "replicas": 3,
     "storage": {"data": {"size": "1Gi"}},
@@ -220,7 +220,8 @@ class Ensemble:
 class AvailabilityWatch:
     """Records the largest set of member pods that were unavailable at the same time.
 
-    A pod that is added by a scale-up is counted only after it has been ready once.
+    A new pod does not count as unavailable until it has been ready once, so a scale-up is not mistaken for an
+    outage.
     """
 
     def __init__(self, ensemble: Ensemble) -> None:

@@ -1,6 +1,6 @@
 """Builds the node and operator images as archives that a cluster can load.
 
-Without a registry, the base image is built from Debian packages.
+If no registry is reachable, the base image is built from Debian packages.
 """
 
 import hashlib
@@ -94,13 +94,15 @@ def _build_one(docker: Engine, target: str, path: Path) -> None:
 
 
 def _base(docker: Engine) -> str:
-    """Return the base image: RAFTKEEPER_E2E_BASE if set, else the default image or one built from Debian packages."""
+    """Return the name of the base image, building it from Debian packages if necessary.
+
+    RAFTKEEPER_E2E_BASE overrides the choice.
+    """
     named = os.environ.get("RAFTKEEPER_E2E_BASE")
     if named:
         return named
     known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
-    # Use the default base image only with an existing Docker engine, because a temporary engine has
-    # no network access for builds.
+    # A temporary engine has no network access during builds, so it cannot use the default base image.
     if not docker.is_temporary and (DEFAULT_BASE in known or choose_name() != "local"):
         return DEFAULT_BASE
     packed = debian.root("base", BASE_PACKAGES)

@@ -13,7 +13,10 @@ GONE_TIMEOUT_S = 300
 
 @contextmanager
 def fresh_namespace(api: Api, name: str) -> Iterator[None]:
-    """Create a namespace. On exit, delete its clusters first, so that their finalizers can run."""
+    """Create a namespace, and delete it on exit.
+
+    Its RaftKeeperClusters are deleted first, so that their finalizers can run.
+    """
     _remove(api, name)
     api.create("namespaces", None, {"metadata": {"name": name, "labels": RESTRICTED}})
     yield

@@ -34,7 +34,10 @@ class Operator:
         self.install_operator_chart()
 
     def install_operator_chart(self, **overrides: object) -> None:
-        """Install only the operator chart, with these values overridden. Each release has its own Lease."""
+        """Install or upgrade the operator chart, without the CRD chart.
+
+        `overrides` replaces chart values. Each Helm release uses its own Lease.
+        """
         repository, _, tag = OPERATOR_IMAGE.rpartition(":")
         values = {
             "image": {"repository": repository, "tag": tag},
@@ -66,7 +69,7 @@ class Operator:
             self._api.delete("pods", NAMESPACE, name_of(pod), grace_s=0)
 
     def kill_holder(self) -> None:
-        """Delete the replica that holds the Lease."""
+        """Delete the operator pod that holds the leader election Lease."""
         lease = self._api.get("leases", NAMESPACE, self._release)
         holder = str(lease["spec"].get("holderIdentity", ""))
         self._api.delete("pods", NAMESPACE, holder, grace_s=0)

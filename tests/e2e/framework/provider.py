@@ -74,7 +74,10 @@ class Provider(Protocol):
 
 
 def choose_name() -> str:
-    """Return the provider name in RAFTKEEPER_E2E_PROVIDER. The default is `kind` if it is usable, or else `local`."""
+    """Return the provider name from RAFTKEEPER_E2E_PROVIDER.
+
+    If the variable is unset, return `kind` when kind is usable, and `local` otherwise.
+    """
     if name := os.environ.get(CHOICE):
         return name
     installed = all(map(shutil.which, ("docker", "kind", "kubectl", "helm")))

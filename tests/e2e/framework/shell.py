@@ -70,7 +70,7 @@ def require(programs: Sequence[str], packages: Sequence[str]) -> None:
 
 
 def search_path() -> str:
-    """Return PATH plus the sbin directories, which unprivileged users may lack."""
+    """Return PATH extended with the sbin directories, which a non-root user's PATH often omits."""
     return os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
 
 

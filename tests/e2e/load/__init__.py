@@ -18,8 +18,8 @@ PORT = 8000
 TLS_PORT = 2281
 CLIENTS = 4
 START_TIMEOUT_S = 90
-# Use a long timeout, because the workload pod allows 120 s to verify each member, and reading all writes back
-# takes about 30 s.
+# The final verification is slow. The workload pod allows 120 s per member, and reading back all writes takes about
+# 30 s.
 FINISH_TIMEOUT_S = 300
 
 

@@ -1,8 +1,7 @@
 """The program in the workload pod: several writers and an HTTP server that controls them.
 
-`GET /report` returns the counters. `POST /finish?at=host:port,…` stops the writers and verifies
-their acknowledged writes at each address; the report then has `finished` set and lists any
-violations.
+`GET /report` returns the counters. `POST /finish?at=host:port,…` stops the writers and verifies their acknowledged
+writes on each of the given members. After that, the report has `finished` set and lists any violations.
 """
 
 import argparse
@@ -43,7 +42,7 @@ class Load:
     def report(self) -> dict[str, object]:
         """Return the counters summed over all writers.
 
-        The report also has the longest time that any writer went without an acknowledgement.
+        The report also includes the longest time that any writer waited for an acknowledgement.
         """
         records = [writer.record for writer in self.writers]
         died = [task.exception() for task in self._tasks if task.done() and not task.cancelled()]
@@ -108,7 +107,7 @@ class Load:
 
 
 async def check(client: Client, writer: Writer, *, full: bool) -> list[str]:
-    """Return the writes of one writer that a member has lost or should not have.
+    """Compare a member's znodes with one writer's acknowledged writes, and return the mismatches.
 
     If `full` is set, also check the znodes' data and zxid order.
     """
@@ -117,7 +116,8 @@ async def check(client: Client, writer: Writer, *, full: bool) -> list[str]:
         return [f"{writer.directory}: {code}"]
     acknowledged = writer.record.acknowledged
     found = [f"lost: {writer.directory}/{name}" for name in sorted(acknowledged - names)]
-    # Every write that got no response has been resolved by now, so no other znodes may exist.
+    # A write that got no response but was applied is also in `acknowledged`. Any other znode is therefore
+    # unexpected.
     found += [f"unexpected: {writer.directory}/{name}" for name in sorted(names - acknowledged)]
     last_zxid = 0
     for name in sorted(acknowledged & names) if full else ():

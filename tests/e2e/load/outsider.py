@@ -14,7 +14,7 @@ PROBE_TIMEOUT_S = 90
 def outcomes(
     api: Api, namespace: str, name: str, labels: dict[str, str], targets: list[str]
 ) -> dict[str, str]:
-    """Return the probe's result for each target, from a pod with these labels."""
+    """Probe the targets from a pod with the given labels, and return the result for each target."""
     return run_program(api, namespace, name, PROGRAM, targets, labels=labels)
 
 

@@ -19,7 +19,10 @@ def main() -> None:
 
 
 def probe(target: str) -> str:
-    """Probe one target, and return `accepted`, `refused`, or `unreachable` if the connection attempt timed out."""
+    """Connect to one target and return `accepted`, `refused` or `unreachable`.
+
+    `unreachable` means that the connection attempt timed out.
+    """
     how, host, port = target.split(":")
     try:
         connection = socket.create_connection((host, int(port)), TIMEOUT_S)

@@ -1,7 +1,7 @@
 """A client that writes continuously and records every acknowledged write.
 
-Each write creates a znode that the test can verify later. When a write gets no response, the client
-reconnects, syncs, and checks whether it was applied. That outcome must never change afterwards.
+Each write creates a znode that the test can verify later. When a write gets no response, the client reconnects,
+syncs, and checks whether the znode exists. A write that is missing at that point must never take effect later.
 """
 
 import asyncio
@@ -14,7 +14,8 @@ from raftkeeper.client.wire import NODE_EXISTS, OK
 from .client import Client, Expired, Unknown
 
 ROOT_PATH = "/load"
-# The number of creates between updates of the register znode, whose value must only increase.
+# Each writer also stores a counter in a "register" znode, to detect lost updates. The counter is written once every
+# `SET_EVERY` creates.
 SET_EVERY = 5
 RECONNECT_PAUSE_S = 0.05
 RECONNECT_PAUSE_MAX_S = 0.5
@@ -29,7 +30,7 @@ class Record:
     acknowledged: set[str] = field(default_factory=set)
     sent: int = 0
     unknown: int = 0
-    """The number of writes that got no response, and whose outcome was determined later."""
+    """The number of writes that got no response. The writer checks afterwards whether each was applied."""
     applied: int = 0
     """The number of writes that got no response but had been applied."""
     reconnects: int = 0

@@ -24,7 +24,7 @@ def read(path: Path) -> tuple[dict[str, Any], dict[str, Any], list[str]]:
             return manifest, config, inner.getnames()
 
 
-def test_image_archive_contains_the_given_name_file_entrypoint_and_user(tmp_path: Path) -> None:
+def test_image_archive_has_the_given_name_files_and_config(tmp_path: Path) -> None:
     program = tmp_path / "program"
     program.write_text("run me")
     target = tmp_path / "image.tar"

@@ -28,7 +28,10 @@ class Member:
 
 
 def findings(member: Member, *, full: bool = True) -> list[str]:
-    """Run the checker against a member, given that znodes n1 to n3 and the register value 10 were acknowledged."""
+    """Run the checker against `member` and return the violations.
+
+    The checker expects znodes n1 to n3, and a register value from 10 (acknowledged) to 15 (sent).
+    """
     writer = Writer(Client("nowhere", 1), "client-0", 1.0)
     writer.record = Record(acknowledged={"n1", "n2", "n3"}, last_set=10, last_set_sent=15)
     return asyncio.run(check(member, writer, full=full))  # type: ignore[arg-type]  # a fake client
@@ -65,7 +68,7 @@ def test_reordered_writes_are_detected() -> None:
     assert findings(member) == ["out of order: /load/client-0/n2 has zxid 0x1"]
 
 
-def test_register_value_outside_the_acknowledged_to_sent_range_is_detected() -> None:
+def test_register_value_that_is_stale_or_was_never_sent_is_detected() -> None:
     for value in (5, 20):
         found = findings(Member(["n1", "n2", "n3"], value))
         assert found == [f"register {value}, acknowledged 10, sent 15"]

@@ -13,7 +13,7 @@ NAMESPACES = {"here": {"name": "here"}, "there": {"name": "there"}}
 
 
 def policy(*rules: Object) -> Object:
-    """Return a policy that selects the `zoo` pods in the namespace `here`."""
+    """Return a NetworkPolicy for the `zoo` pods in the namespace named "here"."""
     return {
         "metadata": {"name": "p", "namespace": "here"},
         "spec": {

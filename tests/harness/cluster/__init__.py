@@ -3,8 +3,8 @@
 `Node` runs `raftkeeper server` with any settings. `RaftKeeper` and `ZooKeeper` are configured from the same
 `ServerProfile`, so that the two can be compared.
 
-kazoo's own test suite imports this package from a separate virtual environment, so importing it must require only
-the standard library.
+Importing this package must require only the standard library, because kazoo's test suite imports it from a separate
+virtual environment.
 """
 
 from .ensemble import Ensemble
@@ -22,7 +22,10 @@ SERVERS: dict[str, type[ZooKeeper | RaftKeeper]] = {
 def make(
     kind: str, profile: ServerProfile | None = None, nodes: int = 1
 ) -> Server | Ensemble[Server]:
-    """Create a standalone server of the given kind, or an ensemble if `nodes` is above 1, without starting it."""
+    """Create a standalone server, or an ensemble if `nodes` is greater than 1.
+
+    The servers are not started.
+    """
     if nodes == 1:
         return SERVERS[kind](profile)
     return Ensemble(server=SERVERS[kind], size=nodes, profile=profile)

@@ -49,7 +49,10 @@ class CertificateAuthority:
         return temporary.replace(file)
 
     def issue_without_extensions(self, common_name: str, file: Path) -> Path:
-        """Write a certificate without X.509 extensions, as `openssl x509 -req` produces, and its key to `file`."""
+        """Write a certificate and its key to `file`, omitting X.509 extensions.
+
+        This mimics the output of a plain `openssl x509 -req`.
+        """
         ca_key, request, key = (self.directory / name for name in ("ca.key", "new.csr", "new.key"))
         self._ca.private_key_pem.write_to_path(ca_key)
         openssl(

@@ -1,4 +1,4 @@
-"""Separate virtual environments for tools whose dependencies must not be installed in the project's environment."""
+"""Virtual environments for tools whose dependencies must stay out of the project's environment."""
 
 from __future__ import annotations
 

@@ -8,7 +8,10 @@ from typing import Self
 
 
 class Lifetime(ABC):
-    """A resource that is started when its `with` block is entered, and closed on exit or if starting fails."""
+    """Base class for a resource that is managed by a `with` block.
+
+    Entering the block calls `start`. `close` is called on exit, and also if `start` fails.
+    """
 
     @abstractmethod
     def start(self) -> Self:

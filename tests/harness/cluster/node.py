@@ -23,7 +23,7 @@ TOKEN = "a token for tests only"
 class Node(Server):
     """A RaftKeeper node on free ports, with JSON logs and all four-letter commands enabled.
 
-    It runs on the current interpreter, or on the one that RAFTKEEPER_PYTHON names.
+    It runs under the Python interpreter in RAFTKEEPER_PYTHON, which defaults to the current interpreter.
     """
 
     kind = "raftkeeper"

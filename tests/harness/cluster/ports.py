@@ -1,7 +1,7 @@
 """Allocation of free ports for test servers.
 
-Binding to port 0 would choose from the ephemeral range, where an outgoing connection can take the port before the
-server binds it.
+Binding to port 0 is not safe here. It picks an ephemeral port, which an outgoing connection could take before the
+server starts.
 """
 
 import itertools

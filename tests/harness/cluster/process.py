@@ -37,7 +37,7 @@ class Process(Lifetime):
     kind: str
     """The name of the program, used in error messages and file names."""
     new_session = True
-    """Whether the process runs in its own POSIX session, so that it does not receive the terminal's signals."""
+    """Whether to start the process in a new POSIX session, which shields it from terminal signals such as Ctrl-C."""
     piped = False
     """Whether stdin and stdout are pipes. If so, only stderr goes to the log."""
 

@@ -20,7 +20,7 @@ class ServerProfile:
     max_session_timeout_ms: int = 40_000
     tick_ms: int = 2_000
     digest_algorithm: str = "SHA1"
-    """The Java name of the algorithm, or `none` to disable the digest scheme."""
+    """The Java name of the hash algorithm for digest authentication, or `none` to disable that scheme."""
     super_digest: str = ""
     required_schemes: str = ""
     """Comma-separated authentication schemes, of which a client must use at least one."""
@@ -48,7 +48,7 @@ class MemberPorts:
     election: int
     """The leader election port, which only ZooKeeper uses."""
     advertised: int
-    """The port to which the other members connect: `quorum`, or the port of a proxy that forwards to it."""
+    """The port that other members connect to. It equals `quorum` unless peer traffic goes through a proxy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +121,7 @@ class Server(Process):
             raise ProcessError(f"unknown endpoint {endpoint}, expected {self.address}")
 
     def reached(self, endpoint: tuple[str, int]) -> int:
-        """Return 0, because a standalone server has no other members that would need to catch up with its zxid."""
+        """Return 0. A standalone server never lags, so callers have no zxid to wait for."""
         self.catch_up(endpoint, 0)
         return 0
 

@@ -134,7 +134,8 @@ class ZooKeeper(Server):
             lines["localSessionsEnabled"] = str(profile.read_only_mode).lower()
             lines["localSessionsUpgradingEnabled"] = str(profile.read_only_mode).lower()
             for number, ports in enumerate(self.membership.members, 1):
-                # A server listens on the quorum port of its own entry.
+                # A server binds to the port in its own entry, so that entry needs the real quorum port. The other
+                # entries use the advertised ports, which may be proxies.
                 quorum = ports.quorum if number == self.membership.number else ports.advertised
                 lines[f"server.{number}"] = (
                     f"{HOST}:{quorum}:{ports.election}:participant;{HOST}:{ports.client}"

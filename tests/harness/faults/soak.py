@@ -146,7 +146,10 @@ class Workload:
 
 
 def limit_memory(node: Node, cleanup: contextlib.ExitStack) -> str:
-    """Limit the node's memory, and return the method used: a cgroup if permitted, or else a node setting."""
+    """Limit the node's memory, and return the name of the method used.
+
+    Use a cgroup if permitted, and fall back to the node's own memory setting otherwise.
+    """
     lines = Path("/proc/self/cgroup").read_text().splitlines()
     own = {name: path for _, name, path in (line.split(":", 2) for line in lines)}
     if "memory" in own:

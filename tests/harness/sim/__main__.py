@@ -5,8 +5,8 @@
     --mutation NAME               inject a bug, to verify that it is caught
     --level core|node|both        simulate only the core and storage, or full nodes with clients (slower)
 
-Exit codes: 0 success, 10 crash, 11 safety violation, 12 no progress, 2 usage error. If there are several kinds of
-failure, 11 takes precedence over 10, and 10 over 12.
+Exit codes: 0 success, 2 usage error, 10 crash, 11 safety violation, 12 no progress. If simulations fail in
+different ways, the most severe failure sets the code: safety violation, then crash, then no progress.
 """
 
 import argparse

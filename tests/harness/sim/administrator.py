@@ -1,8 +1,8 @@
 """A simulated administrator that adds, promotes, removes and replaces members.
 
-It periodically compares the membership with the target membership and asks the leader for the next
-change. A machine that lost its disk rejoins under a new member ID, which replaces its old ID. The
-administrator never requests a change that could lose data if the Raft core is correct.
+The administrator periodically compares the membership with its target, and asks the leader for the next change. A
+machine that lost its disk rejoins under a new member ID, which replaces the old ID. Every requested change is safe,
+so any data loss indicates a bug in the Raft core.
 """
 
 from collections.abc import Iterator
@@ -44,7 +44,10 @@ class Administrator:
         self._world.loop.after(POLL_US, self._reconcile)
 
     def change_target(self) -> None:
-        """Add a machine to the target voters, or remove one. The target may have an even size, but is never empty."""
+        """Add a machine to the target voter set, or remove one from it.
+
+        The set may end up with an even size, but is never empty.
+        """
         numbers = [machine.number for machine in self._world.machines]
         outside = [number for number in numbers if number not in self._target]
         if outside and (len(self._target) <= 1 or self._rng.happens(500)):
@@ -117,8 +120,7 @@ class Administrator:
     def _wipe_removed(self) -> None:
         """Wipe the disks of removed members, so that they can rejoin under a new ID.
 
-        This happens after a random delay, so that removed members can disrupt the ensemble for a
-        while.
+        The wipe is delayed by a random time, which gives a removed member a chance to disrupt the ensemble.
         """
         leader = self._world.leader()
         if leader is None or leader.node is None:
@@ -139,7 +141,7 @@ class Administrator:
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Start each empty machine under the member ID that a committed membership assigns to its disk."""
+        """Start each empty machine once a committed membership has assigned it a member ID."""
         for machine in self._world.machines:
             if machine.member:
                 continue
@@ -173,8 +175,8 @@ class Administrator:
         membership = leader.node.core.membership
         machines = self._world.machines
         ids = {member.incarnation: member.id for member in membership.members}
-        # Never promote a member with a corrupt disk. Such a member counts as lost, and an ensemble
-        # of two voters cannot tolerate any loss.
+        # Never promote a member whose disk is corrupt. It is as good as lost, so promoting it next to a single
+        # voter would break the quorum.
         joining = [
             ids[machine.incarnation]
             for machine in machines
@@ -212,8 +214,7 @@ class Administrator:
                     client_address=machine.client_address,
                 )
         if len(membership.voters) > len(self._target) or not self._rng.happens(900):
-            # Remove voters that will not be replaced. Occasionally also remove a voter whose
-            # replacement is not ready yet.
+            # Remove surplus voters. Occasionally remove a voter early, before its replacement is ready.
             yield from (Remove(old) for old in leaving)
         for old in sorted(membership.learners):
             machine = at[old]

@@ -1,4 +1,4 @@
-"""Clients for simulations of the Raft core alone, which propose unique payloads and request reads.
+"""Clients for core-only simulations. They propose unique payloads and request reads.
 
 A write counts as acknowledged when the node that proposed it applies that entry. In 40% of the
 seeds, followers also wait for writes. They then get commit offers, and may acknowledge a write first.
@@ -61,7 +61,10 @@ class CoreClients:
             del self._reads[token]
 
     def applied(self, machine: "Machine", entry: Entry) -> None:
-        """Acknowledge the write that `machine` waits for at this entry's index, unless another entry replaced it."""
+        """Acknowledge the write that `machine` was waiting for at this log index, if any.
+
+        A write that was overwritten by an entry from another term is not acknowledged.
+        """
         waiting = self._waiting.pop((machine.number, entry.index), None)
         if waiting is None or waiting[0] != entry.term:
             return

@@ -364,7 +364,10 @@ class CoreNode:
         self.process_ready()
 
     def verify_snapshot(self) -> None:
-        """Schedule a check of the newest snapshot, after a peer failed to receive an intact copy of it."""
+        """Schedule a verification of the newest snapshot.
+
+        Called when a peer did not receive an intact copy of that snapshot.
+        """
         if self.machine.node is self:
             self.loop.soon(self._verify_snapshot)
 

@@ -157,7 +157,7 @@ class FullNode:
             self.peers.on_link_lost(member, reset=reset)
 
     def knows(self, other: "FullNode") -> bool:
-        """Return whether this node's membership lists `other` with the ID of its current disk (incarnation)."""
+        """Return whether this node's membership includes `other` with its current disk incarnation."""
         member = self.links.members.get(other.member)
         return member is not None and member.incarnation == other.machine.incarnation
 
@@ -340,7 +340,7 @@ class FullNode:
     def _on_wake(self) -> None:
         """Wake the driver on behalf of the log writer.
 
-        The writer is created before the driver, and so cannot call it directly.
+        The log writer is created before the driver, so it cannot be given a direct reference to the driver.
         """
         self.driver.runner.guarded(self.driver.on_wake)
 

@@ -1,9 +1,8 @@
 """Simulated TCP links between full nodes.
 
-Each pair of nodes has one link, which delivers reliably and in order while it is open. A link
-closes when a process dies (with a reset or silently), after a long partition, or at random. Raft
-messages may still be dropped, as they are when a send queue is full, but forwarded batches are
-never dropped.
+Each pair of nodes has one link, which delivers messages reliably and in order while it is open. A link closes when
+a process dies, after a long partition, or at random. Raft messages can be dropped before they enter the link, as if
+the send queue were full. Forwarded batches are never dropped.
 """
 
 from collections.abc import Mapping
@@ -120,10 +119,10 @@ class LinkManager:
     def send_unreliable(
         self, link: Link, sender: "FullNode", method: str, arguments: tuple[Any, ...]
     ) -> None:
-        """Deliver an advisory message, which may be lost or reordered.
+        """Send a best-effort message, which may be lost or reordered.
 
-        This uses a separate random generator, so that changing how often such messages are sent
-        does not change the runs of recorded seeds.
+        These messages use a separate random generator. Sending more or fewer of them therefore does not change the
+        outcome of recorded seeds.
         """
         me, peer = sender.machine, link.other(sender.machine)
         if self._world.network.carries(me.number, peer.machine.number, arguments):
@@ -167,10 +166,10 @@ class LinkManager:
             self.end(link, reset=True)
 
     def _is_retransmitting(self, link: Link) -> bool:
-        """Return whether the network is dropping a large message, so that the TCP connection will time out.
+        """Return whether the link is stuck retransmitting a message that is too large to get through.
 
-        A one-way stall fault causes no timeout, because it models a proxy that still acknowledges
-        packets.
+        Such a link eventually times out. A link with a one-way stall does not, because that fault models a proxy
+        that still acknowledges packets.
         """
         limits = self._world.network.size_limits
         one, two = link.ends[0].machine.number, link.ends[1].machine.number

@@ -1,8 +1,7 @@
 """Clients that compete for one ephemeral lock znode, to provide input for the `SessionLease` checker.
 
-The lock holder only sends pings, and never times out. A client that also sent writes would notice a
-broken member and leave it, which would hide the bug of a member that keeps serving an expired
-session.
+The lock holder sends only pings, and waits indefinitely for responses. If it sent writes, it would notice a broken
+member and reconnect elsewhere. The test would then miss a member that keeps serving an expired session.
 """
 
 from collections import deque
@@ -42,7 +41,10 @@ class LockClient:
         self._sent_us: deque[int] = deque()
 
     def start(self) -> None:
-        """Send a request now, and then at intervals of a third of the session timeout until the faults end."""
+        """Send requests periodically until the faults end.
+
+        The first is sent immediately. The interval is one third of the session timeout.
+        """
         if self._world.calming:
             return
         self._world.loop.after(self.timeout_ms * 1000 // 3, self.start)

@@ -108,7 +108,10 @@ class Machine:
         self.world.by_member[member] = self
 
     def start(self) -> None:
-        """Start a process. Do nothing if one is running, or if the disk has no member ID or was found unusable."""
+        """Start a process, unless one is already running.
+
+        Do nothing if the disk has no member ID, or if a node has already refused to start on it.
+        """
         if self.node is not None or not self.member or self.is_rejected:
             return
         self.runs += 1
@@ -186,9 +189,10 @@ class Machine:
                 self.world.checks.step(self)
 
     def _stop_on_disk_error(self, error: Exception) -> None:
-        """Stop the process after a storage error, and fail the simulation unless an injected fault explains it.
+        """Stop the process after a storage error.
 
-        A full disk is an acceptable cause only during startup.
+        The simulation fails unless an injected fault explains the error. A full disk may stop the process only
+        during startup.
         """
         is_starting = getattr(self.node, "core", None) is None
         if (

@@ -39,7 +39,7 @@ class Network:
         self.size_limits: dict[tuple[int, int], int] = {}
         """The payload size at or above which messages are blocked, keyed by (sender, receiver).
 
-        The block does not prevent opening connections.
+        A size limit blocks only messages. New connections can still be opened.
         """
         self._loop = loop
         self._rng = rng

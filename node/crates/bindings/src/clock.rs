@@ -5,8 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use pyo3::prelude::*;
 
-/// The system clock that both Rust's `Instant` and Python's `time.monotonic` use. The I/O threads add an
-/// elapsed `Instant` duration to a reading taken by the Python event loop, so both must use the same clock.
+/// The clock behind both Rust's `Instant` and Python's `time.monotonic`. The two must match, because the I/O
+/// threads compute the current time by adding `Instant::elapsed` to a timestamp from Python.
 #[cfg(target_vendor = "apple")]
 const MONOTONIC: libc::clockid_t = libc::CLOCK_UPTIME_RAW;
 #[cfg(not(target_vendor = "apple"))]

@@ -95,7 +95,8 @@ impl DiskThread {
         self.shared.wake.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread {
-            // It is safe to ignore a panic in the disk thread, because `done` never reports an unfinished job.
+            // A panic in the disk thread can be ignored: `done` reports only completed jobs, so an interrupted
+            // write is never acknowledged.
             py.detach(|| drop(thread.join()));
         }
     }
@@ -236,8 +237,8 @@ impl FdWakeup {
     }
 }
 
-/// Signals an eventfd or pipe. Errors are ignored, because the write fails only if the pipe or the eventfd
-/// counter is full, and then a wakeup is already pending.
+/// Signals an eventfd or pipe. Write errors are ignored: they occur only if the pipe or the eventfd counter is
+/// full, in which case a wakeup is already pending.
 pub fn notify(fd: RawFd) {
     let one = 1u64.to_ne_bytes();
     // SAFETY: `one` is eight bytes and outlives the call.

@@ -24,7 +24,8 @@ impl LoadTls {
     }
 }
 
-/// Holds `None` after a run has taken over the connection.
+/// A client connection of the load generator. The inner value becomes `None` when a benchmark run takes ownership
+/// of the connection.
 #[pyclass(module = "raftkeeper._engine")]
 pub struct LoadConnection(Option<Channel>);
 
@@ -181,7 +182,7 @@ fn already_used() -> PyErr {
     PyValueError::new_err("the connection already belongs to a run")
 }
 
-/// Replaces the `EAGAIN` with which a blocking socket reports a timeout.
+/// Converts `EAGAIN` to a "timed out" error. A blocking socket returns `EAGAIN` when its timeout expires.
 fn name_timeout(error: io::Error) -> io::Error {
     match error.kind() {
         ErrorKind::WouldBlock => io::Error::new(ErrorKind::TimedOut, "timed out"),

@@ -105,10 +105,12 @@ impl LogWriter {
         self.write_waiting(py)
     }
 
-    /// Collects completed disk jobs. The Python subclass handles disk failures and allocates log segments.
+    /// Processes completed disk jobs. Calls back into the Python subclass if the disk has failed or a new log
+    /// segment is needed.
     fn poll(slf: &Bound<'_, Self>) -> PyResult<Option<u64>> {
         let (py, mut writer) = (slf.py(), slf.borrow_mut());
-        // Drain the wakeup descriptor first, so that a job that completes after this point wakes the event loop again.
+        // Drain the wakeup descriptor before checking for completed jobs. In the opposite order, the wakeup for a
+        // job that completes in between would be lost.
         writer.wakeup.call_method0(py, intern!(py, "drain"))?;
         let (done, failure, errno): (u64, String, i32) =
             writer.disk.call_method0(py, intern!(py, "done"))?.extract(py)?;
@@ -141,8 +143,8 @@ impl LogWriter {
         self.write_waiting(py)
     }
 
-    /// Lets Python's garbage collector find reference cycles through the writer. In tests, the fake disk creates such a
-    /// cycle by referring to the whole simulation.
+    /// Lets Python's garbage collector find reference cycles through the writer. Such a cycle occurs in tests,
+    /// where the fake disk holds a reference to the whole simulation.
     #[allow(clippy::needless_pass_by_value)] // signature required by PyO3
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.disk)?;

@@ -1,7 +1,7 @@
 //! The fast path for sending and receiving messages on a peer connection.
 //!
-//! Uncommon cases are delegated to the Python subclass in `server/peers/link.py`. A handler may send or close
-//! the connection while a message is being delivered, so no borrow is held across a call into Python.
+//! Uncommon cases are delegated to the Python subclass in `server/peers/link.py`. No Rust borrow is held across a
+//! call into Python, because a message handler may call back to send a message or to close the connection.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
@@ -26,8 +26,8 @@ pub struct MessageStream {
     unsent_bytes_max: usize,
     /// The Python classes of the messages that are subject to flow control.
     bulk_types: Py<PyTuple>,
-    /// Flow control credit: how many more bytes of flow-controlled messages may be written directly to the
-    /// connection, bypassing the Python subclass's send queue.
+    /// Remaining flow control credit, in bytes. A bulk message that fits is written directly to the connection. A
+    /// larger one goes to the Python subclass's send queue.
     credit_bytes: AtomicUsize,
     /// Bytes waiting in the Python subclass's send queue.
     queued_bytes: AtomicUsize,
@@ -82,8 +82,8 @@ impl MessageStream {
         }
         let class = message.get_type();
         let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
-        // A small control message is sent ahead of queued bulk data, so ignore the queued bulk bytes when deciding
-        // whether to drop the control message.
+        // Control messages skip the queue of bulk data, so the queued bytes do not count toward the limit at which
+        // a control message is dropped.
         let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
         if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);

@@ -4,8 +4,8 @@
 //! frame = body length u32, crc32c of the body u32, body
 //! ```
 //!
-//! The header is little-endian. The checksum is needed because TCP's is weak, and a follower would otherwise write
-//! corrupt data to its log under a new, valid checksum.
+//! The header is little-endian. The CRC is needed because TCP's checksum is weak. Without it, a follower could
+//! write data that was corrupted in transit to its log, where the data would get a new, valid checksum.
 //!
 //! The decoder checks the type and range of every field, so the Raft core only receives well-formed messages.
 
@@ -36,7 +36,7 @@ pub fn frame_body<'py>(py: Python<'py>, body: &[u8]) -> PyResult<Bound<'py, PyBy
 /// content).
 type LongField<'py> = (usize, Bound<'py, PyBytes>);
 
-/// Builds a frame from the message body in `buffered`, inserting the fields that were too large to buffer.
+/// Builds a frame from the encoded message in `buffered`, splicing in each of `long_fields` at its offset.
 fn build_frame<'py>(
     py: Python<'py>,
     buffered: &[u8],
@@ -146,7 +146,7 @@ struct MessageSchema {
     fields: Vec<Field>,
 }
 
-/// Encodes named tuples as frames and decodes them.
+/// Converts between peer messages, which are Python named tuples, and wire frames.
 #[pyclass(frozen, module = "raftkeeper._engine")]
 pub struct MessageCodec {
     messages: Vec<MessageSchema>,

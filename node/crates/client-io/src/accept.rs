@@ -1,8 +1,8 @@
 //! Accepts connections and assigns each to the I/O thread with the fewest sockets.
 //!
-//! The first I/O thread does this in addition to serving its own sockets. It keeps calling `accept` even when
-//! a connection limit is reached. Otherwise the client address that opens the most sockets would fill the
-//! kernel's backlog, and other clients would wait behind it.
+//! The first I/O thread accepts connections in addition to serving its own sockets. It keeps calling `accept` even
+//! when a connection limit is reached. Otherwise, one aggressive client could fill the kernel's backlog and make
+//! all other clients wait.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener as BoundListener};
@@ -26,7 +26,8 @@ pub struct Accepted {
     pub ticket: u64,
     /// Whether the connection arrived on the TLS port.
     pub is_tls: bool,
-    /// Whether the connection exceeds the connection limit, and may therefore only resume an existing session.
+    /// Whether the connection was accepted above the connection limit. If so, it may resume an existing session but
+    /// not create one.
     pub must_reconnect: bool,
 }
 
@@ -82,8 +83,8 @@ impl Acceptor {
         self.ports.clear();
     }
 
-    /// Accepts a limited number of waiting connections. `dispatch` sends a message to the I/O thread with the given
-    /// number.
+    /// Accepts a limited number of pending connections, and hands each to an I/O thread by calling `dispatch` with
+    /// the thread's index.
     pub fn run(&mut self, common: &Common, mut dispatch: impl FnMut(usize, Mail)) {
         if self.paused_until.is_some_and(|until| Instant::now() < until) {
             return;

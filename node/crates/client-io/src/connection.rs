@@ -18,8 +18,8 @@ pub const FIRST_BYTES: usize = 4;
 /// The protocol stage of a socket.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Waiting to start the TLS handshake. `is_queued` is set once the first TLS record has arrived and the
-    /// socket is queued in `HandshakeSlots`, which limits concurrent handshakes.
+    /// Waiting to start the TLS handshake. `HandshakeSlots` limits the number of concurrent handshakes, and
+    /// `is_queued` is true once the socket has received its first TLS record and joined that queue.
     Hello { is_queued: bool },
     /// The TLS handshake is in progress.
     Handshake,
@@ -48,10 +48,11 @@ pub struct Connection {
     pub ticket: u64,
     /// Whether the engine has responded to the client's session request, or has verified its session password.
     pub has_session: bool,
-    /// Whether the connection exceeds the connection limit, and may therefore only resume an existing session.
+    /// Whether the connection was accepted above the connection limit. If so, it may resume an existing session but
+    /// not create one.
     pub must_reconnect: bool,
-    /// Response bytes that this I/O thread has received from the engine since the last `SocketReport`. Until
-    /// their arrival is reported, the engine counts these bytes as in transit in the client memory budget.
+    /// Response bytes received from the engine since the last `SocketReport`. The engine keeps charging these bytes
+    /// to the client memory budget as "in transit" until the next report.
     pub arrived_bytes: usize,
     /// The sizes of the unsent output and of the TLS buffers, as last reported to the engine in a `SocketReport`.
     reported: (usize, usize),
@@ -77,7 +78,8 @@ pub struct Connection {
     /// Whether the peer has closed its end of the connection. This must be remembered because the poll event
     /// that reports it fires only once.
     pub has_eof: bool,
-    /// When the socket entered its current protocol stage, or when the client last read some output.
+    /// The start time for this socket's timeout: when the socket entered its current state, or when the client last
+    /// read some output.
     pub since_us: i64,
     pub reason: Reason,
 }
@@ -133,8 +135,8 @@ impl Connection {
 
     /// Returns the number of unsent bytes.
     pub fn unsent(&self) -> usize {
-        // rustls does not report how much it has buffered (at most 64 KiB), so treat any buffered data as exceeding the
-        // high watermark.
+        // rustls buffers up to 64 KiB but does not report the amount. If it holds any data, return a value above
+        // the high watermark.
         let encrypted = if self.stream.has_encrypted() { UNSENT_HIGH_BYTES + 1 } else { 0 };
         self.output.unsent() + encrypted
     }
@@ -199,8 +201,8 @@ impl Connection {
             }
             (self.is_slow, self.since_us) = (true, now_us);
         } else if made_progress {
-            // The server does not read pings while the connection is paused, so the session could expire. Prevent that
-            // by keeping the session alive whenever the client reads some of its responses.
+            // While reading is paused, the client's pings go unread and its session could expire. Count the
+            // client's progress in reading responses as a ping.
             requests.push(Request::Touch { conn });
         }
         if unsent > UNSENT_LOW_BYTES {
@@ -233,8 +235,8 @@ impl Connection {
     }
 }
 
-/// Returns whether the first bytes on a socket are a four-letter command. A command cannot be mistaken for a
-/// frame length, because four lowercase letters, interpreted as an integer, exceed any frame size limit.
+/// Returns whether the first bytes on a socket are a four-letter command. There is no ambiguity with a frame
+/// length: read as an integer, four lowercase letters exceed any frame size limit.
 pub fn is_command(word: &[u8]) -> bool {
     word.iter().all(u8::is_ascii_lowercase)
 }

@@ -1,13 +1,13 @@
 //! Enforces the total and per-address limits on client connections.
 //!
-//! When either limit is reached, a new connection may evict one that has failed to open a session within a
-//! grace period. When the total limit is reached, it may also evict a connection from an address that has
-//! more than twice as many connections as the new client's address. If nothing can be evicted, the new
-//! connection is closed without a response, as in ZooKeeper.
+//! At either limit, a new connection may evict one that has not opened a session within the grace period. At the
+//! total limit, it may also evict a connection from a dominant address: one with more than twice as many
+//! connections as the new client's address. If nothing can be evicted, the new connection is closed without a
+//! response, as in ZooKeeper.
 //!
-//! A reserve of slots beyond the total limit lets clients resume their sessions at a full member. The purpose of a
-//! connection is unknown until its first message, so any connection can get a reserved slot, and the engine closes it
-//! if it requests a new session.
+//! Extra slots are reserved beyond the total limit, so that clients can resume their sessions on a full member. Any
+//! connection can get a reserved slot, because its purpose is unknown until its first message arrives. If that
+//! message requests a new session, the engine closes the connection.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -28,7 +28,8 @@ struct Slot {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Admitted {
     pub ticket: u64,
-    /// Whether the connection exceeds the total limit, and may therefore only resume an existing session.
+    /// Whether the connection was admitted above the total limit. If so, it may resume an existing session but not
+    /// create one.
     pub must_reconnect: bool,
     /// The connection that must be closed to make space for the new one, as (I/O thread number, socket ID).
     pub evicted: Option<(usize, u64)>,
@@ -87,8 +88,8 @@ impl ConnectionLimits {
         } else {
             None
         };
-        // A connection inherits the slot of the one that it evicts. Otherwise new sessions could take over the
-        // reserve by evicting the idle sockets in it.
+        // If the evicted connection held a reserved slot, the new connection is also limited to resuming a session.
+        // Otherwise new sessions could fill the reserve by evicting idle sockets from it.
         let inherited = victim.and_then(|ticket| self.slots.get(&ticket));
         let must_reconnect =
             open >= self.total_max && inherited.is_none_or(|slot| slot.is_reserved);
@@ -104,10 +105,11 @@ impl ConnectionLimits {
         Ok(Admitted { ticket, must_reconnect, evicted })
     }
 
-    /// Records that a connection has a session, or has presented the password of one.
+    /// Records that a connection has opened a session or presented a valid session password.
     pub fn establish(&mut self, ticket: u64) {
         if let Some(slot) = self.slots.get_mut(&ticket) {
-            // A client that evicts this connection from an address with too many must be able to open a session.
+            // Make this an ordinary slot. If the connection is evicted later, the client that inherits the slot may
+            // open a new session.
             slot.is_reserved = false;
             self.sessionless.update(slot.address, ticket, 1, 0);
         }
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn total_limit_evicts_connections_only_from_the_address_that_has_the_most() {
+    fn total_limit_evicts_only_from_the_address_with_the_most_connections() {
         let mut limits = ConnectionLimits::new(9, 0);
         for ticket in 1..=12 {
             let (address, victim) = if ticket <= 9 { (A, None) } else { (B, Some(ticket - 9)) };

@@ -1,9 +1,11 @@
 //! Limits the number of concurrent TLS handshakes on one I/O thread. Each handshake occupies one slot.
 //!
-//! A socket requests a slot only once its first TLS record is complete, so idle sockets and partial records
-//! use neither a slot nor TLS state. The socket holds the slot until its first request, after which the
-//! engine accounts for its memory. Waiting sockets are served round-robin by address. While any socket is
-//! waiting, stalled handshakes are evicted from the addresses that hold the most slots.
+//! A socket requests a slot only after its first TLS record has fully arrived, so idle sockets use neither a slot
+//! nor TLS state. The slot is released at the client's first request, when the engine starts to account for the
+//! connection's memory.
+//!
+//! Waiting sockets are served round-robin by address. To make room for them, stalled handshakes are evicted from
+//! the addresses that hold the most slots.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -78,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stalled_handshakes_are_evicted_from_the_address_that_has_the_most() {
+    fn stalled_handshakes_are_evicted_from_the_address_with_the_most_handshakes() {
         let [slow, hog, late] = [1, 2, 3].map(|host| IpAddr::from([10, 0, 0, host]));
         let mut slots = HandshakeSlots::new(8);
         slots.request(0, slow);

@@ -18,8 +18,8 @@ pub const BATCH_TURNS_MAX: u32 = 2;
 pub const EVENTS_MAX: usize = 64;
 /// Maximum bytes read from one socket per iteration of the poll loop.
 pub const READ_BYTES_MAX: usize = 64 * 1024;
-/// Maximum encrypted bytes per socket read. This is one TLS record less than `READ_BYTES_MAX`, because a read
-/// may also complete a partially received record, and the total plaintext must fit in `READ_BYTES_MAX`.
+/// Maximum encrypted bytes per socket read. The decrypted data must fit in `READ_BYTES_MAX`, so this leaves room
+/// for one partial TLS record from the previous read.
 pub const ENCRYPTED_BYTES_MAX: usize = READ_BYTES_MAX - TLS_RECORD_BYTES_MAX;
 /// Size of the buffer for all input of one iteration of the poll loop. Any remaining input is read in the next
 /// iteration.
@@ -27,8 +27,8 @@ pub const INPUT_BYTES: usize = 8 * READ_BYTES_MAX;
 /// The number of request and response bytes that an I/O thread processes before it releases the engine lock.
 /// This corresponds to a few hundred small requests, or about 0.25 ms.
 pub const ENGINE_BYTES_MAX: usize = 64 * 1024;
-/// The cost of one disconnect, in bytes counted toward `ENGINE_BYTES_MAX`. Each disconnect takes a few
-/// microseconds, so without this cost a mass disconnect would hold the engine lock for too long.
+/// Each disconnect counts as this many bytes toward `ENGINE_BYTES_MAX`. A disconnect takes a few microseconds, so a
+/// mass disconnect would otherwise hold the engine lock for too long.
 pub const DISCONNECT_BYTES: usize = 1024;
 /// The amount of work after which an I/O thread releases the engine lock, in steps of about 10 ns (see the engine's
 /// `machine/work.rs`).
@@ -36,9 +36,9 @@ pub const ENGINE_STEPS_MAX: u64 = 20_000;
 /// The amount of work after which an I/O thread postpones unfinished requests and polls its sockets again: about a
 /// millisecond, in steps of about 10 ns.
 pub const ROUND_STEPS_MAX: u64 = 100_000;
-/// The extra work that an I/O thread may do after reaching `ROUND_STEPS_MAX`, to serve input that it has
-/// already read. The unit is the work limit of one engine call. If 64 sockets share this extra work, each
-/// gets about a hundred small reads.
+/// The extra work allowed after an I/O thread reaches `ROUND_STEPS_MAX`, as a multiple of the work limit of one
+/// engine call. It is used to serve input that has already been read. Split among 64 sockets, it covers about a
+/// hundred small reads each.
 pub const ROUND_FULL_TURNS: usize = 3;
 /// Maximum connections accepted per iteration of the poll loop, so that a reconnect storm does not starve existing
 /// clients.
@@ -58,8 +58,8 @@ pub const FIRST_BYTES_US_MAX: i64 = 10_000_000;
 pub const COMMAND_STALL_US_MAX: i64 = 10_000_000;
 /// Maximum number of concurrent TLS handshakes across all threads. Each takes up to a millisecond of CPU time.
 pub const HANDSHAKES_MAX: usize = 256;
-/// The amount of client memory budget (`client.memory_bytes_max`) required per concurrent TLS handshake. A
-/// handshake can buffer 64 KiB, so handshakes use at most 25% of extra memory on top of the budget.
+/// One concurrent TLS handshake is allowed per this many bytes of `client.memory_bytes_max`. A handshake can buffer
+/// 64 KiB, so handshakes exceed that memory budget by at most 25%.
 pub const BUDGET_BYTES_PER_HANDSHAKE: usize = 256 * 1024;
 /// Grace period before a stalled handshake or a connection without a session can be evicted.
 pub const SLOT_GRACE_US: i64 = 2_000_000;
@@ -71,9 +71,8 @@ pub const TLS_BUFFER_STEP_BYTES: usize = 4 * 1024;
 pub const TLS_RECORD_BYTES_MAX: usize = 18 * 1024;
 /// The maximum number of bytes that rustls buffers in each direction.
 pub const TLS_BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// The number of response bytes that the engine may hand to the I/O threads at once without counting them
-/// against the client memory budget. Counting requires a second engine call to confirm their arrival, which
-/// is too costly for small responses.
+/// The engine may hand up to this many response bytes to the I/O threads at once without charging the client memory
+/// budget. Each charge takes a second engine call to release, which is too costly for small responses.
 pub const UNCHARGED_MAIL_BYTES: usize = 32 * 1024;
 /// High watermark for unsent output. Above it, the I/O thread stops reading from the connection.
 pub const UNSENT_HIGH_BYTES: usize = 16 * 1024;
@@ -82,8 +81,7 @@ pub const UNSENT_LOW_BYTES: usize = 4 * 1024;
 /// Limit on the unsent bytes in a socket's kernel buffer. Without this limit, the kernel would buffer
 /// megabytes for a stalled client, and the node would not notice the stall.
 pub const KERNEL_UNSENT_BYTES: u32 = 128 * 1024;
-/// Threshold for compacting an output buffer. The bytes that are already sent are freed once they reach this
-/// size and outnumber the unsent bytes.
+/// An output buffer is compacted once it holds this many bytes of sent data, and more sent than unsent data.
 pub const SENT_PREFIX_BYTES_MAX: usize = 64 * 1024;
 
 // Limits on notifications to the Python event loop

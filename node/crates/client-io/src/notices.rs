@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn full_notice_queue_drops_log_events_but_keeps_four_letter_command_notices() {
+    fn full_notice_queue_drops_log_events_but_keeps_command_notices() {
         let notices = Notices::default();
         let rejected = Notice::Rejected { address: "a".into(), reason: "b".into() };
         assert!(notices.push(rejected.clone()));

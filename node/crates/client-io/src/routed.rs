@@ -13,8 +13,8 @@ use crate::accept::Accepted;
 use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
 use crate::shared_engine::Routing;
 
-/// Flag that tells the event loop that writes are waiting to be batched. Together, the `PENDING_*` flags form
-/// the bit mask of the event loop's pending work.
+/// Set when writes are waiting to be batched. The `PENDING_*` flags form a bit mask that tells the event loop what
+/// work is pending.
 pub const PENDING_BATCH: u8 = 1;
 pub const PENDING_ACTIONS: u8 = 2;
 pub const PENDING_BARRIER: u8 = 4;
@@ -67,8 +67,8 @@ pub enum Broadcast {
 
 /// A request from an I/O thread to the engine.
 pub enum Request {
-    /// Register a new client connection, whose first bytes are `data`. With `must_reconnect`, it cannot open a new
-    /// session.
+    /// Register a new client connection, whose first bytes are `data`. If `must_reconnect` is set, the client may
+    /// only resume an existing session.
     Connect {
         socket: u32,
         peer: SocketAddr,
@@ -109,11 +109,11 @@ pub struct RoutedEngine {
     pub is_admitting: bool,
     /// Whether client input is passed to the engine.
     is_reading: bool,
-    /// The divisor applied to the work limit of a `Feed` request. It exceeds 1 when an overloaded I/O thread
-    /// splits that limit among several requests.
+    /// The work limit of a `Feed` request is divided by this number. It is 1 unless an overloaded I/O thread is
+    /// splitting its remaining work budget among several requests.
     pub sharers: usize,
-    /// A reference point for computing the engine's time: an `Instant` and the engine's clock reading at that instant.
-    /// `None` until an I/O thread has used the engine.
+    /// An `Instant` paired with the engine's clock reading at that moment, used to compute the engine's current
+    /// time. `None` until an I/O thread has used the engine.
     pub clock: Option<(Instant, i64)>,
 }
 
@@ -130,8 +130,8 @@ impl RoutedEngine {
         }
     }
 
-    /// Passes the current time to the engine, and returns that time. Leases must be checked against a fresh clock
-    /// reading, because the process may have been suspended since the previous one.
+    /// Updates the engine's clock and returns the current time. Lease checks need a fresh reading, because the
+    /// process may have been suspended since the last one.
     pub fn observe_time(&mut self) -> Option<i64> {
         let (then, then_us) = self.clock?;
         let now_us = then_us + then.elapsed().as_micros() as i64;

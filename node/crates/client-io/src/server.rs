@@ -60,8 +60,8 @@ pub struct Common {
     tls: Mutex<Option<TlsConfig>>,
     notices: Notices,
     pub notice_wakeup: Wakeup,
-    /// A reference point for computing the event loop's time on an I/O thread: an `Instant`, and the event
-    /// loop's clock reading at that instant.
+    /// An `Instant` paired with the event loop's clock reading at that moment. I/O threads use it to compute the
+    /// current time on the event loop's clock.
     pub clock: (Instant, i64),
 }
 
@@ -112,8 +112,8 @@ pub struct LoopWakeups {
 }
 
 impl Server {
-    /// Starts the I/O threads. `listeners` are (socket, uses TLS) pairs, and `clock` is an instant with the event
-    /// loop's clock reading at that instant.
+    /// Starts the I/O threads. `listeners` holds (socket, uses TLS) pairs. `clock` pairs an `Instant` with the
+    /// event loop's clock reading at that moment.
     ///
     /// # Errors
     /// Fails if polling or a thread cannot be set up, or if the engine already has I/O threads.

@@ -1,8 +1,9 @@
 //! Shares one engine among several threads, using a lock and a mailbox per I/O thread.
 //!
-//! **The problem.** A client's socket belongs to one I/O thread, and only that thread writes to it. But any thread can
-//! produce a response for it: the event loop applies the writes of all clients. Each client must receive its responses
-//! in the order in which the engine produced them, and no thread may wait for a socket while it holds the engine lock.
+//! **The problem.** Only the I/O thread that owns a client's socket writes to that socket. However, other threads
+//! also produce responses for the client; for example, the event loop applies all writes. Each client must receive
+//! its responses in the order in which the engine produced them. In addition, no thread may block on a socket while
+//! holding the engine lock.
 //!
 //! **The obvious approach fails.** If responses are handed over after the lock is released, they can be reordered:
 //!
@@ -11,7 +12,8 @@
 //! I/O thread                       [ does read 2 ] sends response 2                            sends response 1
 //! ```
 //!
-//! The same happens if response 1 reaches the mailbox in time but the I/O thread checks it too late.
+//! The responses are also reordered if response 1 is already in the mailbox, but the I/O thread sends response 2
+//! before checking the mailbox.
 //!
 //! **Two rules preserve the order.**
 //! 1. A thread that takes responses out of the engine puts those for other threads into their mailboxes before it
@@ -24,9 +26,10 @@
 //! **The lock cannot be taken recursively.** Each thread has one key. `enter` and `call` borrow it mutably while they
 //! hold the lock, so a nested call does not compile.
 //!
-//! **The event loop waits for at most one I/O thread.** This matters because consensus runs on it. An I/O thread takes
-//! three locks: `io_turn`, then `next`, then the engine. The event loop takes only the last two. While one I/O thread
-//! holds the engine, the others wait for `io_turn`, so the event loop is next in line.
+//! **The event loop waits for at most one I/O thread.** This matters because the event loop runs Raft. An I/O
+//! thread takes three locks in order: `io_turn`, `next` and the engine lock. The event loop skips `io_turn`. While
+//! one I/O thread holds the engine, the other I/O threads are blocked on `io_turn`, so the event loop is next in
+//! line.
 //!
 //! `tests/model.rs` model-checks this file under all interleavings of a few threads, and `tests/bugs.rs` injects a
 //! violation of each rule. See ADR 12, and "Consistency Guarantees" in the ZooKeeper Programmer's Guide.
@@ -39,8 +42,8 @@ use super::sync::{AtomicBool, AtomicU8, Mutex, MutexGuard, Ordering};
 
 /// An engine whose output is addressed to I/O threads.
 ///
-/// Implementations must preserve each client's response order. When a call returns a response directly to an
-/// I/O thread, it must first return any older responses that are buffered for the same client.
+/// Implementations must preserve each client's response order. Before returning a response directly to an I/O
+/// thread, they must return any older responses buffered for the same client.
 pub trait Routing {
     /// A message for an I/O thread.
     type Mail;
@@ -85,8 +88,8 @@ struct State<E: Routing> {
     engine: E,
     /// Scratch space for grouping messages by destination thread. Empty whenever the engine lock is free.
     sorted: Vec<Vec<E::Mail>>,
-    /// Bit mask of the pending work that needs no further wakeup of the event loop, because the loop has
-    /// already seen it or is about to be woken for it.
+    /// Bit mask of the pending work that the event loop already knows about, or is about to be woken for. This work
+    /// needs no further wakeup.
     announced: u8,
     /// Total time that the event loop has waited for the engine lock.
     waited_us: u64,
@@ -98,8 +101,8 @@ pub struct SharedEngine<E: Routing> {
     state: Mutex<State<E>>,
     next: Mutex<()>,
     io_turn: Mutex<()>,
-    /// The mailboxes and wakeups of the I/O threads. Unset until the threads start; until then, responses stay in the
-    /// engine.
+    /// The mailboxes and wakeup callbacks of the I/O threads. Until the threads start, this is unset and responses
+    /// stay in the engine.
     threads: OnceLock<Threads<E::Mail>>,
     /// A copy of the engine's pending work mask, readable without the lock.
     pending_work: AtomicU8,
@@ -167,8 +170,8 @@ impl<E: Routing> SharedEngine<E> {
         result
     }
 
-    /// Runs `work` under the engine lock, on the event loop. Client output stays in the engine until `deliver` or
-    /// `enter`.
+    /// Runs `work` under the engine lock, on the event loop. Any client output stays in the engine until the next
+    /// call to `deliver` or `enter`.
     ///
     /// The `Send` bound keeps `work` from capturing Python objects.
     pub fn call<T: Send>(&self, _key: &mut LoopKey, work: impl FnOnce(&mut E) -> T + Send) -> T {
@@ -221,13 +224,13 @@ impl<E: Routing> SharedEngine<E> {
         self.pending_work.load(Ordering::SeqCst)
     }
 
-    /// Returns whether the event loop needs a wakeup. If so, some I/O thread must call `wake_loop` before the
-    /// last one goes to sleep.
+    /// Returns whether the event loop needs to be woken. If so, an I/O thread must call `wake_loop` before all I/O
+    /// threads go to sleep.
     pub fn needs_loop_wakeup(&self) -> bool {
         self.needs_loop_wakeup.load(Ordering::SeqCst)
     }
 
-    /// Wakes the event loop if there is work that it has not been woken for.
+    /// Wakes the event loop if new work has arrived since the last wakeup.
     pub fn wake_loop(&self) {
         if self.needs_loop_wakeup.swap(false, Ordering::SeqCst)
             && let Some(threads) = self.threads.get()

@@ -48,8 +48,8 @@ impl Output {
         self.bytes.len() - self.sent
     }
 
-    /// Frees the bytes that have been sent. If everything was sent, returns the buffer for reuse, and otherwise returns
-    /// an empty `Vec`.
+    /// Frees the bytes that have been sent. Returns the buffer for reuse if it is fully sent, or an empty `Vec`
+    /// otherwise.
     fn trim(&mut self) -> Vec<u8> {
         if self.unsent() == 0 {
             (self.sent, self.frame_end) = (0, self.frame_end.saturating_sub(self.sent));
@@ -96,9 +96,10 @@ impl Stream {
         self.tls = Some(Box::new(session));
     }
 
-    /// Returns whether the first TLS record is still incomplete, without consuming any input. Returns false
-    /// for errors and invalid records, so that the handshake reports them. `scratch` must be large enough for
-    /// a TLS record.
+    /// Peeks at the socket and returns whether the first TLS record is still incomplete. `scratch` must be large
+    /// enough for a TLS record.
+    ///
+    /// Returns false on an I/O error or an invalid record, so that the handshake starts and reports the problem.
     pub fn awaits_first_record(&self, scratch: &mut [u8]) -> bool {
         match self.socket.peek(scratch).map(|count| &scratch[..count]) {
             Ok([HANDSHAKE_RECORD, _, _, high, low, payload @ ..]) => {
@@ -216,8 +217,8 @@ fn write_plain(socket: &mut TcpStream, output: &mut Output) -> io::Result<bool> 
 
 /// Encrypts and writes pending output, starting a new TLS record for each frame, as ZooKeeper does.
 ///
-/// kazoo and ZooKeeper's C client read one frame and then wait for the socket to become readable. Their TLS library has
-/// already consumed the whole record, so a second frame in the same record would not wake them.
+/// kazoo and ZooKeeper's C client read one frame and then wait for the socket to become readable. If a record held
+/// two frames, the client's TLS library would consume both, and the client would keep waiting for the second.
 fn write_tls(
     socket: &mut TcpStream,
     tls: &mut ServerConnection,
@@ -234,7 +235,7 @@ fn write_tls(
         if output.unsent() == 0 {
             return Ok(made_progress);
         }
-        // Stop adding data when rustls accepts no more. It buffers about 64 KiB, which must be sent first.
+        // rustls buffers about 64 KiB. Once that buffer is full, it must be flushed before more data is added.
         while output.unsent() > 0 {
             match tls.writer().write(output.next_frame())? {
                 0 => break,
@@ -244,7 +245,7 @@ fn write_tls(
     }
 }
 
-/// Maps `WouldBlock` to `None`, and an interrupted write to zero bytes.
+/// Converts the result of a socket write: `None` if the write would block, and `Some(0)` if it was interrupted.
 fn unless_full(written: io::Result<usize>) -> io::Result<Option<usize>> {
     match written {
         Ok(count) => Ok(Some(count)),

@@ -1,4 +1,4 @@
-//! Measures the longest single calls into the engine. A node can do nothing else during such a call.
+//! Measures how long the most expensive engine calls take. The node is blocked for the duration of each call.
 //!
 //! Run with `cargo run --release --example longest_turns`. Each output line reports on one expensive request that a
 //! single client can send. Times are CPU time, so other load on the machine does not affect them.

@@ -10,9 +10,9 @@ pub struct AuthId {
 impl AuthId {
     /// Returns a placeholder identity that is added to every request received by a member with SASL enabled.
     ///
-    /// The placeholder represents no user, but makes `sasl` entries valid in ACLs, as in a ZooKeeper with SASL
-    /// configured. Storing it in the log entry keeps ACL validation deterministic when members are configured
-    /// differently.
+    /// The placeholder does not represent a user. Its presence makes `sasl` entries valid in ACLs, as they are in
+    /// ZooKeeper when SASL is configured. It is stored in the log entry so that all members validate an ACL the
+    /// same way, even if their SASL settings differ.
     pub fn sasl_marker() -> Self {
         Self { scheme: "sasl".into(), id: "".into() }
     }
@@ -23,7 +23,7 @@ impl AuthId {
     }
 }
 
-/// Returns the IP address of the client with the identities `auth`. Requests that a server proposes have none.
+/// Returns the client's IP address from its identities. Returns `None` for requests that a server generated.
 pub fn client_address(auth: &[AuthId]) -> Option<&str> {
     auth.iter().find(|identity| &*identity.scheme == "ip").map(|identity| &*identity.id)
 }

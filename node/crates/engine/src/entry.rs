@@ -8,10 +8,14 @@
 //! request = length u32 (bytes of the rest of the request), conn u64, session i64, xid i32, op i32, auth u16, body
 //! ```
 //!
-//! (member, run, sequence) identifies a batch, so that a resent batch is applied only once
-//! (`machine::applied_batches`). `origin` identifies the process and `conn` one of its connections, so that the
-//! response reaches the right client and a replayed entry produces none. An entry contains everything needed to apply
-//! it, independently of clocks, connections and configuration.
+//! The triple (member, run, sequence) identifies a batch, so that a resent batch is applied only once (see
+//! `machine::applied_batches`).
+//!
+//! `origin` identifies the process that received the request, and `conn` the client connection in that process.
+//! Together they route the response to the right client. Entries replayed after a restart have an old `origin`, and
+//! produce no responses.
+//!
+//! An entry is self-contained: applying it does not depend on clocks, connections or configuration.
 
 use crate::auth::AuthId;
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
@@ -26,8 +30,8 @@ const ENFORCES_QUOTAS: u8 = 1;
 /// buffer that grew for an unusually large write is freed.
 const RETAINED_BYTES_MAX: usize = 4 << 20;
 
-/// Options for applying an entry's requests. They are stored in the entry, so that members with different
-/// configurations or versions reach the same state.
+/// Options that control how an entry's requests are applied. They are stored in the entry, so that all members
+/// reach the same state even if their configurations or versions differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     /// Reject writes that exceed a hard quota.
@@ -82,8 +86,7 @@ pub struct Request<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchId {
     pub member: u32,
-    /// The generation of the member's batch numbering. It increases each time the member restarts its
-    /// sequence numbers from 1.
+    /// The generation of `sequence`. It increases each time the member restarts its batch sequence numbers from 1.
     pub run: u32,
     /// A random number that identifies the process that created the batch.
     pub origin: u64,
@@ -225,9 +228,8 @@ impl BatchBuilder {
         BATCH_HEADER_BYTES + self.bytes()
     }
 
-    /// Adds an auth list (the identities of one client) to the batch, and returns its index. The list
-    /// consists of `ids` followed by the optional identity `also`. Returns `None` if the batch already has
-    /// 65,535 lists.
+    /// Adds one client's identities to the batch as an auth list, and returns the list's index. The list holds
+    /// `ids`, followed by `also` if given. Returns `None` if the batch already has 65,535 lists.
     pub fn add_auth(&mut self, ids: &[AuthId], also: Option<&AuthId>) -> Option<u16> {
         let index = self.auth_count;
         self.auth_count = index.checked_add(1)?;
@@ -343,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_check_rejects_truncation_trailing_bytes_and_a_missing_auth_list() {
+    fn batch_validation_rejects_malformed_batches() {
         let whole = batch(5);
         assert_eq!(Batch::check(&whole).map(|(id, _)| id.sequence), Ok(5));
         for length in 0..whole.len() {

@@ -67,9 +67,9 @@ pub const BOOTSTRAP: i32 = -1003;
 /// deletion. Body: path str, czxid i64, and optionally the lifetime of unused containers in milliseconds,
 /// i64.
 pub const COLLECT: i32 = -1004;
-/// An internal log opcode that replaces `MULTI` when a member with TTLs disabled receives a multi that
-/// creates a TTL znode. The body is that of the original multi. Applying it always fails, at the TTL
-/// operation or earlier.
+/// An internal log operation for a multi that must fail because it creates a TTL znode while TTLs are disabled. The
+/// member that receives such a multi logs it with this opcode instead of `MULTI`, with the same body. The multi
+/// then fails at the TTL operation, or earlier.
 pub const MULTI_WITHOUT_TTL: i32 = -1005;
 /// An internal log operation that replaces the recorded memory capacities of all members.
 /// `machine/capacity.rs` describes the body.

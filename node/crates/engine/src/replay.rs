@@ -1,7 +1,7 @@
 //! Replays a snapshot and the log after it, to list the changes to znodes or to rebuild an earlier state (ADR 25).
 //!
-//! The log holds requests, not their results. Whether a request succeeded, its zxid, the name of a sequential znode and
-//! the znodes that a session expiration deleted are known only after executing it on the state that preceded it.
+//! The log stores requests, not their results, so the requests must be executed again. Only execution reveals
+//! whether a request succeeded, which zxid and sequential name it got, and which znodes a session expiry deleted.
 //!
 //! This module runs only in tools, never in a serving member, so it does not limit the work per call. A replay can
 //! also stop in the middle of a log entry.
@@ -30,7 +30,8 @@ pub struct Change {
     pub cause: &'static str,
     /// Whether a created or deleted znode is ephemeral.
     pub is_ephemeral: bool,
-    /// The session that sent the request. For a deletion caused by the end of a session, that session.
+    /// The session that sent the request. If an ephemeral znode was deleted because its session ended, this is the
+    /// session that owned the znode.
     pub session: i64,
     /// The client's identities as `scheme:id`, without password hashes.
     pub identities: Vec<String>,
@@ -53,7 +54,8 @@ fn is_in_subtree(path: &str, root: &str) -> bool {
 pub struct Replay {
     pub machine: Machine,
     effects: Effects,
-    /// The (batch, request) position at which the current entry was interrupted, if it was.
+    /// Where the replay stopped inside the current log entry, as (batch index, request index). `None` between
+    /// entries.
     interrupted_at: Option<(usize, usize)>,
     previous_zxid: i64,
     /// The root of the subtree whose changes are recorded.

@@ -1,7 +1,8 @@
-//! The schedule of an open loop: a Poisson process whose arrivals go to random connections.
+//! Schedules operations for an open-loop (fixed-rate) benchmark. Start times follow a Poisson process, and each
+//! operation is assigned to a random connection.
 //!
-//! The schedule never depends on the server's responses or on the current time. A stall therefore adds to the latency
-//! of every operation scheduled during it, instead of reducing the number of operations (coordinated omission).
+//! The schedule does not depend on the server's responses, which avoids coordinated omission. If the server stalls,
+//! operations are still scheduled, and the stall shows up in their latency.
 
 use std::time::{Duration, Instant};
 

@@ -69,7 +69,7 @@ impl Channel {
         Ok(self.socket.as_raw_fd())
     }
 
-    /// Sends and removes as much of `outgoing` as the socket accepts.
+    /// Writes as much of `outgoing` as the socket accepts, and removes the written bytes from `outgoing`.
     pub(crate) fn send(&mut self, outgoing: &mut Vec<u8>) -> io::Result<()> {
         let mut taken = 0;
         let outcome = self.send_until_blocked(outgoing, &mut taken);

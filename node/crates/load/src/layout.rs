@@ -16,7 +16,7 @@ pub fn znode_path(path: &mut String, root: &str, number: u64) {
     let _ = write!(path, "{root}/d{}/n{number}", number / DIRECTORY_SIZE);
 }
 
-/// Returns the parents of the dataset's znodes with the given numbers.
+/// Returns the paths of the parent znodes needed for this range of dataset znodes.
 pub fn dataset_directories(root: &str, znodes: &Range<u64>) -> impl Iterator<Item = String> {
     let numbers = znodes.start / DIRECTORY_SIZE..znodes.end.div_ceil(DIRECTORY_SIZE);
     numbers.map(move |number| format!("{root}/d{number}"))
@@ -26,14 +26,14 @@ pub fn list_parent(root: &str) -> String {
     format!("{root}/list")
 }
 
-/// Returns the znode that workloads list, followed by its children.
+/// Returns the paths that the list workload needs: the parent znode first, then its children.
 pub fn list_paths(root: &str) -> impl Iterator<Item = String> {
     let digits = LIST_NAME_BYTES - "child-".len();
     let child = move |number| format!("{root}/list/child-{number:0digits$}");
     std::iter::once(list_parent(root)).chain((0..LIST_CHILDREN).map(child))
 }
 
-/// Returns the parent of the znodes that one connection creates.
+/// Returns the path of the znode under which `connection` creates its own znodes.
 pub fn own_parent(root: &str, connection: usize) -> String {
     format!("{root}/own-{connection}")
 }

@@ -1,7 +1,8 @@
 //! Counts operations and records their latency.
 //!
-//! Throughput counts the responses that arrive during the measurement window. The latency of an open loop covers the
-//! operations scheduled during the window, however late they finish, so that the slowest ones are not omitted.
+//! Throughput counts the responses that arrive during the measurement window. In an open loop, latency is recorded
+//! for every operation scheduled during the window, even if it finishes later. Otherwise the slowest operations
+//! would be left out.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,10 +26,10 @@ pub struct Measurements {
     pub lag: Histogram,
     pub steps: BTreeMap<Step, Histogram>,
     pub errors: BTreeMap<i32, u64>,
-    /// The number of each lost connection, and the reason.
+    /// The index of each lost connection, and the error that ended it.
     pub lost_connections: Vec<(usize, String)>,
     pub cpu: Duration,
-    /// Whether a response arrived in each `SLOT` of the window.
+    /// For each 10 ms interval (`SLOT`) of the measurement window, whether any response arrived.
     slots: Vec<bool>,
 }
 
@@ -69,7 +70,8 @@ fn slot_at(elapsed: Duration) -> usize {
     (elapsed.as_millis() / SLOT.as_millis()) as usize
 }
 
-/// Adds the events of one thread to its measurements, if they belong to the window.
+/// Records the measurements of one thread. Only the measurement window, from `from` to `until`, counts toward
+/// throughput and latency.
 pub struct Recorder {
     pub from: Instant,
     pub until: Instant,
@@ -121,7 +123,8 @@ impl Recorder {
 
     pub fn unfinished(&mut self, scheduled: Instant, now: Instant) {
         if !self.is_open_loop {
-            // Count those from the warm-up too, because a stalled closed loop starts no others.
+            // In a closed loop, also count operations that started during the warm-up. If they are stuck, no new
+            // operations can start, and the stall would go unreported.
             self.measurements.unfinished += 1;
         } else if self.contains(scheduled) {
             self.measurements.unfinished += 1;

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::wire::{self, Multi, Op};
 
-/// The purpose of a request. Latency is reported for each one.
+/// The role of a request within its workload. Latency is reported separately for each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Get,
@@ -72,7 +72,8 @@ pub struct Outbox {
     pub pending: VecDeque<Pending>,
     /// The send time that is recorded for new requests.
     pub now: Instant,
-    /// The number of pending requests that belong to an operation. An operation has one request in flight at a time.
+    /// The number of workload operations in flight. Each has exactly one pending request. Background requests are
+    /// not counted.
     operations: usize,
     last_xid: i32,
 }
@@ -114,7 +115,8 @@ impl Outbox {
         Err(io::Error::other("the server sent a response out of order"))
     }
 
-    /// Detaches the pending requests from their operations, and returns the scheduled times of those operations.
+    /// Gives up on the operations in flight, and returns their scheduled start times. Their requests stay pending,
+    /// so that late responses can still be matched.
     pub fn abandon_operations(&mut self) -> impl Iterator<Item = Instant> {
         self.operations = 0;
         self.pending.iter_mut().filter_map(|request| request.operation.take())

@@ -50,7 +50,7 @@ pub struct Plan {
     pub dataset: String,
     /// The znode below which the workload creates its temporary znodes.
     pub scratch: String,
-    /// The numbers of the dataset's znodes that the workload uses or preloads.
+    /// The range of dataset znodes, by number, that the workload uses or preloads.
     pub znodes: Range<u64>,
     pub value_bytes: usize,
     /// The number of creates that a preload combines into one multi.
@@ -65,7 +65,7 @@ pub struct Plan {
     pub measured: Duration,
     /// How long to wait for unfinished operations after the measurement window.
     pub drain: Duration,
-    /// A connection counts as lost if it waits this long without receiving anything.
+    /// How long a connection may wait for a response, with nothing received, before it is considered lost.
     pub response_timeout: Duration,
     pub seed: u64,
     /// Whether to keep the znodes that the `Create` and `Mixed` workloads create.

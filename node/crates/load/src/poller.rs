@@ -80,7 +80,7 @@ impl Timer {
         if remaining.is_zero() {
             return Ok(Duration::ZERO);
         }
-        // Setting the timer also clears its earlier expiration, so the descriptor is never read.
+        // Rearming the timerfd clears any earlier expiration, so there is no need to read from it.
         if self.armed_for.replace(deadline) != Some(deadline) {
             let it_value = Timespec::try_from(remaining).map_err(io::Error::other)?;
             let once = Itimerspec { it_interval: Timespec::default(), it_value };
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_deadline_ends_exactly_one_wait() -> io::Result<()> {
+    fn wait_returns_at_the_deadline_and_not_before() -> io::Result<()> {
         let mut poller = Poller::new()?;
         let mut ready = Vec::new();
         for _ in 0..20 {

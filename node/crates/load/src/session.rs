@@ -13,9 +13,10 @@ use crate::workload::{self, Workload};
 
 /// Maximum number of scheduled operations that wait to be sent, over all connections.
 const BACKLOG_MAX: usize = 1_000_000;
-/// A session starts no operation while this many bytes wait for its socket.
+/// A session stops starting operations once this many bytes are waiting to be written to its socket.
 const UNSENT_BYTES_MAX: usize = 256 << 10;
-/// Deletes in flight during cleanup: enough to fill a write batch, but too few for a server to throttle them.
+/// Maximum number of deletes in flight per session during cleanup. This is enough to fill a server's write batch
+/// without triggering throttling.
 const CLEANUP_DEPTH: usize = 500;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +44,8 @@ struct State {
     outbox: Outbox,
     /// The scheduled times of the open-loop operations that have not been started.
     backlog: VecDeque<Instant>,
-    /// The send times of the unanswered pings. Their responses may overtake those of earlier requests.
+    /// The send times of unanswered pings. Pings are tracked separately, because a server may answer them ahead of
+    /// earlier requests.
     pings: VecDeque<Instant>,
     last_received: Instant,
     measures_pings: bool,
@@ -83,7 +85,7 @@ impl Session {
         }
     }
 
-    /// Starts as many operations as the depth allows, and writes to the socket.
+    /// Starts operations until `plan.depth` are in flight, and writes the queued requests to the socket.
     pub fn send(&mut self, plan: &Plan, recorder: &mut Recorder) {
         while let Some(channel) = &mut self.channel {
             let state = &mut self.state;
@@ -138,7 +140,7 @@ impl Session {
         }
     }
 
-    /// Disconnects if a response has been due for longer than `timeout`, and nothing has arrived in that time.
+    /// Disconnects if the session has waited longer than `timeout` for a response without receiving any data.
     pub fn check_timeout(&mut self, timeout: Duration, now: Instant, recorder: &mut Recorder) {
         let State { outbox, pings, last_received, .. } = &self.state;
         let oldest = outbox.pending.front().map(|request| &request.sent).or(pings.front());

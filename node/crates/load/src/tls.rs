@@ -38,7 +38,7 @@ impl Tls {
                     .map_err(|error| format!("invalid client certificate: {error}"))?
             }
         };
-        // Each connection stands for a separate client, which would have no session to resume.
+        // Disable TLS session resumption, because each connection simulates a separate client.
         config.resumption = Resumption::disabled();
         Ok(Self(Arc::new(config)))
     }

@@ -193,7 +193,8 @@ pub struct Reply<'a> {
     pub zxid: i64,
     pub error: i32,
     body: &'a [u8],
-    /// The created paths and the read values of a multi or multiRead, after `decode_multi`.
+    /// The results of a multi or multiRead: the path of each created znode and the data of each read. Filled in by
+    /// `decode_multi`.
     pub values: Vec<&'a [u8]>,
 }
 
@@ -209,7 +210,8 @@ impl<'a> Reply<'a> {
         Ok(Some(Self { xid, zxid, error, body, values: Vec::new() }))
     }
 
-    /// Fills `values`, and sets `error` if an operation failed. ZooKeeper reports such failures only in the body.
+    /// Decodes the body of a multi or multiRead response into `values`. Sets `error` if an operation failed,
+    /// because ZooKeeper does not report such failures in the response header.
     pub fn decode_multi(&mut self) -> io::Result<()> {
         let body = &mut self.body;
         while self.error == 0 {
@@ -226,7 +228,8 @@ impl<'a> Reply<'a> {
                     self.values.push(take_buffer(body)?);
                     take(body, STAT_BYTES)?;
                 }
-                // The operations before the one that failed have the error code 0.
+                // In a failed multi, the operations before the failing one report error code 0, so the loop
+                // continues until the real error.
                 OP_ERROR => self.error = take_i32(body)?,
                 _ => return Err(malformed()),
             }

@@ -15,11 +15,12 @@ use crate::poller::Poller;
 use crate::random::Random;
 use crate::session::Session;
 
-/// The interval of the work that is not driven by events: pings, timeouts, progress and stop requests.
+/// How often a thread sends pings, checks timeouts, reports progress and checks for a stop request.
 const TICK: Duration = Duration::from_millis(20);
-/// A tick that is this late means that the process was suspended.
+/// If the periodic tick is delayed by more than this, the process is assumed to have been suspended.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Limits the arrivals between two polls, so that responses are read even if the generator falls behind.
+/// Maximum number of scheduled operations to start between two polls. The limit ensures that responses are still
+/// read when the generator falls behind.
 const ARRIVALS_PER_TURN: usize = 1024;
 const READ_BYTES: usize = 256 << 10;
 
@@ -118,7 +119,7 @@ impl<'a> Worker<'a> {
         Ok(self.recorder.measurements)
     }
 
-    /// Handles events until `end` returns a time in the past or `None`.
+    /// Runs the event loop until the deadline returned by `end` has passed, or until `end` returns `None`.
     fn run_until(&mut self, end: impl Fn(&Self) -> Option<Instant>) -> io::Result<()> {
         while !self.control.abort.load(Relaxed) {
             let now = Instant::now();
@@ -168,7 +169,8 @@ impl<'a> Worker<'a> {
         }
         self.next_tick = now + TICK;
         self.control.progress.fetch_add(std::mem::take(&mut self.recorder.progress), Relaxed);
-        // Time during which the generator was suspended does not count against the servers.
+        // After the process resumes from suspension, give the servers a full timeout to respond before
+        // disconnecting.
         if now - self.running_since > self.plan.response_timeout {
             for session in &mut self.sessions {
                 session.check_timeout(self.plan.response_timeout, now, &mut self.recorder);

@@ -1,7 +1,8 @@
 """Access rules that need no credentials: which commands are enabled, and which HTTP requests are local.
 
-A web page can point its own DNS name at 127.0.0.1 and then read from a loopback port as if it were its origin (DNS
-rebinding). The browser still sends that name in `Host` and `Origin`, which is how such requests are recognized.
+These rules also defend against DNS rebinding, in which a web page points its own DNS name at 127.0.0.1 to read from
+a loopback port. The browser still sends the attacker's name in the `Host` and `Origin` headers, so such requests
+can be rejected.
 """
 
 import ipaddress
@@ -12,7 +13,7 @@ _AUTHORITY = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+?)\.?)(?::\d*)?", re.ASCI
 
 
 def is_command_enabled(whitelist: Collection[str], word: str) -> bool:
-    """Return whether the whitelist enables a four-letter command, and with it the corresponding HTTP commands."""
+    """Return whether the whitelist enables a four-letter command and its HTTP equivalents."""
     return word in whitelist or "*" in whitelist
 
 

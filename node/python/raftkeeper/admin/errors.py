@@ -45,7 +45,8 @@ class Code(Enum):
     def status(self) -> int:
         """The HTTP status.
 
-        Where several codes share a status, each enum value has a second item that keeps it distinct.
+        Codes that share a status are defined as (status, number) tuples, so that Enum does not treat them as
+        aliases.
         """
         value = self.value
         return int(value[0] if isinstance(value, tuple) else value)

@@ -1,8 +1,8 @@
 """Four-letter commands. The output matches ZooKeeper's wherever tools may parse it.
 
-A known command that is disabled or unsupported gets ZooKeeper's whitelist message. Any other four
-bytes belong to the client protocol. No command blocks; those with long output are generators, which
-the caller consumes incrementally.
+A known command that is disabled or unsupported gets ZooKeeper's "not in the whitelist" response. Any other four
+bytes are treated as the start of a client request. Commands never block. Those with long output are generators,
+which the caller consumes incrementally.
 """
 
 import gc
@@ -47,7 +47,7 @@ EVENTS = {
 """Supported ClickHouse Keeper profile events, each with its `mntr` metric and description."""
 
 COMMAND_CONNECTIONS = 1
-"""Amount added to the reported connection count, to include the connection that sent the four-letter command.
+"""Added to the reported connection count for the connection that sent the four-letter command.
 
 ZooKeeper counts that connection, but the engine does not.
 """
@@ -316,7 +316,9 @@ def _pfev(view: NodeView, parts: NodeParts) -> str:
 
 
 def _request_leadership(parts: NodeParts) -> bool:
-    """Start an election on this member as in a leadership transfer. Return False if the member is ineligible.
+    """Start an immediate election, as the target of a leadership transfer does.
+
+    Return False if this member is not eligible to become the leader.
 
     Only a caught-up voter campaigns, because a candidate with an older log would disrupt the leader
     and then lose. Followers forward their uncommitted writes again to the new leader.

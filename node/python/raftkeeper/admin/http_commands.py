@@ -1,7 +1,7 @@
 """ZooKeeper's AdminServer commands: their names, aliases and JSON fields.
 
-Only read-only commands are implemented, because the port is unauthenticated. The four-letter
-commands `crst`, `srst` and `csnp` reset counters and take snapshots.
+Only read-only commands are implemented, because the port is unauthenticated. To reset counters or take a snapshot,
+use the four-letter commands `crst`, `srst` and `csnp`.
 
 A list can have a million rows. List fields are iterators over JSON fragments, so the whole response
 is never held in memory.

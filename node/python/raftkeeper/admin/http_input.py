@@ -41,7 +41,7 @@ class ScheduledTransport:
         self._advance()
 
     def discard(self) -> None:
-        """Drop the waiting input and cancel its scheduled parsing step. Call this when the connection is lost."""
+        """Drop the unparsed input and cancel any scheduled parsing. Call this when the connection is lost."""
         self._input.clear()
         if self._cancel is not None:
             self._cancel()

@@ -1,9 +1,10 @@
 """An HTTP listener with a connection limit. All parsing and all handlers run through the node's scheduler.
 
-Connections are limited because each uses a file descriptor that the Raft log may need. When
-HTTP_CONNECTIONS_MAX are open, a new connection evicts the least recently used connection of the
-client address that has the most connections, so that health probes can still connect. A connection
-with an authenticated request in progress is never evicted. If no connection can be evicted, the new
+Each connection uses a file descriptor that the Raft log may need, so at most HTTP_CONNECTIONS_MAX can be open. At
+the limit, a new connection evicts an existing one, so that health probes can still connect. The evicted connection
+is the least recently used one from the address with the most connections.
+
+A connection with an authenticated request in progress is never evicted. If no connection can be evicted, the new
 one is closed.
 """
 
@@ -125,8 +126,8 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # Do not evict a connection while its authenticated request is running. An unauthenticated request
-            # cannot exploit this, because the handler rejects it without yielding.
+            # Protect the connection from eviction while the request runs. Unauthenticated clients gain nothing from
+            # this, because the handler rejects them before any other task can run.
             connection.is_protected = self._requires_auth
             return await handler(request)
 
@@ -208,8 +209,8 @@ class _Connection(web.RequestHandler):
         if not data:  # aiohttp passes empty data to resume parsing the input that it has buffered.
             super().data_received(data)
         elif self._input is not None:
-            # Give short requests priority, so that health probes stay fast. A probe cannot be recognized
-            # before parsing, except by its length.
+            # Give short requests priority, so that health probes stay fast. Before parsing, length is the only hint
+            # that a request may be a probe.
             is_short = not self.owes_response and len(data) <= limits.HTTP_PARSE_BYTES
             self._input_lane = Lane.HTTP_INPUT if is_short else Lane.HTTP_BULK_INPUT
             self.owes_response = True

@@ -111,7 +111,9 @@ class MembershipApi:
     async def _run(
         self, call: Call[models.Operation], change: Callable[..., Awaitable[Result]]
     ) -> web.Response:
-        """Run `change` with the request's timeout, at most once per Op-Id header value, and return its result as JSON.
+        """Run a membership change with the request's timeout, and return the result as JSON.
+
+        Requests with the same Op-Id header run the change only once.
 
         A retry that differs only in `timeout_ms` counts as the same request.
         """

@@ -1,7 +1,7 @@
 """Validates and executes membership changes, independently of HTTP.
 
-Changes are idempotent. Each change carries the config index that it is based on (compare-and-swap),
-and any leader reports success for a change that the replicated membership already reflects.
+Changes are safe to retry. Each one is a compare-and-swap on the config index. If the membership already reflects
+the change, the leader reports success, even if an earlier leader made the change.
 """
 
 from collections.abc import Callable, Sequence
@@ -52,9 +52,8 @@ Result = dict[str, Any]
 class NewMember:
     """The description of a node to add as a learner.
 
-    If `incarnation` is empty, the node at `address` is queried for its incarnation, and for its
-    zone and priority unless they are given. If `incarnation` is set, the zone defaults to '' and
-    the priority to 1.
+    If `incarnation` is empty, the leader asks the node at `address` for it, and also for any missing zone or
+    priority. Otherwise a missing zone defaults to '' and a missing priority to 1.
     """
 
     address: str
@@ -206,8 +205,8 @@ class MembershipChanges:
     async def transfer(self, to: MemberId, *, leaving: MemberId, timeout_s: float) -> Result:
         """Transfer leadership to member `to`, or to the best candidate if `to` is 0.
 
-        If `leaving` is nonzero, do nothing unless that member is the leader. This makes retries
-        safe.
+        If `leaving` is nonzero, transfer only if member `leaving` is still the leader. A retried request then does
+        not move leadership a second time.
         """
         status = self._views.status()
         if status.leader_id and (
@@ -265,9 +264,8 @@ class MembershipChanges:
     def _check_level(self, node: DiscoveredNode | None, address: str) -> None:
         """Raise AdminApiError if the node to be added does not support the ensemble's feature level.
 
-        An unreachable node is checked later, in the peer handshake. A concurrent increase of the
-        feature level cannot bypass this check, because it changes the config index and so fails the
-        compare-and-swap.
+        An unreachable node is checked later, in the peer handshake. If the feature level is raised after this
+        check, the config index changes too, so the request to add the node fails as stale.
         """
         if node is None:
             return
@@ -309,7 +307,8 @@ class MembershipChanges:
                 "if its data is no longer needed, restart it with an empty data directory",
             )
         if node.member_id and not self._role(node.member_id):
-            # Reject the node, because it would keep its old member ID and every peer handshake would fail.
+            # Reject a node that still has a removed member's data. It would keep the old member ID, and every peer
+            # handshake would fail.
             raise AdminApiError(
                 Code.WRONG_ROLE,
                 f"the node at {address} holds the data of member {node.member_id}, which was "

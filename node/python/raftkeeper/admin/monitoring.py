@@ -83,7 +83,7 @@ def is_read_only(parts: NodeParts) -> bool:
 
 
 def read_metrics(parts: NodeParts) -> dict[str, Any]:
-    """Return the engine's metrics. `connection_rejected` also counts connections that exceeded a connection limit."""
+    """Return the engine's metrics, with connection limit rejections added to `connection_rejected`."""
     metrics = parts.engine.metrics()
     rejected = int(metrics.get("connection_rejected", 0))
     return {**metrics, "connection_rejected": rejected + parts.clients.metrics()["rejected"]}

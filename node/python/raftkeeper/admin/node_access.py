@@ -135,12 +135,12 @@ class Operations(Protocol):
     def shed(self, count: int, imbalance: int, expected_round: int | None) -> int:
         """Disconnect up to `count` clients while still accepting new ones. Return the number disconnected.
 
-        Each call that takes effect is a load-balancing round, numbered from 1. If `expected_round` is
-        given and differs from the number that this call would get, disconnect no clients and return 0.
+        Load-balancing rounds are numbered from 1, and each effective call is one round. If `expected_round` is
+        given and is not the next round number, do nothing and return 0.
         """
 
     def shed_rounds(self) -> Sequence[ShedRound]:
-        """Return the recent rounds of disconnecting clients for load balancing (calls to `shed`), oldest first."""
+        """Return the recent load-balancing rounds (see `shed`), oldest first."""
 
 
 class Discovery(Protocol):

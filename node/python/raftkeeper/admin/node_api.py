@@ -95,8 +95,8 @@ class NodeApi:
     async def _shed(self, call: Call[models.Shed]) -> models.ShedResult:
         """Disconnect some clients so that they move to other members.
 
-        If the request has a `round` number, do nothing unless it is the next in sequence, so that a
-        retry has no effect.
+        If the request includes a `round` number, clients are disconnected only if it is the next round. A retry
+        therefore does not disconnect more clients.
         """
         if not self._node.status().leader_id:
             raise AdminApiError(
@@ -191,7 +191,7 @@ def describe_member(member: MemberView) -> models.Member:
 
 
 def role_without_data(node: NodeAccess) -> str:
-    """Return the role of a node that has not loaded its data."""
+    """Return the role to report while the node's data is not loaded yet."""
     if node.view.corruption:
         return "corrupt"
     return "waiting" if _is_waiting(node) else "starting"

@@ -1,9 +1,9 @@
 """All metrics of a node as plain values: ZooKeeper's (without the `zk_` prefix) and RaftKeeper's own.
 
-ZooKeeper's metrics keep their names and types, so that existing dashboards and alerts work. Where
-ZooKeeper times several stages and this node has only one, all of those metrics report the same
-values. Metrics of features that do not exist here are always 0. A few have no meaningful equivalent
-and are omitted; docs/operating/monitoring.md lists them.
+ZooKeeper's metrics keep their names and types, so that existing dashboards and alerts work. Some processing stages
+that ZooKeeper times separately are a single stage here, so their metrics have identical values. Metrics for
+features that RaftKeeper lacks are always 0. A few metrics have no equivalent and are omitted;
+docs/operating/monitoring.md lists them.
 """
 
 import resource
@@ -368,7 +368,10 @@ def _single_sample(value: int) -> Histogram:
 
 
 def _ones(count: int) -> Histogram:
-    """Return a histogram of `count` samples of value 1, used as the batch sizes of work that is never batched."""
+    """Return a histogram of `count` samples, each with the value 1.
+
+    Used for ZooKeeper's batch size metrics where RaftKeeper does not batch.
+    """
     return _histogram(count, count, min(count, 1), min(count, 1))
 
 

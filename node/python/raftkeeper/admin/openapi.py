@@ -151,7 +151,10 @@ def _schemas_of(model: type) -> Schema:
 
 
 def _without_null(schema: Schema) -> Schema:
-    """Remove null from the schema of an optional query parameter, because callers omit such a parameter instead."""
+    """Remove null from the schema of an optional query parameter.
+
+    Callers omit such a parameter rather than sending null.
+    """
     if "anyOf" not in schema:
         return schema
     others = {key: value for key, value in schema.items() if key not in {"anyOf", "default"}}

@@ -1,7 +1,7 @@
 """Prometheus metrics: those of ZooKeeper, with the same names and types, and RaftKeeper's own.
 
-Values are read at scrape time, so they add no cost to requests. ZooKeeper exports latencies as
-summaries, which cannot be aggregated across nodes, so they are also exported as histograms.
+Values are read at scrape time, so they add no cost to requests. Latencies are exported twice: as summaries, like
+ZooKeeper's, and as histograms, which can be aggregated across nodes.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ DURATIONS = {
     "readlatency": "request_read_latency_seconds",
     "updatelatency": "request_write_latency_seconds",
 }
-"""For each ZooKeeper summary, the name of RaftKeeper's histogram of the same durations."""
+"""Maps the name of a ZooKeeper summary metric to the name of the equivalent RaftKeeper histogram."""
 
 QUANTILES = (0.5, 0.9, 0.99)
 
@@ -86,9 +86,8 @@ async def render_metrics(view: NodeView) -> bytes:
     for count, family in enumerate(NodeCollector(view).collect(), 1):
         chunk = generate_latest(_SingleFamily(family))
         if family.type == "counter":
-            # prometheus_client appends `_total` to a counter's name in the HELP and TYPE lines.
-            # Remove the suffix, so that both lines match the sample name, which must be the same as
-            # in ZooKeeper.
+            # ZooKeeper's counter names have no `_total` suffix, but prometheus_client adds one in the HELP and TYPE
+            # lines. Remove it, so that those lines match the sample name.
             chunk = chunk.replace(f"{family.name}_total ".encode(), f"{family.name} ".encode(), 2)
         chunks.append(chunk)
         if count % FAMILIES_PER_STEP == 0:

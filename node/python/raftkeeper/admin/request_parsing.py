@@ -1,7 +1,7 @@
 """Builds a route's request model from an HTTP request, and enforces the model's types and constraints.
 
-Parsing is strict. Unknown fields are rejected, so that a misspelled `force` is not silently
-ignored. pydantic would do the same, but the serving process does not load it (to save memory).
+Parsing is strict: unknown fields are rejected, so that a misspelled `force` is not silently ignored. This module
+does not use pydantic, because importing it would increase the server's memory use.
 """
 
 import json

@@ -25,7 +25,7 @@ BUSY_TIMEOUT_S = 5.0
 """How long an admin API query waits for the engine to finish applying a large write or loading a snapshot."""
 
 ACL_CHECKS_MAX = 5_000
-"""Maximum number of znodes whose ACLs are checked to decide which paths one response may reveal.
+"""Maximum number of ACL checks when deciding which paths a response may reveal.
 
 Once the limit is reached, the remaining paths are hidden.
 """
@@ -33,7 +33,8 @@ Once the limit is reached, the remaining paths are hidden.
 ANCESTOR_CHARACTERS_MAX = 2 << 20
 """Maximum total length of the ancestor paths that are examined for one response. The remaining paths are hidden.
 
-For one path, that total is about its length times its depth, and clients choose both.
+Checking a path examines each of its ancestors, so the cost is about its length times its depth. Without a limit, a
+client could make this very expensive by creating long, deep paths.
 """
 
 ACL_CHECKS_PER_TURN = 10
@@ -124,7 +125,8 @@ class TreeAccess:
 def _identities_of(inspector: "Inspector", call: Call[Any]) -> tuple[tuple[str, str], ...]:
     """Return the identities that a client with the caller's address and credentials would have.
 
-    An admin API certificate is not an `x509` identity, because the client port may trust another CA.
+    A certificate presented to the admin API does not yield an `x509` identity, because the client port may trust a
+    different CA.
     """
     header = call.request.headers.get(ZNODE_AUTH.name)
     if header is None and call.caller.role is Role.ADMIN:

@@ -73,7 +73,7 @@ class Inspection:
     repairs: list[str] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     diverged: str = ""
-    """The reason that this member's state has diverged from the other members' state, or '' if it has not."""
+    """Why this member's state diverged from the rest of the ensemble, or '' if it has not diverged."""
     recovered: Recovered | None = None
     """The result of running startup recovery, or None if the directory has no data or recovery failed."""
 
@@ -170,7 +170,7 @@ class Inspector:
         return found
 
     def try_state(self, found: Inspection) -> Engine | None:
-        """Build the state in memory, which takes as long as starting a node.
+        """Load the snapshot and log into an engine. This takes as long as starting a node.
 
         Returns:
             The loaded engine, or None if the state cannot be built. The reason is appended to

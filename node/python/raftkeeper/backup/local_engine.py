@@ -50,7 +50,10 @@ def empty_engine() -> Engine:
 
 
 def engine_from(state: StateImport) -> Engine:
-    """Load another server's converted state into an engine. `state` cannot be used afterward."""
+    """Load the state imported from another server into a new engine.
+
+    `state` cannot be used afterward.
+    """
     state.fork_cluster(
         cluster_id=secrets.token_bytes(16),
         secret=secrets.token_bytes(SECRET_BYTES),

@@ -56,7 +56,10 @@ _ENDPOINT_VARIABLES = {
 _NETWORK_CAUSE = re.compile(
     r'Connection re\w+|TimedOut|failed to lookup address[^"]*|UnknownIssuer|NotValidForName|Expired'
 )
-"""Matches the root cause of common network errors in obstore's debug output, which its summary line omits."""
+"""Extracts the root cause of a network error from obstore's debug output.
+
+The first line of an obstore error omits the cause.
+"""
 
 _MISSING_BUCKET_CODES = ("NoSuchBucket", "ContainerNotFound")
 

@@ -4,9 +4,9 @@ A backup is a snapshot from one member, fully verified before it is stored. Any 
 it, because a snapshot is the state at a single zxid. Followers are preferred, to keep the load off
 the leader's disk.
 
-A restore turns an empty directory into the first member of a new ensemble. The backup is verified
-first, and the identity file is written last, so a node never starts from a partial restore and an
-interrupted restore can be rerun.
+A restore turns an empty directory into the first member of a new ensemble. It verifies the backup first, and writes
+the identity file last. A node therefore never starts from a partial restore, and an interrupted restore can be
+rerun.
 """
 
 import hashlib
@@ -231,7 +231,7 @@ class RestoreTarget:
 
     @classmethod
     def of(cls, settings: Config, data_dir: Path | None, address: str) -> Self:
-        """Describe the member that has `settings`. A given `data_dir` or `address` overrides its setting."""
+        """Build a restore target from `settings`. If set, `data_dir` and `address` override the settings."""
         return cls(
             data_dir or settings.storage.data_dir,
             address or (settings.peer_address if settings.has_peer_port else ""),
@@ -372,7 +372,7 @@ def _check_empty(data_dir: Path) -> None:
 
 
 def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
-    """Create a temporary directory on the data volume, because that volume must have room for the snapshot anyway.
+    """Create a temporary directory on the data volume, which must have room for the snapshot anyway.
 
     Leftovers of interrupted restores are removed first, so that a crash-looping init container
     cannot fill the volume.

@@ -25,8 +25,8 @@ CONNECT_TIMEOUT_S = 30.0
 def extract_subtree(engine: Engine, meta: SnapshotMeta, root: str, directory: Path) -> Path:
     """Write a snapshot that contains only the subtree at `root` and its ancestors, and return its path.
 
-    The other znodes are removed with ordinary delete requests. This advances the index past any
-    real log entry, so the result is valid as a backup but not as the snapshot of an existing
+    The other znodes are removed with ordinary delete requests, which advance the snapshot's index. That index no
+    longer matches the ensemble's log. The result can be used as a backup, but not as the snapshot of an existing
     member.
     """
     try:

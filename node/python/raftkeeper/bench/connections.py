@@ -1,4 +1,4 @@
-"""Opens the sessions that carry the load, and the client that sets up and cleans up."""
+"""Opens the benchmark's sessions, and a separate client for setup and cleanup."""
 
 import resource
 import socket
@@ -18,7 +18,11 @@ from raftkeeper.client.znodes import handshake
 from raftkeeper.client.znodes.client import Client
 
 CONCURRENT_HANDSHAKES: Final = 40
-"""Lets a server commit many sessions with one fsync, and fits ZooKeeper's listen backlog of 50."""
+"""Number of sessions to open concurrently.
+
+This is enough for a server to commit many sessions with one fsync, and stays below ZooKeeper's listen backlog of
+50.
+"""
 SPARE_DESCRIPTORS: Final = 300
 
 
@@ -96,7 +100,8 @@ def _open(
         timeout_ms = handshake.open_session(connection, options).timeout_ms
         if timeout_ms <= 0:
             raise BenchError(f"{address} rejected a new session")
-        # The server may not have applied the setup yet, if that went through another server.
+        # Sync, because the benchmark's znodes may have been created through another server, and this one may be
+        # lagging.
         handshake.exchange(connection, wire.request_frame(1, wire.SYNC, wire.string("/")))
     except OSError as error:
         is_dropped = isinstance(error, ConnectionError) and not isinstance(

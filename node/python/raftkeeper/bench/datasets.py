@@ -12,7 +12,10 @@ from raftkeeper.client import wire
 
 CONNECTIONS: Final = 4
 CREATES_IN_FLIGHT: Final = 500
-"""Per connection. This fills a write batch, but is too few for a server to throttle the connection."""
+"""Target number of creates in flight per connection during a preload.
+
+This is enough to fill a server's write batch without triggering throttling.
+"""
 REQUESTS_IN_FLIGHT_MIN: Final = 4
 DEADLINE_S: Final = 24 * 3600.0
 
@@ -50,7 +53,8 @@ def preload(
         )
     finally:
         running.stop()
-    # One existing znode fails a whole multi, so the others of that multi would be missing.
+    # NODE_EXISTS is harmless only for single creates. In a multi, it also prevents the other znodes from being
+    # created.
     harmless = {wire.NODE_EXISTS} if creates_per_request == 1 else set()
     reasons = [*map(explain, result.errors.keys() - harmless), *result.lost_connections]
     if reasons:

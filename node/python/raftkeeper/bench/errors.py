@@ -1,4 +1,4 @@
-"""The error of the load generator, and explanations of the servers' error codes."""
+"""The benchmark's exception type, and descriptions of ZooKeeper error codes."""
 
 from typing import Final
 

@@ -6,7 +6,10 @@ from pathlib import Path
 from typing import Final
 
 OPEN_LOOP_DEPTH: Final = 100
-"""The default depth of an open loop. Further operations wait in the generator, which adds to their latency."""
+"""The default limit on operations in flight per connection in an open loop.
+
+Additional operations are queued in the generator, and the time in the queue counts as latency.
+"""
 
 
 class Workload(StrEnum):
@@ -82,11 +85,11 @@ class Load:
     """The time to wait for unfinished operations after the measurement window."""
     threads: int = 1
     seed: int = 0
-    """Selects the arrival times and znodes. Use a different seed for each sample that you merge."""
+    """The random seed for arrival times and znode choice. Use different seeds for runs that will be merged."""
     keep: bool = False
     """Whether to keep the znodes that the workload creates."""
 
     @property
     def effective_depth(self) -> int:
-        """The depth, with its default applied."""
+        """The maximum operations in flight per connection: `depth` if it is set, otherwise the default."""
         return self.depth or (1 if self.rate is None else OPEN_LOOP_DEPTH)

@@ -1,4 +1,4 @@
-"""The measurements of a run. Add the results of several runs to merge them."""
+"""The results of a benchmark run. Results of several runs can be merged with `+`."""
 
 import math
 from collections import Counter
@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """A histogram of durations, with three significant digits. All statistics of an empty one are 0."""
+    """A histogram of durations, with three significant digits. An empty histogram reports 0 for all statistics."""
 
     counts: Mapping[int, int] = field(default_factory=dict)
     """The number of samples for each duration in nanoseconds."""
@@ -30,7 +30,7 @@ class Latency:
         return max(self.counts, default=0) / 1e3
 
     def percentile_us(self, percent: float) -> float:
-        """Return the smallest duration that at least `percent` percent of the samples do not exceed."""
+        """Return the given latency percentile in microseconds, using the nearest-rank method."""
         # Round first, because 99.9% of 1,000 is slightly more than 999 in floating point.
         remaining = math.ceil(round(self.count * percent / 100, 6))
         for ns in sorted(self.counts):
@@ -54,17 +54,17 @@ class Result:
     unfinished: int
     """Offered operations that were still waiting when the run ended or their connection was lost."""
     dropped: int
-    """Offered operations that were never sent, because the backlog was full or the connection lost."""
+    """Scheduled operations that were never sent, because the backlog was full or the connection was lost."""
     latency: Latency
     """The latency of successful operations.
 
-    In an open loop, it is measured from the scheduled time and covers the operations scheduled during
-    the window. Unfinished operations are included with the time that they had waited.
+    In an open loop, this covers the operations scheduled during the measurement window, and latency is counted from
+    each operation's scheduled start. An unfinished operation is recorded with the time it has waited so far.
     """
     steps: Mapping[str, Latency]
     """The latency of each type of request, measured from when it was sent."""
     lag: Latency
-    """How late the generator itself was for each scheduled operation. It is part of `latency`."""
+    """The generator's own delay in starting each scheduled operation. This delay is included in `latency`."""
     errors: Mapping[int, int]
     """The number of failed requests for each ZooKeeper error code, including the warm-up."""
     lost_connections: Mapping[str, int]
@@ -108,7 +108,10 @@ class Result:
 
     @property
     def generator_cpus(self) -> float:
-        """The CPUs that the generator used. It is the bottleneck if this is near its thread count."""
+        """The average number of CPUs used by the generator.
+
+        A value close to the number of threads means that the generator is the bottleneck.
+        """
         return self._per_second(self.generator_cpu_s)
 
     @property

@@ -19,7 +19,7 @@ FINISH_POLL_S: Final = 0.005
 
 
 class Run:
-    """A run in progress. Its waits can be interrupted with Ctrl-C."""
+    """A benchmark run in progress. Waiting for the run can be interrupted with Ctrl-C."""
 
     def __init__(self, servers: Servers, plan: LoadPlan, load: Load) -> None:
         sessions = open_sessions(servers, load.connections)
@@ -75,7 +75,10 @@ class Run:
 def run(
     servers: Servers, dataset: Dataset, load: Load, *, at_edge: Callable[[], None] = lambda: None
 ) -> Result:
-    """Apply a load like `start`, and wait for the result. `at_edge` is called at both ends of the window."""
+    """Run a benchmark to completion and return its result.
+
+    `at_edge` is called at the start and at the end of the measurement window.
+    """
     with start(servers, dataset, load) as running:
         return running.wait(at_edge=at_edge)
 
@@ -124,10 +127,10 @@ def build_plan(
     scratch: str = "",
     preload: tuple[int, int] | None = None,
 ) -> LoadPlan:
-    """Translate the options for the generator's threads.
+    """Convert the benchmark options into a `LoadPlan` for the generator's threads.
 
-    `preload` replaces the workload with a preload. It holds the number of the first znode and the
-    number of creates per request.
+    If `preload` is given, the plan creates the dataset instead of running the workload. `preload` is a pair of
+    (first znode number, creates per request).
     """
     chroot = connect_options(servers).chroot
     first_znode, creates_per_request = preload or (0, 1)

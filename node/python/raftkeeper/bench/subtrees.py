@@ -15,7 +15,10 @@ from raftkeeper.client.znodes.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes.subtree import BATCH, delete_all, list_subtree
 
 DELETE_ATTEMPTS: Final = 3
-"""Deletion is repeated because the writes of a lost connection may still be applied after the listing."""
+"""Maximum attempts to delete a subtree.
+
+An attempt can fail if a write from a lost connection is applied after the subtree was listed.
+"""
 
 
 def unique_path(parent: str, prefix: str) -> str:
@@ -26,8 +29,8 @@ def unique_path(parent: str, prefix: str) -> str:
 def temporary_subtree(servers: Servers, root: str, *, keep: bool = False) -> Iterator[str]:
     """Create a znode with a unique name below `root`, yield its path, and then delete its subtree.
 
-    `root` and its ancestors are created if necessary. Those that were created here are deleted as
-    well, unless another client has added children to them.
+    `root` and its ancestors are created if they are missing. Any znodes created this way are also deleted on exit,
+    unless another client has added children to them.
 
     Raises:
         ClientError: The znode could not be created, or the subtree could not be deleted.
@@ -52,7 +55,7 @@ def temporary_subtree(servers: Servers, root: str, *, keep: bool = False) -> Ite
 
 
 def create_znodes(client: Client, server_paths: Sequence[str]) -> None:
-    """Create empty znodes in order, unless they exist. These paths include the chroot."""
+    """Create an empty znode at each path in order, skipping existing znodes. The paths include the chroot."""
     for first in range(0, len(server_paths), BATCH):
         paths = server_paths[first : first + BATCH]
         requests = [wire.request(wire.CREATE, wire.create_body(path, b"")) for path in paths]
@@ -62,7 +65,7 @@ def create_znodes(client: Client, server_paths: Sequence[str]) -> None:
 
 
 def delete_subtree(servers: Servers, path: str, parents: Sequence[str] = ()) -> None:
-    """Delete a subtree, and then each of `parents` that is empty.
+    """Delete the subtree at `path`, then delete any znodes in `parents` that have no children.
 
     Raises:
         BenchError: The deletion failed or was interrupted. The message names what is left.

@@ -12,13 +12,16 @@ from raftkeeper.cli.output import format_table
 WIDTH: Final = 80
 PERCENTILES: Final = (50, 90, 99, 99.9)
 BUSY_THREAD_CPUS: Final = 0.85
-"""A generator thread that uses this share of a CPU probably limits the result."""
+"""CPU usage per generator thread above which the report warns that the generator is the bottleneck."""
 SUSTAINED_SHARE: Final = 0.95
-"""An open loop is overloaded if less than this share of the offered operations completes."""
+"""An open-loop run counts as overloaded if it completes less than this fraction of the scheduled operations."""
 OVERLOAD_OPERATIONS_MIN: Final = 100
-"""A smaller shortfall can be caused by the operations that are in flight at the end of the window."""
+"""Report overload only if at least this many scheduled operations did not complete.
+
+Even in a healthy run, a few operations are still in flight when the measurement window ends.
+"""
 LAG_SHARE_MAX: Final = 0.25
-"""The share of the p99 latency above which the generator's own lag is reported as a problem."""
+"""The report warns if the generator's own p99 lag exceeds this fraction of the p99 latency."""
 _UNITS: Final = {Workload.CLICKHOUSE: "inserts", Workload.IDLE: "pings"}
 
 

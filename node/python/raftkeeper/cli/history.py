@@ -47,7 +47,7 @@ commands = Commands(errors=(HistoryError, AdminError), usage_errors=(ConfigError
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """The source to read history from, and the running ensemble that --endpoints refers to."""
+    """The source of the history to read, together with the running ensemble given by --endpoints."""
 
     source: history.Source
     ensemble: history.EnsembleSource
@@ -337,7 +337,7 @@ def _restore_live(
 
         def confirm(preview: SubtreeRestore) -> bool:
             nonlocal show_progress
-            bar.close()  # The progress bar would overwrite the prompt.
+            bar.close()  # Close the progress bar, or it would overwrite the prompt.
             print_text(format_subtree_restore(preview), file=sys.stderr, multiline=True)
             is_confirmed = typer.confirm("Restore?", err=True)
             show_progress = bar.enter_context(progress_bar())

@@ -163,8 +163,8 @@ async def _run(plan: Plan) -> Outcome:
 def _read_key(migration: Migration) -> None:
     """Start the cutover when the user presses Enter.
 
-    Input is ignored until the initial copy is complete, because an accidental early cutover would
-    lose later writes.
+    Input is ignored until the initial copy is complete. Otherwise a stray key press could trigger the cutover too
+    early, and later writes to the source would be lost.
     """
     if os.read(0, 1024):
         if migration.is_following:

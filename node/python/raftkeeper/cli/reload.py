@@ -20,7 +20,7 @@ def main(arguments: Sequence[str]) -> int:
     """Load the configuration and print it as JSON, or print its errors to stderr. Return the exit code."""
     try:
         file, flags = parse_flags([one for one in arguments if one not in {DEV, CONSOLE}])
-        # Reject a file that is not a regular file. A pipe was drained at startup, so reading it again would
+        # Only a regular file can be reloaded. A pipe was already drained at startup, so reading it again would
         # block or return an empty configuration.
         if file is not None and file.exists() and not file.is_file():
             raise ConfigError([f"{file}: is not a regular file, so it cannot be reloaded"])

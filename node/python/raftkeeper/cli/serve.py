@@ -1,6 +1,6 @@
 """The server process: reads the validated configuration and runs a node.
 
-`cli.server` starts it through `handover`. Import only what a running node needs, because every
+`cli.server` starts this process through `handover`. Import only what a running node needs, because every imported
 module stays in memory.
 """
 

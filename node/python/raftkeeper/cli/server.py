@@ -26,7 +26,7 @@ CONSOLE = "--console"
 def run_server(arguments: Sequence[str]) -> int:
     """Replace this process with a running node. Return an exit code only for --help or an invalid configuration."""
     if "--help" in arguments or "-h" in arguments:
-        with suppress(BrokenPipeError):  # for example, when piped to `head`
+        with suppress(BrokenPipeError):  # stdout may be piped to `head`
             print(build_help(), flush=True)
         return EXIT_OK
     try:

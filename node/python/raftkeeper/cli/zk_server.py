@@ -77,6 +77,6 @@ def _notify(message: str) -> None:
 
 
 if __name__ == "__main__":
-    # SIGHUP is a reload request, so it must not kill the data conversion that runs before startup.
+    # Block SIGHUP, so that a reload request cannot kill the data conversion that runs before the node starts.
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
     sys.exit(main(sys.argv[1:]))

@@ -31,7 +31,10 @@ RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 """Upper bound on the size of a JSON response."""
 
 FETCH_BYTES_MAX = 4 * 1024 * 1024 * 1024
-"""Upper bound on the size of a log page. One entry can nearly fill a log segment of the largest size."""
+"""Maximum size of a page of log entries.
+
+The limit is high because a single entry can be almost as large as the largest allowed log segment.
+"""
 
 
 class AdminError(Exception):
@@ -103,7 +106,7 @@ def znode_auth(credentials: Sequence[str] = ()) -> dict[str, str]:
 def encode_request(
     route: Route[RequestT, Any], request: RequestT
 ) -> tuple[str, dict[str, Any] | None]:
-    """Return the path with its query string, and the JSON body, of a typed request."""
+    """Encode a typed request, and return its URL path (including the query string) and its JSON body."""
     parts: dict[str, dict[str, Any]] = {"path": {}, "query": {}, "body": {}}
     for field, value in asdict(request).items():  # type: ignore[call-overload]
         if value is not None:

@@ -1,7 +1,7 @@
 """Ensemble health checks over the client port.
 
-Only the four-letter commands `mntr` and `conf` are used, so this needs no admin token and also
-works against ZooKeeper.
+The checks use only the four-letter commands `mntr` and `conf`. They need no admin token and also work against
+ZooKeeper.
 """
 
 import re
@@ -42,7 +42,7 @@ class Health(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberCondition:
-    """The facts about one member that `assess_health` needs. They come from either `mntr` or the admin API."""
+    """The state of one member, used as input to `assess_health`. It is read from `mntr` or the admin API."""
 
     name: str
     responded: bool
@@ -113,7 +113,7 @@ def send_command(address: str, command: str, timeout_s: float) -> str:
 
 
 def fetch_metrics(address: str, timeout_s: float) -> dict[str, str]:
-    """Return the output of `mntr` by name, without the `zk_` prefix. Raises ProbeError on failure."""
+    """Return the `mntr` metrics, keyed by name without the `zk_` prefix. Raise ProbeError on failure."""
     text = send_command(address, "mntr", timeout_s)
     if "not executed" in text:
         raise ProbeError(
@@ -126,7 +126,7 @@ def fetch_metrics(address: str, timeout_s: float) -> dict[str, str]:
 
 
 def probe_ensemble(addresses: Sequence[str], timeout_s: float) -> list[MemberReport]:
-    """Probe the given servers, then the other members that they list. The reports are sorted by member ID."""
+    """Probe the given servers and any other members found in their configuration. Return reports in member ID order."""
     with ThreadPoolExecutor(16) as pool:
         reports = list(pool.map(lambda address: _probe(address, None, timeout_s), addresses))
         peers = {peer: address for report in reports for peer, address in report.peers.items()}

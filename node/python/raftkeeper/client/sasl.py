@@ -11,7 +11,8 @@ URI = digest_md5.SERVICE + digest_md5.REALM
 class PasswordLogin:
     """The client side of one DIGEST-MD5 exchange for a `user:password` credential.
 
-    Send an empty token, then the result of `respond`, and pass the server's last token to `verify`.
+    The caller first sends an empty token. It then answers the server's challenge with `respond`, and checks the
+    server's final token with `verify`.
     """
 
     def __init__(self, credential: str) -> None:

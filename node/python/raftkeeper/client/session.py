@@ -1,8 +1,10 @@
 """A pipelined ZooKeeper session for bulk reads and writes.
 
-kazoo needs an object, a lock and a thread switch for each request, which makes it ten times slower
-for millions of requests. A lost session is never resumed. Instead, a migration opens a new session
-and compares the source and target trees again, so that it misses no change.
+kazoo is not used because it needs an object, a lock and a thread switch per request, which makes it ten times
+slower for millions of requests.
+
+A lost session is never resumed. Instead, a migration opens a new session and compares the source and target trees
+again, so no change is missed.
 """
 
 import asyncio
@@ -21,7 +23,7 @@ TIMEOUT_MS: Final = 30_000
 """The session timeout to request. It is long enough to survive a garbage collection pause on a JVM server."""
 PING_S: Final = 8.0
 SILENT_PINGS_MAX: Final = 3
-"""The number of consecutive pings without any incoming data after which the connection is aborted."""
+"""Abort the connection if nothing is received from the server for this many consecutive pings."""
 CONNECT_S: Final = 10.0
 """The time limit for connecting and authenticating to one address."""
 RETRY_S: Final = 0.5
@@ -35,7 +37,7 @@ on one connection and 1 s on sixteen.
 SHARE_MIN: Final = 8
 """The minimum number of requests per session when a batch of reads is split across a `ReaderPool`."""
 REPLY_BYTES_MAX: Final = 1 << 30
-"""The largest accepted frame. A larger length indicates that the server speaks another protocol."""
+"""Maximum size of a response frame. A larger length prefix suggests that the peer is not a ZooKeeper server."""
 
 _LENGTH_AND_XID = struct.Struct(">II")
 _REPLY_HEADER = struct.Struct(">iqi")
@@ -54,7 +56,7 @@ class CannotWrite(MigrationError):
 
 
 class UnusableServer(MigrationError):
-    """A server cannot be used, and retrying will not change that. Another member may be usable."""
+    """This server is permanently unusable, so it must not be retried. Another member may still be usable."""
 
 
 class ConnectionLost(Exception):
@@ -92,7 +94,7 @@ class Server:
     identities: tuple[tuple[str, str], ...] = ()
     tls: ssl.SSLContext | None = None
     fetch_token: Callable[[str], bytes] | None = None
-    """A blocking function that returns the superuser token of the member on a given host, or raises AdminError."""
+    """A callback that takes a member's host and returns its superuser token. It blocks, and may raise AdminError."""
 
     def endpoints(self) -> list[tuple[str, int]]:
         """Parse `addresses` into hosts and ports. Raises MigrationError if an address is malformed."""
@@ -106,7 +108,7 @@ class Server:
 
 
 class Session(asyncio.Protocol):
-    """A pipelined ZooKeeper session that lasts as long as its single connection. Use `connected` to open one."""
+    """A pipelined ZooKeeper session that never reconnects. Use `connected` to open one."""
 
     def __init__(self, on_event: Callable[[int, str], None]) -> None:
         self._on_event = on_event
@@ -283,7 +285,10 @@ Check = Callable[[Session], Awaitable[None]]
 
 
 class ReaderPool:
-    """A pool of sessions for reads, with no ordering between sessions. Use `reader_pool` to open one."""
+    """A pool of sessions that read in parallel. Use `reader_pool` to open one.
+
+    Requests sent on different sessions may execute in any order.
+    """
 
     def __init__(self, sessions: Sequence[RequestSender]) -> None:
         self._sessions = sessions
@@ -312,7 +317,10 @@ async def _join(batches: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]
 
 @asynccontextmanager
 async def reader_pool(first: Session, server: Server) -> AsyncIterator[ReaderPool]:
-    """Yield a pool of up to `READERS` sessions: `first`, and as many new ones as the server accepts."""
+    """Yield a pool that contains `first` and additional sessions to `server`.
+
+    The pool has `READERS` sessions, or fewer if the server does not accept that many.
+    """
     others = [_open(server, 0, lambda *_: None) for _ in range(READERS - 1)]
     opened = await asyncio.gather(*others, return_exceptions=True)
     sessions = [session for session in opened if isinstance(session, Session)]

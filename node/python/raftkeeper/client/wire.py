@@ -48,7 +48,7 @@ PERMISSIONS: Final = {"create": 4, "delete": 8, "read": 1, "write": 2, "admin": 
 """The bit that represents each ACL permission. In text, a permission is abbreviated to its first letter."""
 NO_PASSWORD: Final = bytes(16)
 SASL_SCHEME: Final = "sasl"
-"""The scheme of credentials that are sent through a SASL DIGEST-MD5 exchange instead of an auth request."""
+"""The auth scheme for SASL. Its credentials are sent in a DIGEST-MD5 exchange instead of an auth request."""
 
 STAT: Final = struct.Struct(">qqqqiiiqiiq")
 STAT_BYTES: Final = 68
@@ -93,7 +93,7 @@ class Stat(NamedTuple):
 
     @property
     def may_have_lost_children(self) -> bool:
-        """Whether a child of this znode may ever have been deleted.
+        """Whether any child of this znode might have been deleted in the past.
 
         Every supported server counts child creations in the cversion. If the cversion equals the
         number of children, no child was deleted.
@@ -102,7 +102,7 @@ class Stat(NamedTuple):
 
 
 class ZnodeMetadata(NamedTuple):
-    """A znode's ACL and Stat, as getACL returns them. The Stat reveals the data length without reading the data."""
+    """A znode's ACL and Stat, as returned by getACL. The Stat includes the data length, but no data is fetched."""
 
     acl: bytes
     stat: Stat
@@ -125,7 +125,7 @@ class Response(NamedTuple):
     body: bytes
 
     def data(self) -> bytes:
-        """Return the first buffer of the body, such as a znode's data or a created path."""
+        """Return the first length-prefixed field of the body, such as a znode's data or a created path."""
         return take_buffer(self.body, 0)[0]
 
 
@@ -138,17 +138,20 @@ class ConnectResponse(NamedTuple):
 
 
 def count_creations(cversion: int, children: int) -> int:
-    """Return the sequence counter of a znode: how many children were ever created.
+    """Return the number of children ever created under a znode, which is the znode's sequence counter.
 
-    The cversion counts child creations and deletions, and wraps at 32 bits. ClickHouse Keeper also
-    counts other changes in it, so the result is rounded up to keep the cversion from decreasing
-    when such a znode is migrated.
+    The cversion counts child creations and deletions, so the result is `(cversion + children) / 2`, with 32-bit
+    wraparound. ClickHouse Keeper also increments the cversion for other changes, so the sum can be odd. Rounding up
+    ensures that a migration does not decrease the cversion.
     """
     return ((cversion + children + 1) & 0xFFFFFFFF) >> 1
 
 
 def split_by_size(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
-    """Yield consecutive slices whose lengths add up to at most `bytes_max`, unless one item alone exceeds it."""
+    """Split items with the given `lengths` into batches of at most `bytes_max`, and yield a slice per batch.
+
+    An item larger than `bytes_max` gets a batch of its own.
+    """
     start, size = 0, 0
     for at, length in enumerate(lengths):
         if at > start and size + length > bytes_max:

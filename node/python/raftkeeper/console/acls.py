@@ -7,7 +7,7 @@ from raftkeeper.client.admin_models.tree import AclEntry
 
 
 def decode_acl(encoded: bytes) -> list[AclEntry]:
-    """Decode an ACL with any schemes. Bytes that are not UTF-8 become surrogates."""
+    """Decode an ACL, accepting any scheme. Bytes that are not valid UTF-8 are decoded as surrogate escapes."""
     return [
         AclEntry(scheme=scheme, id=identity, permissions=wire.format_permissions(bits))
         for bits, scheme, identity in wire.decode_acl(encoded, "surrogateescape")
@@ -43,8 +43,8 @@ def parse_acl(text: str) -> list[AclEntry]:
             raise ValueError(
                 f"Invalid ACL entry {line!r}: expected scheme:id:permissions, such as world:anyone:cdrwa."
             )
-        # Reject a masked digest, because it matches no password. Callers without the admin permission read
-        # digests as "user:x".
+        # The server masks digests as "user:x" for callers without the admin permission. Reject a masked digest,
+        # because no password would ever match it.
         if scheme == "digest" and identity.endswith(":x"):
             raise ValueError(
                 f"The password hash in {line!r} is masked. Enter the hash, or use auth::cdrwa for your own identities."

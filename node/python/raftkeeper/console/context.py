@@ -82,7 +82,7 @@ class Console:
         """Whether a member has reported the role of the admin token."""
 
     async def observe(self) -> Overview:
-        """Refresh and return the ensemble overview. A recently cached result is reused."""
+        """Update `self.overview` and return it. The overview may come from a short-lived cache."""
         overview = self.overview = await asyncio.to_thread(self.diagnostics.overview)
         if overview.access is not None:
             self.is_role_known = True
@@ -90,7 +90,7 @@ class Console:
         return overview
 
     def admin_access(self) -> Access:
-        """Return the admin credentials with the endpoints of all members that respond."""
+        """Return the admin API settings, with the reachable members as the endpoints."""
         members = () if self.overview is None else self.overview.members
         endpoints = tuple(member.endpoint for member in members if member.reachable)
         return replace(self.options.admin, endpoints=endpoints or self.options.admin.endpoints)

@@ -38,6 +38,9 @@ def sentence(text: str) -> str:
 
 
 def ancestors(path: str) -> list[str]:
-    """Return up to CRUMBS_MAX of a path's nearest ancestors for breadcrumbs, outermost first, excluding the root."""
+    """Return the ancestors of `path` to show as breadcrumbs, outermost first.
+
+    Only the nearest CRUMBS_MAX ancestors are included, and the root is omitted.
+    """
     nearest = islice(ancestors_of(path), CRUMBS_MAX)
     return [ancestor for ancestor in nearest if ancestor != "/"][::-1]

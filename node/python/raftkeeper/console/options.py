@@ -22,7 +22,7 @@ class ConsoleOptions:
 
     admin: Access
     client: Server
-    """The settings for client protocol connections. If no addresses are set, the members' advertised ones are used."""
+    """Settings for connecting to the client port. Without addresses, the members' advertised addresses are used."""
     listen: str = "127.0.0.1"
     port: int = 0
     public_url: URL | None = None

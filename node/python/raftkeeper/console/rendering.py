@@ -67,8 +67,8 @@ def render(
         own_url=link(request.path.rpartition("/")[2] or "./", **request.query),
         **values,
     )
-    # htmx discards the body of an error response, so send status 200 to htmx to have the error page
-    # displayed.
+    # Use status 200 for htmx requests. htmx discards the body of an error response, so it would not display the
+    # error page.
     return web.Response(
         text=html, content_type="text/html", status=200 if is_htmx(request) else status
     )
@@ -101,7 +101,7 @@ def is_htmx(request: web.Request) -> bool:
 
 @web.middleware
 async def show_errors(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Catch a handler's exception, and render it as an error page, dialog or fragment to match the request."""
+    """Catch exceptions from a handler and show them as a full page, dialog or fragment, depending on the request."""
     try:
         return await handler(request)
     except PageError as error:

@@ -39,8 +39,8 @@ async def search_subtree(
     """Search the subtree at `root` breadth-first, ignoring case. If `znodes` is None, search names but not data."""
     loop, result = asyncio.get_running_loop(), SearchResult()
     deadline = loop.time() + DURATION_S_MAX
-    # A queue of (parent, cursor) pages to fetch. A parent's next page goes to the back of the
-    # queue, so that one znode with many children cannot use up the whole search limit.
+    # Each queue entry is a (parent, cursor) pair that identifies one page of children. A parent's next page goes to
+    # the back of the queue, so a znode with many children cannot use up the whole search limit.
     pages: deque[tuple[str, str | None]] = deque([(root, None)])
     while pages:
         is_full = result.searched >= ZNODES_MAX or len(result.matches) >= MATCHES_MAX

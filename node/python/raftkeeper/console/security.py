@@ -66,8 +66,9 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
             raise PageError(
                 403, "The console is read-only", "A read-only console cannot make changes."
             )
-        # Reject edits until the token's role is known. Edits use the client port, so a read-only
-        # token could otherwise make changes while the admin API is unreachable.
+        # Reject edits until the role of the admin token is known. Edits go through the client port, which does not
+        # check the token. Without this check, a console with a read-only token could make changes while the admin
+        # API is down.
         if not console.is_role_known and page not in READ_ONLY_FORMS:
             message = "Changes are disabled until a member accepts the console's admin credentials."
             raise PageError(503, "The console's role is unknown", message)
@@ -98,7 +99,8 @@ def write_cookie(request: web.Request, response: web.StreamResponse, value: str)
 def _allowed_origins(request: web.Request) -> set[str]:
     """Return the origins that may submit forms, or an empty set if the Host header is not allowed.
 
-    Checking the Host header prevents DNS rebinding, because the attacker's page sends its own domain name.
+    The Host check defends against DNS rebinding. In that attack, requests carry the attacker's domain name in the
+    Host header, so they are rejected.
     """
     public_url = request.app[CONSOLE].options.public_url
     try:
@@ -110,8 +112,8 @@ def _allowed_origins(request: web.Request) -> set[str]:
     # Allow a loopback host with any port, because port forwarding can change the port.
     if is_loopback(host):
         origins.add(str(url.origin()))
-    # Also allow the public URL's origin for a loopback Host, because a reverse proxy may rewrite
-    # the Host header to the loopback address that it connects to.
+    # A reverse proxy may rewrite the Host header to a loopback address. The public URL's origin is therefore
+    # allowed for both its own host and a loopback host.
     if public_url is not None and (origins or host == public_url.host):
         origins.add(str(public_url.origin()))
     return origins
@@ -120,7 +122,7 @@ def _allowed_origins(request: web.Request) -> set[str]:
 def _page_name(request: web.Request) -> str:
     """Return the last fixed path segment of the matched route, such as "login".
 
-    It does not depend on the URL prefix.
+    The result is the same with or without a URL prefix.
     """
     resource = request.match_info.route.resource
     return "" if resource is None else resource.canonical.removesuffix("/{name}").rpartition("/")[2]

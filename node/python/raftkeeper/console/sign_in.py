@@ -1,4 +1,4 @@
-"""Console sign-in: one-time tokens, and the cookie-based sessions for which they are exchanged."""
+"""Console sign-in. A browser exchanges a one-time token for a session cookie."""
 
 import hashlib
 import secrets

@@ -20,7 +20,7 @@ SHOWN_BYTES_MAX: Final = 64 * 1024
 HEX_BYTES_MAX: Final = 4096
 HIGHLIGHTED_BYTES_MAX: Final = 32 * 1024
 JSON_DEPTH_MAX: Final = 32
-"""Maximum nesting depth of JSON that is pretty-printed, because the added whitespace grows quadratically."""
+"""JSON that is nested deeper than this is not pretty-printed. Indentation grows quadratically with depth."""
 
 _GZIP_MAGIC: Final = b"\x1f\x8b"
 _BINARY: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")

@@ -96,7 +96,7 @@ class SessionPool:
             if entry is not None:
                 if not entry.session.is_lost and entry.address in self._find_addresses():
                     return entry.session
-                # The member may be hung, so do not wait for it to close the session.
+                # Abort instead of closing the session gracefully, because the member may be hung.
                 entry.session.abort()
                 await self._sessions.pop(identities).stack.aclose()
             if len(self._sessions) >= SESSIONS_MAX:
@@ -133,7 +133,7 @@ class Znodes:
         return wire.parse_data_and_stat(await self._call(wire.read_request(wire.GET_DATA, path)))
 
     async def read_many(self, paths: Sequence[str]) -> list[bytes | None]:
-        """Return the data of each path, or None if it is missing or unreadable."""
+        """Return the data of each path, with None for znodes that are missing or unreadable."""
         if not paths:
             return []
         requests = [wire.read_request(wire.GET_DATA, path) for path in paths]
@@ -161,8 +161,8 @@ class Znodes:
     async def delete(self, path: str, version: int, descendants_max: int) -> None:
         """Delete a subtree atomically.
 
-        Fail if the root's version is not `version`, or if it has more than `descendants_max`
-        descendants.
+        Fail if the version of the znode at `path` differs from `version`, or if that znode has more than
+        `descendants_max` descendants.
         """
         operations = ((_CHECK, version), (_REMOVE_RECURSIVE, descendants_max + 1))
         body = b"".join(
@@ -170,7 +170,7 @@ class Znodes:
             for operation, argument in operations
         )
         results = await self._call(wire.request(wire.MULTI, body + wire.MULTI_END))
-        # In a failed multi, each result is a header with the operation -1, and an error code.
+        # If the multi failed, each result consists of a header with opcode -1, followed by an error code.
         if wire.MULTI_HEADER.unpack_from(results)[0] == -1:
             codes = struct.unpack_from(">9xi9xi", results)
             raise ZnodeError(next(code for code in codes if code not in {0, _SKIPPED_IN_MULTI}))

@@ -1,8 +1,7 @@
 """Sends admin API requests to several members concurrently, with a deadline.
 
-One hung member must not make every query wait for the full timeout. After a member
-misses one deadline, queries still send it requests, but wait only briefly for it until it responds
-again.
+A hung member must not make every query wait for the full timeout. A member that misses a deadline is marked as hung
+until it responds again. Later reads are still sent to that member, but wait only briefly for its response.
 """
 
 import threading
@@ -56,7 +55,7 @@ class Fanout:
     ) -> dict[str, ResponseT | AdminError]:
         """Send a request to all `endpoints` concurrently, and return each endpoint's response or error.
 
-        `work_s` extends the deadline for a slow operation.
+        `work_s` is the number of seconds to add to the deadline for a slow operation.
         """
         timeout_s = self._access.timeout_s + work_s
         client = AdminClient(replace(self._access, timeout_s=timeout_s))

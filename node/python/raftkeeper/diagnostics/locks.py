@@ -6,7 +6,7 @@
     sequential   other ephemeral sequential children                         the lowest N
     ephemeral    one ephemeral znode, which the waiters watch                its owner
 
-Readers share a lock until the first writer in the queue.
+In a read-write lock, all readers ahead of the first writer in the queue hold the lock together.
 """
 
 import posixpath
@@ -28,11 +28,11 @@ from raftkeeper.wording import count
 PAGES_MAX = 10
 """Maximum number of pages of a lock's children to read.
 
-The pages list the oldest children first, and the holders are among those.
+Children are listed oldest first, so the first pages include the lock's holders.
 """
 
 WATCH_CHECKS_MAX = 10
-"""Number of znodes at the front of a lock's queue whose watches are looked up.
+"""Watches are looked up for only this many znodes at the front of a lock's queue.
 
 Each lookup costs one request per member.
 """
@@ -93,7 +93,10 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
 
 
 def queue_of_ephemeral(znode: Znode) -> Queue:
-    """Treat an ephemeral znode's owner as the holder, and the sessions that watch it as waiters."""
+    """Return the queue of a lock that is a single ephemeral znode.
+
+    The session that owns the znode is the holder, and the sessions that watch the znode are the waiters.
+    """
     holder = _contender(znode.path, znode.stat)
     watchers = dict.fromkeys(
         watch.session
@@ -117,7 +120,8 @@ def queue_of_ephemeral(znode: Znode) -> Queue:
 def queue_of_children(path: str, children: Sequence[Child], total: int) -> Queue:
     """Return the holders and waiters of the lock at `path`, in queue order.
 
-    `children` are the oldest children of the lock's znode, which has `total` children in all.
+    `children` holds the oldest children of the lock's znode, and may be incomplete. `total` is the full number of
+    children.
     """
     entries: list[tuple[int, Recipe, Contender]] = []
     notes = []

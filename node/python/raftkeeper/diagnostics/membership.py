@@ -17,7 +17,10 @@ Results = Mapping[str, Summary | AdminError]
 
 
 class MemberTracker:
-    """Queries all members, and remembers their addresses in case the configured endpoints become unreachable."""
+    """Discovers and queries the members.
+
+    Discovered addresses are remembered, so queries still work if the configured endpoints become unreachable.
+    """
 
     def __init__(self, fanout: Fanout, endpoints: Sequence[str]) -> None:
         self._fanout = fanout
@@ -139,7 +142,10 @@ def _find_leader(summaries: Mapping[int, Summary]) -> Summary | None:
 def _describe_peer(
     peer: Peer, leader: Summary | None, endpoint: str, previous: MemberState | None
 ) -> MemberState:
-    """Return a member's initial state, marked unreachable. `_with_summary` updates it if the member responded."""
+    """Build a member's state from what the other members report about it.
+
+    The member starts out as unreachable. If it responded, `_with_summary` then fills in its own view.
+    """
     in_sync = None
     if leader is not None:
         is_replicating = bool(peer.link_up and peer.active and peer.caught_up)

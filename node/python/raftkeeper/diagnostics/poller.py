@@ -1,7 +1,7 @@
-"""A cache of query results that all viewers share, so that more viewers do not put more load on the members.
+"""A cache of query results, shared by all viewers so that the load on the members does not grow with their number.
 
-There is no background polling: a query runs only when a viewer requests it. The members keep their
-own history, so none is lost while there are no viewers.
+There is no background polling: a query runs only when a viewer requests it. Each member records its own history, so
+no data is lost while nobody is watching.
 """
 
 import threading
@@ -34,7 +34,7 @@ class Poller:
     def get(self, key: Hashable, query: Callable[[], T], max_age_s: float) -> T:
         """Return the result of `query`, sharing a running or recently finished query that has the same `key`.
 
-        The callers that wait for a query all receive its exception, but an exception is not cached.
+        If the query fails, its exception is raised in every waiting caller. Failures are not cached.
         """
         with self._lock:
             poll = self._polls.get(key)

@@ -1,4 +1,4 @@
-"""Decides whether a member can be stopped without losing the quorum. If that is uncertain, it is reported as unsafe."""
+"""Checks whether a member can be stopped without losing quorum. When in doubt, the stop is reported as unsafe."""
 
 from collections.abc import Sequence
 

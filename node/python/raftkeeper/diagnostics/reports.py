@@ -1,4 +1,6 @@
-"""The results of `Diagnostics`. Their fields are the commands' `--json` output, so never rename or remove one.
+"""The reports that `Diagnostics` returns.
+
+Their fields form the `--json` output of the commands, so never rename or remove a field.
 
 Paths, identities and messages come from clients. Escape them before display.
 """
@@ -118,7 +120,7 @@ class ZnodeReport(Report):
 
 @dataclass(frozen=True, kw_only=True)
 class ChildrenReport(Report):
-    """A page of a znode's children in creation order. Even a short or empty page can have a cursor to a next page."""
+    """One page of a znode's children, in creation order. A short or empty page is not necessarily the last."""
 
     path: str
     children: tuple[Child, ...]
@@ -138,7 +140,10 @@ class Contender:
     session_id: str | None
     """The session that owns the znode, or None if the znode is persistent or unreadable."""
     session: Session | None
-    """The client's session, including its address and member. If it is connected, `connection` has its identities."""
+    """The client's session, with its address and the member that serves it.
+
+    While the client is connected, `session.connection` lists its authenticated identities.
+    """
     watching: tuple[str, ...]
     """The lock's znodes that this session watches. In a long queue, only the first znodes are checked for watches."""
 
@@ -211,16 +216,16 @@ class SessionReport(Report):
     ephemeral_paths: tuple[str, ...]
     watches: tuple[Watch, ...]
     timeline: tuple[TimelineEntry, ...]
-    """The session's disconnects and its end, merged with the ensemble's events around that time, oldest first."""
+    """The session's disconnects and termination, interleaved with ensemble events from that period, oldest first."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class DeletedEphemeral:
-    """An ephemeral znode that closing its session would delete."""
+    """An ephemeral znode that would be deleted if its session were closed."""
 
     path: str
     watchers: tuple[str, ...] | None
-    """The other sessions that watch it, such as the next waiter for a lock. None if this was not checked."""
+    """Other sessions that watch this znode, such as the next waiter for a lock. None if watches were not checked."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -229,7 +234,7 @@ class ClosePreview(Report):
 
     session: Session
     ephemerals: tuple[DeletedEphemeral, ...]
-    """The session's first ephemeral znodes. `session.ephemerals` gives the total number."""
+    """The session's ephemeral znodes. The list may be truncated, and `session.ephemerals` gives the total count."""
     effects: tuple[str, ...]
     """Complete sentences to show before asking for confirmation."""
 
@@ -243,7 +248,7 @@ class PathLoad:
     writes_per_second: float
     bytes_per_second: float
     session_id: str
-    """A session that recently requested the path, as reported by the member with the most requests for that path."""
+    """An example of a session that recently requested the path, taken from the member with the most such requests."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -290,7 +295,7 @@ class ChildList:
 
 @dataclass(frozen=True, kw_only=True)
 class UsageReport(Report):
-    """The largest subtrees and child lists, largest first."""
+    """The subtrees and child lists that use the most space, in descending order of size."""
 
     member_id: int
     """The member that scanned its tree."""

@@ -25,9 +25,8 @@ MEMBERSHIP_AGE_S = 5.0
 class Diagnostics:
     """Queries and manages a whole ensemble through its members' admin APIs.
 
-    Methods block for a few multiples of `Access.timeout_s` at most, and are thread-safe. Queries
-    need
-    no quorum. A member that does not respond is listed in the report's `failures`.
+    Methods are thread-safe, and block for at most a small multiple of `Access.timeout_s`. Queries work without a
+    quorum. Members that do not respond are listed in the report's `failures`.
 
     Every method except `overview` raises AdminError if no member responds or the request is
     rejected. Its `code` is UNREACHABLE or an admin API error code, such as NO_NODE or NO_AUTH.
@@ -51,8 +50,8 @@ class Diagnostics:
     def with_credentials(self, credentials: Sequence[str]) -> Self:
         """Return a copy of this client that checks ACLs with these `user:password` digest credentials.
 
-        Without credentials, the copy has the rights of an anonymous client. It shares this client's
-        result cache, so it is cheap to create.
+        With no credentials, the copy has the rights of an anonymous client. The copy shares this client's result
+        cache, so it is cheap to create.
         """
         view = copy.copy(self)
         view._headers = znode_auth(credentials)
@@ -119,8 +118,8 @@ class Diagnostics:
     ) -> reports.SessionsReport:
         """List sessions, optionally only those from one IP address.
 
-        The order "id" pages through all sessions with `cursor`. The other orders rank the connected
-        sessions, highest first.
+        With `order="id"`, all sessions are listed, and `cursor` selects the page. Any other order ranks the
+        connected sessions by that metric, highest first.
         """
         query = session_models.SessionsQuery(
             order=order, address=address, cursor=cursor, limit=limit
@@ -130,7 +129,7 @@ class Diagnostics:
     def ended_sessions(
         self, *, terminated: bool = False, limit: int = 50
     ) -> reports.EndedSessionsReport:
-        """List the sessions that ended most recently. `terminated` omits those that their clients closed."""
+        """List the most recently ended sessions. With `terminated`, omit sessions that were closed by their client."""
         query = session_models.EndedSessionsQuery(terminated=terminated, limit=limit)
         return timeline.collect_ended_sessions(self._members(), query)
 
@@ -143,8 +142,8 @@ class Diagnostics:
     ) -> reports.TimelineReport:
         """Return the latest `limit` entries of the merged timeline.
 
-        Successful snapshots, and sessions that their own clients closed, are included only if `kind`
-        selects them.
+        Routine events (successful snapshots and sessions closed by their client) are omitted unless `kind` selects
+        them.
         """
         return self._shared(
             ("events", since_ms, kind, limit),

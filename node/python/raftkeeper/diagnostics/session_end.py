@@ -7,7 +7,7 @@ from raftkeeper.diagnostics.reports import TimelineEntry
 from raftkeeper.wording import count, duration
 
 LEAD_TIME_MS = 2_000
-"""How long before a client's last contact an event may have occurred and still count as a possible cause."""
+"""Events up to this long before the client's last contact are considered possible causes of the session's end."""
 
 _DISRUPTIONS = {
     "election": "an election",
@@ -22,7 +22,7 @@ _DISRUPTIONS = {
 def explain_end(
     ended: EndedSession, events: Sequence[TimelineEntry], *, is_member_available: bool
 ) -> str:
-    """Describe the cause and the effect of a session's end.
+    """Explain why a session ended, and what the consequences were.
 
     Args:
         ended: The merged records of the session.

@@ -97,7 +97,11 @@ def find_sessions(
 
 
 def collect_sessions(members: Members, query: SessionsQuery) -> SessionsReport:
-    """Return a page of all sessions in ID order, or the top sessions across all members by the query's sort order."""
+    """List sessions across all members.
+
+    When sorted by ID, the result is one page of all sessions. With any other sort order, it is the top-ranked
+    sessions.
+    """
     if query.order == "id":
         responses = members.ask_one(routes.SESSIONS, query)
         page = responses.best().sessions

@@ -34,7 +34,7 @@ BEFORE_MS = 60_000
 AFTER_MS = 10_000
 """How far a session's timeline extends past the end of the session.
 
-This is needed because a stall is often reported only once it is over.
+The extra time is needed because a stall that ended the session is often reported only after the stall is over.
 """
 
 _END_VERBS = {

@@ -1,6 +1,6 @@
 """The history of znodes, and point-in-time restore (ADR 25).
 
-Both load a retained snapshot and replay the committed log after it, in the calling process. All
+Both features load a retained snapshot into the calling process and replay the committed log on top of it. All
 functions block, so an asyncio program must run them in a thread.
 
     source = EnsembleSource(admin_client)

@@ -22,7 +22,7 @@ def read_history(
     work_dir: Path | None = None,
     progress: Progress = no_progress,
 ) -> History:
-    """List the changes to a znode, from the member whose history reaches back furthest.
+    """List the changes to a znode, using the member that retains the oldest history.
 
     ACLs are not checked, because the source grants access to all data.
 
@@ -42,8 +42,8 @@ def read_history(
     first_zxid, first_ms = (since.zxid or 0, since.time_ms or 0) if since else (0, 0)
 
     def read_from(member: MemberHistory) -> History:
-        # Start from a snapshot taken strictly before `since`. Only changes after the snapshot are
-        # replayed, so a change exactly at `since` would otherwise be missed.
+        # Start from a snapshot taken strictly before `since`. A snapshot taken exactly at `since` would already
+        # contain the change made at that point, so the replay would not report it.
         before = Point(zxid=first_zxid - 1) if first_zxid else Point(time_ms=first_ms - 1)
         base = (bases_until(member, before) or member.bases[:1])[-1]
         replayer = Replayer(member, base, directory, progress)
@@ -66,8 +66,9 @@ def read_history(
                 elif recursive or znode == path:
                     latest.append(change)
                     total += 1
-                # Pass unlisted changes too. Otherwise, the finder would miss the start of a recursive
-                # delete, and report a zxid at which some descendants were already deleted.
+                # Give the finder every change, including those excluded from the listing. Otherwise it could miss
+                # the start of a recursive delete, and suggest a restore zxid at which some descendants were already
+                # gone.
                 finder.add(change)
         window = replace(member.window, last_zxid=state.zxid)
         return History(path, window, tuple(latest), total, finder.finish())

@@ -1,9 +1,11 @@
 """Recognizes recursive deletes in a sequence of changes.
 
-ZooKeeper has no recursive delete: a client deletes one znode at a time, children first. So the log
-holds only a run of deletes from one session. Each delete is added to a total for its parent, and when
-the parent is deleted too, that total moves up a level. The totals that remain when the run ends are
-the deletions.
+ZooKeeper has no recursive delete operation. A client deletes one znode at a time, children first, so the log
+contains only consecutive deletes from one session.
+
+To reconstruct the operation, deletes are counted per parent znode. When a parent is itself deleted, its count is
+added to its own parent's count. Each count that remains after the session's last delete is reported as one
+deletion.
 """
 
 import heapq
@@ -15,10 +17,13 @@ from raftkeeper.client.paths import parent_of
 from raftkeeper.history.model import Change, Deletion
 
 PAUSE_MS_MAX: Final = 10_000
-"""Maximum gap between deletes that still count as one recursive delete. It allows for an election and a reconnect."""
+"""Maximum time between two deletes of the same recursive delete. It is long enough for an election and a reconnect."""
 
 DELETIONS_MAX: Final = 5
-"""Maximum number of deletions to report. The largest are kept, so that routine deletes cannot hide an accident."""
+"""Maximum number of deletions to report.
+
+The largest deletions are kept, so that many small routine deletes cannot push an accidental one out of the list.
+"""
 
 
 @dataclass(slots=True)
@@ -27,11 +32,11 @@ class _Run:
 
     last_ms: int = 0
     by_parent: dict[str, Deletion] = field(default_factory=dict)
-    """A summary of the deletes so far, keyed by the parent znode, which has not itself been deleted."""
+    """Summaries of the deletes so far, keyed by the surviving parent of the deleted znodes."""
 
 
 class DeletionFinder:
-    """Summarizes the deletes that clients requested. Pass all changes in order, then call `finish`."""
+    """Groups the deletes in a log into recursive deletions. Call `add` for each change in order, then `finish`."""
 
     def __init__(self, is_wanted: Callable[[Deletion], bool] = lambda _: True) -> None:
         self._is_wanted = is_wanted
@@ -40,7 +45,7 @@ class DeletionFinder:
         self._largest: list[Deletion] = []
 
     def add(self, change: Change) -> None:
-        """Process the next change in log order, adding it to its session's totals if it is a client's delete."""
+        """Process the next change in log order. Only deletes requested by a client are counted."""
         while self._runs:
             oldest = next(iter(self._runs))
             if change.time_ms - self._runs[oldest].last_ms <= PAUSE_MS_MAX:
@@ -50,7 +55,7 @@ class DeletionFinder:
             return
         session = change.actor.session
         if change.operation != "delete":
-            # End the session's run of deletes, because a recursive delete makes no other writes.
+            # A recursive delete consists only of deletes, so any other write by the session marks its end.
             self._end_run(session)
             return
         run = self._runs[session] = self._runs.pop(session, _Run())

@@ -1,4 +1,4 @@
-"""Aborts a log replay before it exhausts the container's memory, which it may share with a running member."""
+"""Aborts a log replay before the container runs out of memory. A running member may be in the same container."""
 
 from typing import Final
 
@@ -16,7 +16,7 @@ CHECK_EVERY_BYTES: Final = 4 * MIB
 """Number of bytes of snapshot or log data to load between memory checks."""
 
 NEGLIGIBLE_PERCENT: Final = 2
-"""Percentage of the memory limit below which a log replay may continue even in a nearly full container."""
+"""A replay that uses less than this percentage of the memory limit is never aborted."""
 
 
 class MemoryGuard:

@@ -28,7 +28,7 @@ class HistoryError(Exception):
 
 
 class OutsideWindow(HistoryError):
-    """The requested point is not in the retained history. Nothing was changed."""
+    """The requested zxid or time is outside the retained history. Nothing was changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ class Point:
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """The range of points that one member's snapshots and log can restore."""
+    """The range of zxids and times that can be restored from one member's snapshots and log."""
 
     source: str
     """The member's admin address, or the path of its data directory."""
@@ -105,7 +105,7 @@ class Actor:
     """The client session that caused a change."""
 
     session: int
-    """The ID of the session that sent the request, or whose end deleted the znode. 0 for server-side cleanup."""
+    """The session that sent the request, or whose ephemeral znode was removed. 0 for server-side cleanup."""
     address: str
     """The client's IP address, or '' if the change was not caused by a client request."""
     identities: tuple[str, ...]
@@ -187,10 +187,10 @@ class SubtreeRestore:
     kept: PathList = field(default_factory=PathList)
     """Current znodes that differ from the restored state but are left unchanged.
 
-    Their descendants are not always listed.
+    Descendants of these znodes may be omitted from the list.
     """
     ephemerals_skipped: PathList = field(default_factory=PathList)
-    """Ephemeral znodes of the restored state that no longer exist. They are never restored."""
+    """Ephemeral znodes that existed at the restore point but are now gone. They are never restored."""
     unchanged: int = 0
 
 

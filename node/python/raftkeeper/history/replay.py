@@ -44,7 +44,7 @@ class RebuiltState:
     zxid: int
     time_ms: int
     later_counters: dict[str, int]
-    """For each parent of a sequential znode created after that point, the next unused sequence number."""
+    """The next unused sequence number of each znode that gained sequential children after the restore point."""
 
 
 class Replayer:
@@ -69,7 +69,10 @@ class Replayer:
         self._unfinished: Record | None = None
 
     def steps(self, until: Point | None = None) -> Iterator[None]:
-        """Apply entries up to `until` or the end of the log, yielding after each. Another call resumes from there."""
+        """Apply log entries up to `until` or the end of the log, yielding after each entry.
+
+        A later call resumes where this one stopped.
+        """
         zxid, time_ms = (until.zxid, until.time_ms) if until else (None, None)
         while record := self._unfinished or next(self._entries, None):
             index, term, kind, payload = record
@@ -113,7 +116,8 @@ def rebuild(
 ) -> RebuiltState:
     """Write the state at `point` to a snapshot file below `directory`.
 
-    With `with_counters`, the rest of the log is also replayed, to find the sequence numbers used later.
+    If `with_counters` is set, also replay the rest of the log to find the sequence numbers that were assigned after
+    `point`.
 
     Raises:
         OutsideWindow: No member retains `point`.
@@ -197,8 +201,8 @@ def work_directory(parent: Path | None) -> Iterator[Path]:
 def _freeing_state_on_error() -> Iterator[None]:
     """Clear the local variables in the traceback of an exception that leaves the block.
 
-    Only the thread that loaded a state can free it. If a traceback carried the state to another thread, such
-    as the console's event loop, its memory would leak.
+    A loaded tree can be freed only by the thread that loaded it. If a traceback kept a reference to the tree and
+    was passed to another thread, such as the console's event loop, the tree's memory would leak.
     """
     try:
         yield
@@ -225,8 +229,8 @@ def _replay_until(
             return replayer
         if state.zxid < point.zxid:
             raise _outside(point, [replace(window, last_zxid=state.zxid)])
-        # An import skipped over the requested zxid, so the replay overshot it. Replay again, up to
-        # the preceding zxid.
+        # The requested zxid lies in a gap left by an import, so the replay went past it. Replay again, and stop at
+        # the last zxid before the gap.
         earlier = Point(zxid=state.previous_zxid)
         del replayer, state
         return _replay_until(member, earlier, directory, progress)

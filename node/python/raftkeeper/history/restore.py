@@ -201,8 +201,7 @@ async def _merge(
 ) -> None:
     dialect = Dialect(reveals_types=True)
     async with connected_as_superuser(target, CONNECT_TIMEOUT_S) as session:
-        # Sync first, because the connected member may not yet have applied the deletes that are
-        # being undone.
+        # Sync first. The connected member may be lagging and still show the deleted znodes that must be restored.
         await session.send_batch([wire.path_request(wire.SYNC, "/")])
         merge = SubtreeMerge(
             TreeReader(earlier, dialect),

@@ -78,7 +78,7 @@ def read_windows(source: Source) -> list[Window]:
 
 
 def longest_first(member: MemberHistory) -> tuple[bool, int, int]:
-    """Return a sort key that puts serving members first, and among them those with the oldest history."""
+    """Return a sort key for members: serving members first, then those whose history reaches back furthest."""
     return not member.is_serving, member.window.first_zxid, -member.last_index
 
 
@@ -217,7 +217,7 @@ class _RemoteFiles:
 class DirectorySource:
     """The history in a stopped member's data directory, which is never modified.
 
-    After the first use, no node can start on the directory until this process exits.
+    The directory is locked on first use. No node can start on it until this process exits.
     """
 
     def __init__(self, path: Path) -> None:
@@ -270,7 +270,10 @@ class DirectorySource:
         return MemberHistory(window, cluster_id, bases, committed, is_serving=False, files=self)
 
     def _find_committed(self, cluster_id: bytes) -> int:
-        """Return the last index that is known to be committed. A new leader may have replaced later entries."""
+        """Return the index of the last entry known to be committed.
+
+        Entries after this index are not trusted, because a new leader may have overwritten them.
+        """
         found = self._inspection
         committed = found.newest.meta.index if found.newest and found.newest.meta else 0
         marker = read_commit_marker(self._path, cluster_id)
@@ -279,9 +282,8 @@ class DirectorySource:
         if found.membership is not None and found.identity is not None:
             config_index, membership = found.membership
             is_only_voter = membership.voters | membership.outgoing == {found.identity.member_id}
-            # With a single voter, every durable entry is committed. This applies only if that
-            # single-voter configuration is itself committed, which is always true of the initial
-            # one.
+            # If this member is the only voter, every entry on its disk is committed. This holds only once the
+            # single-voter configuration is itself committed. The initial configuration always counts as committed.
             if is_only_voter and config_index <= max(committed, 1):
                 return found.last_index
         return committed

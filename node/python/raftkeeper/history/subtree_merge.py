@@ -1,8 +1,8 @@
-"""Merges an earlier state of a subtree into a running ensemble, whose clients keep using it.
+"""Merges an earlier state of a subtree into a running ensemble while clients continue to use the ensemble.
 
-A migration's `TreeCopy` owns its target and stops at the first sign of another client. Here, other
-clients are expected: their ephemeral znodes are never touched, and every znode is written only if
-it is still at the version that was read.
+Unlike a migration's `TreeCopy`, which stops if another client writes to the target, the merge tolerates concurrent
+clients. It never modifies ephemeral znodes, and it writes a znode only if the znode has not changed since it was
+read.
 """
 
 from collections.abc import Mapping, Sequence
@@ -103,9 +103,8 @@ class SubtreeMerge:
             is_mergeable = not (head.stat.is_ephemeral or current.stat.is_ephemeral)
             if is_mergeable:
                 merged.append(path)
-            # Rewrite a znode whose data is truncated. A znode of nearly the maximum size is written in two
-            # requests, so an interrupted restore can leave it with its final versions but only part of its
-            # data.
+            # A very large znode is written in two requests. An interrupted restore can therefore leave a znode with
+            # the right versions but only part of its data. Rewrite such a znode.
             is_truncated = is_same and current.stat.data_length < head.stat.data_length
             if is_mergeable and (is_truncated or (self._replace and not is_same)):
                 restored.append(_Write(visit, head, current, counter, report.overwritten))
@@ -122,15 +121,18 @@ class SubtreeMerge:
         is_new = dict.fromkeys(merged, False) | await self._write(self._earlier, restored)
         parents = [path for path in is_new if earlier[path].stat.children]
         names = await self._earlier.names(parents, self.failures)
-        # Skip a parent whose earlier children could not be listed. Otherwise all of its current
-        # children would be treated as created after the restore point.
+        # Skip parents whose children at the restore point could not be listed. Otherwise all their current children
+        # would appear to have been created after the restore point.
         comparable = [path for path in merged if path in names or not earlier[path].stat.children]
         await self._handle_newer([one for one in comparable if existing[one].stat.children], names)
         for path, children in names.items():
             self._walk.enter(path, children, is_new=is_new[path])
 
     async def _write(self, reader: TreeReader, writes: Sequence[_Write]) -> dict[str, bool]:
-        """Import znodes with their data from `reader`. Map each written path to whether it was newly created."""
+        """Import znodes, reading their data from `reader`.
+
+        Return a mapping from each written path to True if the znode was created, or False if it already existed.
+        """
         is_new: dict[str, bool] = {}
         for piece in wire.split_by_size([one.head.stat.data_length for one in writes], PIECE_BYTES):
             for write, error in await self._import(reader, writes[piece]):
@@ -182,7 +184,7 @@ class SubtreeMerge:
         return [(write, result[0]) for write, result in zip(writes, results, strict=True)]
 
     async def _handle_newer(self, parents: list[str], earlier: Mapping[str, list[str]]) -> None:
-        """Delete the children created after the restore point or, without `replace`, report them as kept."""
+        """Handle children created after the restore point: delete them with `replace`, or else report them as kept."""
         listed = await self._target.names(parents, self.failures)
         newer = [
             path
@@ -253,7 +255,7 @@ class SubtreeMerge:
         return found
 
     def _counter(self, path: str, earlier: ZnodeMetadata) -> int:
-        """Return the lowest sequence counter for `path` that does not reuse a number from the retained history."""
+        """Return the minimum sequence counter for `path`, so that no sequence number in the history is reused."""
         return max(_creations(earlier), self._later_counters.get(path, 0))
 
 

@@ -6,10 +6,9 @@ A partitioned member times out repeatedly. If each timeout started a new term, t
 rejoin many terms ahead and force the healthy leader to step down, blocking writes until the next
 election ends.
 
-Ignoring vote requests while a leader is active, which `Elections` also does, is not enough. The
-rejoining member rejects the leader's messages as stale, and the newer term in its reply still
-deposes the leader. Nor can the member return to the older term: it has voted in the newer ones, and
-a member that forgets a vote can vote twice.
+`Elections` also ignores vote requests while a leader is active, but that alone is not enough. The rejoining member
+rejects the leader's messages as stale, and the newer term in its reply deposes the leader. The member cannot return
+to the older term either, because it would forget its votes in the newer terms and could vote twice.
 
 So a member starts a new term only when it can win. It first asks whether the others *would* vote
 for it. A pre-vote changes no terms and is not binding, and members with an active leader reject it.
@@ -19,8 +18,8 @@ for it. A pre-vote changes no terms and is not binding, and members with an acti
 
 A leadership transfer skips the pre-vote, because the other members still have an active leader.
 
-See the Raft thesis, section 9.6, and `tests/scenarios/scenarios/pre_vote_partition.txt`.
-elections.py acts on the result.
+See the Raft thesis, section 9.6, and `tests/scenarios/scenarios/pre_vote_partition.txt`. The role transitions that
+follow an election are in elections.py.
 """
 
 from raftkeeper.raft.messages import MemberId, PreVoteRequest, Role, VoteRequest
@@ -52,9 +51,9 @@ class Candidate:
     def ask_for_votes(self) -> None:
         """Send a vote or pre-vote request to each voter that has not replied. This is repeated on every tick.
 
-        A candidate waits until its whole log is durable, because votes are granted on the basis of
-        its last entry. If it crashed and lost both that entry and its own vote, it could campaign
-        in the same term again and count votes that were granted for an entry it no longer has.
+        Vote requests are sent only once the candidate's whole log is durable, because voters judge a candidate by
+        its last entry. Otherwise a crash could lose both that entry and the candidate's own vote. The candidate
+        could then campaign again in the same term, and count votes that were granted for the lost entry.
 
         Waiting adds no latency: the candidate's own vote is written after those entries, and it
         cannot win before that vote is durable. A pre-vote is not binding, so it does not wait.

@@ -1,10 +1,10 @@
 """Checks of the invariants that a `RaftCore` must always satisfy.
 
-`check_core` is too slow to run on every message in production, where the core checks only what it
-is about to rely on. Core-level simulations and the tests call it after every step.
+Core-level simulations and tests call `check_core` after every step. It is too slow for production, where the core
+checks each invariant only at the point where it relies on it.
 
-The numbers are stable identifiers and imply no order. Invariants 12 to 15 concern only the log and
-are in `RaftLog.check`. The next free number is 31.
+Each invariant has a stable number, which implies no order. Invariants 12 to 15 concern only the log and are checked
+in `RaftLog.check`. The next free number is 31.
 """
 
 from raftkeeper.raft.core import RaftCore
@@ -75,7 +75,10 @@ def _check_role(core: RaftCore) -> None:
 
 
 def _check_ready(core: RaftCore) -> None:
-    """Check that pending work sets `may_have_ready`. Otherwise the caller would not see it until the next tick."""
+    """Check that `may_have_ready` is set whenever work is pending.
+
+    Otherwise the driver would not pick up the work until the next tick.
+    """
     leader = core.leader
     has_reads = (
         leader.reads.waiting and leader.has_committed_in_term

@@ -62,8 +62,8 @@ class RaftCore(Elections):
         self.may_have_ready = False
         """Whether `ready` may return any work. If False, the next Ready is certain to be empty.
 
-        Most calls set this unconditionally. `persisted` and append replies usually change nothing, so they set it
-        only when there may be work.
+        Most methods set this flag unconditionally. Calls to `persisted` and append replies usually produce no work,
+        so they set the flag only when needed.
         """
         # Remember what was last reported to the driver, so that a Ready includes only changes.
         self._reported_hard_state = initial.hard_state
@@ -95,7 +95,10 @@ class RaftCore(Elections):
 
     @property
     def first_needed_index(self) -> Index:
-        """The index of the first entry that an active follower may need. Purging it would force a snapshot transfer."""
+        """The lowest log index that an active follower may still need.
+
+        Purging this entry would force a snapshot transfer.
+        """
         return self.leader.find_first_needed_index() if self.leader else self.last_index + 1
 
     def followers(self) -> tuple[FollowerStatus, ...]:
@@ -107,9 +110,9 @@ class RaftCore(Elections):
     def bootstrap(self, membership: Membership) -> None:
         """Bootstrap an ensemble by appending its initial membership to an empty log.
 
-        The entry always has term 1, even if a crash left a later term in the hard state. With a
-        later term it would appear newer than entries that the other initial members have committed
-        since.
+        The entry always has term 1, even if a crash left a later term in the hard state. A later term would make
+        this log look more up to date than the logs of other members, which may have committed entries in the
+        meantime.
 
         Raises:
             InvariantViolation: The log is not empty.
@@ -151,10 +154,10 @@ class RaftCore(Elections):
             self._campaign_soon()
 
     def note_contact(self, member: MemberId) -> None:
-        """Count progress in transferring a large message to or from `member` as contact with that member.
+        """Record contact with `member` while a large message to or from that member is still in transit.
 
-        This postpones elections and the quorum check. Such progress carries no term, so it does not
-        confirm leadership for a linearizable read.
+        The contact postpones elections and counts toward the leader's quorum check. It carries no term, so it does
+        not confirm leadership for a linearizable read.
         """
         if self.leader is None:
             if member == self.leader_id:
@@ -191,7 +194,8 @@ class RaftCore(Elections):
             case CommitOffer():
                 follower = self.follower
                 follower.offered_index = max(follower.offered_index, message.up_to)
-                # An offer usually arrives before the local fsync completes, and then causes no work.
+                # A commit offer usually arrives before the local fsync completes. Nothing can be committed yet in
+                # that case, so there is no new work for a Ready.
                 self.may_have_ready = follower.commit_offered() or had_ready or is_new_term
             case Heartbeat():
                 self._on_leader_contact(message.sender)
@@ -328,8 +332,8 @@ class RaftCore(Elections):
     def confirm_leadership(self, token: int) -> None:
         """Request a quorum's confirmation that this member is still the leader.
 
-        Unlike `read_index`, this does not wait for offered entries to commit. The index in the
-        grant is therefore not sufficient for a linearizable read.
+        Unlike `read_index`, this does not wait for entries covered by a commit offer to commit on the leader. The
+        index returned in `Ready.reads` is therefore not safe to use for a linearizable read.
 
         Args:
             token: Identifies the request. It is returned exactly once, in `Ready.reads` or
@@ -369,7 +373,7 @@ class RaftCore(Elections):
         return self.follower.install_snapshot(meta)
 
     def snapshot_failed(self) -> None:
-        """Report that the snapshot fetch failed. The leader's next offer starts another one."""
+        """Report that the snapshot fetch failed. A new fetch starts when the leader next offers a snapshot."""
         self.follower.end_fetch()
 
     def persisted(self, number: int) -> None:
@@ -416,7 +420,7 @@ class RaftCore(Elections):
         self.applied_index = index
 
     def compact(self, index: Index) -> None:
-        """Report that the log on disk was purged up to `index`, which a durable snapshot must cover."""
+        """Report that the log on disk was purged up to `index`. A durable snapshot must cover the purged entries."""
         invariant(index <= self.applied_index, f"compaction index {index} must already be applied")
         self.log.compact(index)
         self.memberships.compact(index)

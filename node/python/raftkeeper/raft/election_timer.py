@@ -3,8 +3,8 @@
 Priority never decides a vote. A lower-priority member only waits slightly longer before its first
 campaign, so the ensemble still elects a leader when the preferred members are down.
 
-The configured timeout is a minimum. When timeouts end several terms in quick succession, it is too
-short for this network or CPU, and `Backoff` multiplies it until a leader is stable. See ADR 14.
+The configured timeout is a minimum. If several terms in a row end in a timeout, the timeout is too short for this
+network or CPU. `Backoff` then increases it until a leader is stable. See ADR 14.
 """
 
 from collections.abc import Iterable
@@ -13,21 +13,23 @@ from raftkeeper.raft.membership import Member, Membership
 from raftkeeper.raft.messages import MemberId, Role
 
 STAGGER_TICKS = 2
-"""The delay between the campaigns of followers that lose their connection to the leader at the same time.
+"""When the connection to the leader breaks, the followers campaign one after another, this many ticks apart.
 
 The delay is long enough for one vote request and its reply.
 """
 
 ELECTION_PARTS = 5
-"""Divisor of the minimum election timeout that gives the time reserved for the election itself.
+"""The randomized election timeout is at most `2 * election_ticks - election_ticks / ELECTION_PARTS`.
 
-Reserving this time means that a silent leader is replaced within two minimum election timeouts.
+The subtracted time is left for the election itself, so that an unresponsive leader is replaced within `2 *
+election_ticks`.
 """
 
 PRIORITY_DELAY_PARTS = 4
-"""Divisor of the minimum election timeout that gives the extra campaign delay per rank of leader preference.
+"""A less preferred member delays its first campaign by `rank * election_ticks / PRIORITY_DELAY_PARTS` ticks.
 
-The rank is capped at two, because a longer delay would cost more than transferring leadership afterward.
+`rank` is 0 for the most preferred members, and at most 2. A longer delay would cost more than electing any member
+and then transferring leadership.
 """
 
 BACKOFF_FREE_TERMS = 2
@@ -43,15 +45,15 @@ With the default election timeout, the bound is 8 seconds.
 """
 
 BACKOFF_DECAY_TIMEOUTS = 8
-"""Number of election timeouts (including backoff) that a leader must last for the backoff factor to be halved."""
+"""The backoff factor is halved after a leader has been stable for this many election timeouts (including backoff)."""
 
 
 class Backoff:
     """The backoff factor that multiplies the election timeout after repeated failed elections.
 
-    A term counts as failed only if this member timed out in it and a new term followed. Leadership transfers,
-    closed connections and the repeated pre-votes of a partitioned member therefore do not slow down the next
-    failover.
+    A term counts as failed only if this member's election timer expired during the term and a new term followed.
+    Leadership transfers, closed connections and a partitioned member's repeated pre-votes do not count, so they do
+    not slow down the next failover.
     """
 
     __slots__ = ("_failed_terms", "_stable_ticks", "timed_out")
@@ -99,7 +101,7 @@ class ElectionTimer:
         self._member_id = member_id
         self._backoff = backoff
         self._is_shortened = False
-        """Whether `campaign_within` shortened the timeout, in which case its expiry does not increase the backoff."""
+        """Whether `campaign_within` shortened the current timeout. A shortened timeout does not trigger a backoff."""
         self.elapsed_ticks = 0
         self.timeout_ticks = timeout_ticks
         self.attempts = 0
@@ -111,8 +113,8 @@ class ElectionTimer:
     def tick(self, role: Role, membership: Membership, priority_delay_ticks: int = 0) -> bool:
         """Advance the timer and return whether it is time to campaign.
 
-        A sole voter campaigns immediately. As a candidate it never times out, because it waits only
-        for its own disk and would otherwise never win on a slow one.
+        A sole voter campaigns immediately, and never times out as a candidate. It is waiting only for its own vote
+        to reach the disk, so with a slow disk, timeouts would keep it from ever winning.
         """
         self.elapsed_ticks += 1
         if membership.is_sole_voter(self._member_id):

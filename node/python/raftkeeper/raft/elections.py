@@ -13,10 +13,9 @@ leader has every committed entry. The third prevents disruption of a healthy lea
 
 candidate.py explains the pre-vote.
 
-A vote can take longer than the election timeout to reach a slow disk or to cross a slow link. A new
-term would only restart that work. So a member that is persisting its vote neither times out nor
-responds to pre-votes, and a candidate that has timed out still counts late votes until its next
-pre-vote succeeds.
+With a slow disk or link, casting a vote can take longer than the election timeout, and a new term would only start
+the vote over. Two rules prevent this. A member that is persisting its vote neither times out nor responds to
+pre-votes. A candidate that has timed out still counts late votes until its next pre-vote succeeds.
 
 Voting with a truncated log
 ---------------------------
@@ -28,10 +27,10 @@ loses it:
     member 2            1 … 8           had acknowledged 9
     member 3            1 … 8           never received 9
 
-If member 2 voted by its remaining log, it could elect member 3, and entry 9 would be lost. If it
-did not vote at all, no leader could be elected while member 3 is down, although member 1 has every
-entry. If two members each lost a few entries, no leader could be elected at all, even though the
-third might still have everything that was committed.
+If member 2 voted based on its remaining log, it could elect member 3, and entry 9 would be lost. Refusing to vote
+is no solution either. No leader could then be elected while member 3 is down, although member 1 has every entry.
+And if two members each lost a few entries, no leader could ever be elected, even if the third had every committed
+entry.
 
 So member 2 votes as if it had lost nothing. Storage records where its log used to end
 (`lost_tail`), and the member:
@@ -78,17 +77,17 @@ from raftkeeper.raft.quorum import VoteResult
 from raftkeeper.raft.state import RaftState
 
 TERMS_AHEAD_MAX = 1 << 28
-"""The largest term jump that a message may cause.
+"""A message whose term is more than this far ahead of the current term is rejected as invalid.
 
-Without a limit, one bad message could exhaust the 64-bit term space and prevent all further
-elections. No correct member is this far ahead, even of a new member: that would take an election
-every second for eight years, or 268 forced recoveries of a million terms each.
+Without a limit, one bad message could exhaust the 64-bit term space and prevent all further elections. A correct
+member never gets this far ahead: it would take one election per second for eight years, or 268 forced recoveries
+that each skip a million terms.
 """
 
 YIELDS_MAX = 3
-"""How many times per term a pre-candidate defers to a rival that is preferred as leader.
+"""Maximum number of times per term that a pre-candidate withdraws in favor of a more preferred one.
 
-The limit is needed because the rival may be unable to receive replies, and would then never win.
+Without a limit, a preferred member that can send but not receive messages would block the election forever.
 """
 
 
@@ -114,9 +113,10 @@ class Elections(RaftState):
         """This member's undecided election in the current term. Late votes still count during the next pre-vote."""
         self._yields = 0
         self._blocks_election = False
-        """Whether this member has rejected a pre-vote from a member that counts it as a voter and may need its vote.
+        """Whether this member is blocking an election: it rejected a pre-vote while it was unable to campaign itself.
 
-        The flag is cleared once this member has a leader.
+        The sender counts this member as a voter, and may be unable to win without its vote. The flag is cleared
+        once this member has a leader.
         """
         self.leader: Leader | None = None
         self.reset_election_timeout = False
@@ -131,15 +131,18 @@ class Elections(RaftState):
     def may_campaign(self) -> bool:
         """Whether this member may start an election.
 
-        It may if it is a voter in the committed membership or a later one, or if it is blocking an election.
-        Checking only the latest membership is not enough (thesis 4.2.2). Suppose that a change removes the leader,
-        and only the leader has its final entry. The others are still in the joint membership and need its vote,
-        which it withholds because their logs are shorter. It must therefore lead once more. Its own vote counts
-        only if it is a voter in the latest membership.
+        A member may campaign if it is a voter in the committed membership or any later one, or if it is blocking an
+        election.
 
-        A learner can block an election in the same way: a voter still has an uncommitted promotion
-        that a later leader overwrote in the learner's log. The learner then leads until it has
-        committed one entry, and resigns.
+        Checking only the latest membership could cause a deadlock (Raft thesis, section 4.2.2). Suppose that a
+        change removes the leader, and only the leader has the change's final entry. The other members are still in
+        the joint membership and need the old leader's vote, but it rejects them because their logs are shorter. The
+        old leader must therefore be able to lead once more. A candidate's own vote counts only if it is a voter in
+        the latest membership.
+
+        A learner can cause the same deadlock. This happens if a voter's log still has an uncommitted entry that
+        promotes the learner, but a later leader overwrote that entry in the learner's log. The learner then becomes
+        the leader, commits one entry and resigns.
         """
         is_voter = self.memberships.is_voter_since(self.commit_index, self.config.member_id)
         is_needed = is_voter or (self._blocks_election and not self.is_removed)
@@ -149,8 +152,8 @@ class Elections(RaftState):
     def is_removed(self) -> bool:
         """Whether this member knows that its removal is committed.
 
-        False for a new member that has not yet received the entry that added it, since its ID is
-        unassigned in that log.
+        A new member is also absent from the membership until it receives the entry that adds it. It does not count
+        as removed, because its ID is not yet below `next_id`.
         """
         me, membership = self.config.member_id, self.membership
         is_out = me < membership.next_id and me not in membership.member_ids
@@ -185,8 +188,8 @@ class Elections(RaftState):
         self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
-            # Draw a new random election timeout whenever the leader changes. If only campaigning redrew the
-            # timeout, members would keep their long timeouts, and failover would become slower over time.
+            # Draw a new random election timeout whenever the leader changes. If only candidates drew a new one,
+            # members with long timeouts would keep them, and failover would get slower over time.
             self.reset_election_timeout = True
         self._set_leader(leader_id)
 
@@ -203,7 +206,7 @@ class Elections(RaftState):
         return candidate
 
     def _become_leader(self, election: Candidate) -> None:
-        """Become the leader, and append an empty entry whose commit will also commit the entries of earlier terms."""
+        """Become the leader and append an empty entry. Committing that entry also commits those of earlier terms."""
         self.candidate = self._election = None
         self.role = Role.LEADER
         self._set_leader(self.config.member_id)
@@ -325,10 +328,12 @@ class Elections(RaftState):
     def _ask_if_removed(self) -> None:
         """Ask the other members whether this member was removed while it was offline.
 
-        This is used when the member has no leader and may not campaign. It sends a pre-vote request, to which a
-        leader responds with `Removed` if the member was removed. The request claims an empty log, so that it cannot
-        win. The member also forgets its leader, because a newer membership that it has not received may need its
-        vote.
+        Called when this member has no leader and may not campaign. The question is sent as a pre-vote request that
+        claims an empty log, so the pre-vote cannot succeed. If this member was removed, the leader responds with
+        `Removed`.
+
+        The last known leader is also cleared, so that this member can vote. It may be a voter in a newer membership
+        that it has not received yet.
         """
         self._set_leader(NO_MEMBER)
         self.follower.timer.restart()
@@ -367,7 +372,7 @@ class Elections(RaftState):
             self._become_candidate(Role.CANDIDATE, forced=True).ask_for_votes()
 
     def _on_removed(self, notice: Removed) -> None:
-        """Handle a leader's notice that this member was removed, which the local log may not show.
+        """Handle the leader's notice that this member was removed. The local log may not contain the removal.
 
         The notice may have an older term, because this member may have started new terms while it
         was partitioned.
@@ -401,9 +406,9 @@ class Elections(RaftState):
             # early.
             self.follower.timer.campaign_within(STAGGER_TICKS)
         elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
-            # Break an election deadlock: the sender needs this member's vote but has an older log, and this
-            # member does not consider itself a voter. Let this member campaign at the next timeout. A sender
-            # with an empty log is excluded, because it only asks whether it has been removed.
+            # The sender needs this member's vote but has an older log, and this member is not a voter in its own
+            # view. To break the deadlock, let this member campaign at the next timeout. Requests with an empty log
+            # do not count, because they come from `_ask_if_removed`.
             self._set_leader(NO_MEMBER)
             self._blocks_election = True
 
@@ -419,7 +424,7 @@ class Elections(RaftState):
         self.messages_after_persist.append(reply)
 
     def _is_up_to_date(self, request: PreVoteRequest | VoteRequest) -> bool:
-        """Return whether the sender's log is at least as up to date as the local log was before any truncation."""
+        """Return whether the sender's log is at least as up to date as the local log, including any lost entries."""
         last_index, last_term = request.last_index, request.last_term
         is_up_to_date = self.log.is_up_to_date(last_index, last_term)
         return is_up_to_date and (last_term, last_index) >= self.lost_tail

@@ -28,7 +28,7 @@ from raftkeeper.raft.state import RaftState
 
 
 class Follower:
-    """The state of the follower role. It stays valid across leader changes, so it lives as long as the core."""
+    """The follower role. One instance is used for the lifetime of the core, across leader changes."""
 
     __slots__ = (
         "_acknowledged_commit",
@@ -51,11 +51,12 @@ class Follower:
         self.fetch_due = False
         """Whether the next Ready must tell the caller to start the snapshot fetch in `fetch`."""
         self.offered_index: Index = 0
-        """The highest index that the current term's leader has offered to commit, or 0 if there is none."""
+        """The highest index covered by a commit offer from the current leader, or 0 if there has been no offer."""
         self._acknowledged_commit: Index = 0
         """The highest commit index received in a heartbeat.
 
-        Leaders never send a commit index beyond the last entry that this member has acknowledged.
+        A heartbeat's commit index never exceeds the last entry that this member acknowledged, so all entries up to
+        this index are both acknowledged and committed.
         """
 
     def on_append(self, append: Append) -> None:
@@ -93,19 +94,19 @@ class Follower:
             # of the disk and differ from the committed entries.
             state.commit(commit)
         if heartbeat.sequence:
-            # Reply without waiting for the disk. The reply only confirms that this member has not voted in a
-            # later term, which holds even after a crash.
+            # Reply without waiting for the disk. The reply only confirms that this member has not voted in a later
+            # term, and a crash cannot make that untrue.
             me = state.config.member_id
             state.messages.append(
                 HeartbeatReply(me, heartbeat.sender, state.term, heartbeat.sequence)
             )
 
     def commit_offered(self) -> bool:
-        """Commit the offered entries that are durable locally. Return whether the commit index advanced."""
+        """Commit the locally durable entries covered by a commit offer. Return whether the commit index advanced."""
         state = self._state
         index = min(self.offered_index, state.persisted_index)
-        # The offer refers to the leader's log. Only a last entry from the current term proves that
-        # the local log matches it.
+        # The offer applies only if the local log matches the leader's. That is certain only if the last local entry
+        # is from the current term.
         if index <= state.commit_index or state.log.last_term != state.term:
             return False
         state.commit(index)
@@ -114,8 +115,8 @@ class Follower:
     def on_snapshot_offer(self, offer: SnapshotOffer) -> None:
         """Start fetching the leader's snapshot if it is needed.
 
-        A fetch in progress continues even if a newer snapshot is offered. Otherwise no fetch might
-        ever finish.
+        A fetch in progress continues even if a newer snapshot is offered. If each new snapshot restarted the fetch,
+        a slow fetch might never finish.
         """
         commit_index = self._state.commit_index
         if offer.covers_index <= commit_index:

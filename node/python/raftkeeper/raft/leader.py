@@ -44,7 +44,7 @@ class Leader(Replication):
         self.reads = LeaderReads(state)
         self.transfer = Transfer(state, self.followers, self.latency)
         self.change_open = True
-        """Whether a membership change is in progress: the membership was joint or uncommitted when last checked."""
+        """Whether a membership change is in progress, meaning that the membership is joint or not yet committed."""
         self.step_down_due = False
         """Whether this leader must step down because it is not a voter in the newly committed membership."""
         self._heartbeat_ticks = 0
@@ -62,9 +62,9 @@ class Leader(Replication):
     def tick(self) -> bool:
         """Send heartbeats and periodically check the quorum. Return False if the leader must step down.
 
-        A leader that has lost its quorum does not ask another member to campaign, because the message
-        would not arrive: in measurements, TCP stopped sending new data 230 ms after the last
-        acknowledgement, which is before the quorum check can fail.
+        A leader that loses its quorum does not send TimeoutNow to a successor, because the message would not
+        arrive. In measurements, TCP stopped sending new data 230 ms after the last acknowledgement, which is before
+        the quorum check fails.
         """
         state, config = self._state, self._state.config
         self.transfer.tick()
@@ -188,8 +188,8 @@ class Leader(Replication):
     def resign(self) -> None:
         """Send the commit index to all followers, and tell the voter with the longest log to campaign.
 
-        This avoids an election timeout after the leader's removal. Such a voter exists, since a
-        quorum committed the removal.
+        This is called after the leader's own removal, so that the other members need not wait for an election
+        timeout. The chosen voter is up to date, because a quorum has committed the removal.
         """
         self.send_appends()
         state = self._state

@@ -1,10 +1,10 @@
 """The core's in-memory view of the log: the terms of all entries and the payloads of recent ones.
 
-Terms are stored as (first index, term) runs, so millions of entries take a few numbers. A payload
-is cached until its entry is durable and has been passed to the driver as committed. After that, up
-to `cache_bytes_max` is retained for followers that lag slightly, and the driver reads older entries
-from disk. Eviction does not wait for entries to be applied, because nothing is applied while a
-snapshot loads.
+Terms are stored as one (first index, term) pair per term, so they take almost no memory.
+
+A payload stays cached at least until its entry is durable and has been passed to the driver as committed. After
+that, up to `cache_bytes_max` is retained for followers that lag slightly, and the driver reads older entries from
+disk. Eviction does not wait for entries to be applied, because nothing is applied while a snapshot loads.
 
     compacted │ on disk only          │ cached (in memory too)         │
               first_index             first_cached                     last_index
@@ -66,7 +66,7 @@ class RaftLog:
     def term_at(self, index: Index) -> Term | None:
         """Return the term of the entry at `index`, or None if it is unknown.
 
-        The last compacted entry's term is kept.
+        The term of the last compacted entry is still available.
         """
         if index > self.last_index:
             return None
@@ -93,9 +93,9 @@ class RaftLog:
     def find_conflict_by_term(self, index: Index, term: Term) -> tuple[Index, Term]:
         """Return the index and term of the last entry at or before `index` whose term is at most `term`.
 
-        The other log has `term` at `index` and terms never decrease, so no local entry with a
-        higher term can match. One probe therefore skips them all. If the result is before
-        `base_index`, the logs cannot be compared and the follower needs a snapshot.
+        This finds the next index to probe after a rejected append. The other member's log has `term` at `index`,
+        and terms never decrease, so local entries with a higher term cannot match and are all skipped at once. If
+        the result is before `base_index`, the logs cannot be compared and the follower needs a snapshot.
         """
         index = min(index, self.last_index)
         run = min(bisect_right(self._run_starts, index), bisect_right(self._run_terms, term)) - 1
@@ -159,7 +159,10 @@ class RaftLog:
         self.cached_bytes = 0
 
     def evict(self, applying_index: Index) -> None:
-        """Evict cached payloads up to `applying_index` until the cache is half full, so that eviction runs rarely."""
+        """Evict the oldest cached payloads, but none after `applying_index`.
+
+        The cache is reduced to half of its size limit, so that eviction is rarely needed.
+        """
         # Clamp at 0, because after a restart the entries being applied are older than the cache.
         evictable = max(applying_index + 1 - self.first_cached, 0)
         count = 0

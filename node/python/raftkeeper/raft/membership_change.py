@@ -9,10 +9,9 @@ have two leaders:
     voters 1 2 3      members 2 and 3 are a majority, and elect member 2
     voters 1 2 4      members 1 and 4 are a majority, and elect member 1
 
-Changing one voter at a time is safe, because the old and new majorities always overlap, but it
-reduces availability. Adding first leaves four voters, and members 3 and 4 are often in the same
-zone, so losing that zone loses the quorum. Removing first leaves two voters, neither of which may
-fail.
+Changing one voter at a time is safe, because the old and new majorities always overlap, but it reduces
+availability. Adding member 4 first leaves four voters. Members 3 and 4 are often in the same zone, so a failure of
+that zone would lose the quorum. Removing member 3 first leaves two voters, neither of which may fail.
 
 So a change of voters goes through a *joint* membership, in which every election and commit needs a
 majority of both the old and the new voters. The leader leaves the joint membership as soon as it is
@@ -99,8 +98,8 @@ class UpdateClientAddresses:
 class RaiseLevel:
     """A request to raise the feature level permanently.
 
-    The caller must have checked that every member supports it. If a member joins in the meantime,
-    the config index changes and the request is rejected.
+    The caller must have checked that every member supports the new level. If a member joins after that check, the
+    config index changes and the request is rejected.
     """
 
     level: int
@@ -143,7 +142,7 @@ class ChangeRejected(Exception):
 
 
 def decide_change(current: Membership, change: Change) -> Membership:
-    """Return the first membership that `change` leads to. It is a joint membership if the set of voters changes.
+    """Return the next membership after applying `change`. It is a joint membership if the set of voters changes.
 
     Raises:
         ChangeRejected: The change is not valid for the current membership.

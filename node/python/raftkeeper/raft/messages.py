@@ -31,7 +31,7 @@ class EntryKind(IntEnum):
 
 
 NOOP, BATCH, CONFIG = EntryKind
-"""Module-level aliases for the hot path. Up to Python 3.11, an enum lookup costs as much as two function calls."""
+"""Module-level aliases for the hot path. On Python 3.11 and earlier, an enum lookup costs two function calls."""
 
 
 class Entry(NamedTuple):
@@ -75,14 +75,14 @@ class SoftState:
 
 @dataclass(frozen=True, slots=True)
 class ReadGrant:
-    """Permission to serve the read `token` from local state once `index` has been applied."""
+    """A confirmed linearizable read. The read identified by `token` may be served once `index` has been applied."""
 
     token: int
     index: Index
 
 
 class PreVoteRequest(NamedTuple):
-    """A non-binding query of whether the receiver would vote for the sender."""
+    """A request that asks whether the receiver would vote for the sender. The answer is not binding."""
 
     sender: MemberId
     to: MemberId
@@ -139,8 +139,9 @@ class Append(NamedTuple):
 class AppendReply(NamedTuple):
     """The reply to an append.
 
-    If accepted, all entries up to `match_index` are durable. If rejected, the logs can match only
-    at or before `match_index`, where the sender's log has `hint_term`.
+    If the append was accepted, all entries up to `match_index` are durable on the follower. If it was rejected,
+    `match_index` is the highest index at which the logs might match, and `hint_term` is the follower's term at that
+    index.
     """
 
     sender: MemberId
@@ -167,7 +168,7 @@ class Heartbeat(NamedTuple):
 class HeartbeatReply(NamedTuple):
     """A follower's reply to a heartbeat, confirming that it still follows the leader of this term.
 
-    A reply with `sequence` 0 only tells a stale leader the current term.
+    A reply with `sequence` 0 confirms nothing. It is sent to a stale leader to report the current term.
     """
 
     sender: MemberId
@@ -177,7 +178,7 @@ class HeartbeatReply(NamedTuple):
 
 
 class SnapshotOffer(NamedTuple):
-    """A message that tells a follower to fetch a snapshot, because the leader's log is compacted to `covers_index`.
+    """A message that tells a follower to fetch a snapshot, because the entries up to `covers_index` are compacted.
 
     The leader repeats the offer until an `AppendReply` acknowledges the snapshot. The snapshot data
     is sent over a separate connection.
@@ -226,9 +227,10 @@ class Removed(NamedTuple):
 
 
 class CommitOffer(NamedTuple):
-    """Permission to commit the entries of the sender's log up to `up_to`, once they are durable on the receiver.
+    """A message that lets a follower commit the leader's entries up to `up_to` as soon as it has persisted them.
 
-    The receiver may not have these entries yet, and the sender may not have committed them. See ADR 27.
+    The follower may not have received these entries yet, and the leader may not have committed them yet. See ADR
+    27.
     """
 
     sender: MemberId
@@ -277,9 +279,9 @@ MESSAGES: tuple[type[Message], ...] = (
 class DiskRead(NamedTuple):
     """A request to read uncached entries for a follower and pass them to `entries_read`.
 
-    It is valid only while this member leads `term`. After that the entries may be replaced by
-    others that are not on disk yet, so a driver that delays the read must check the term again
-    first.
+    The request is valid only while this member is the leader of `term`. Afterward, a new leader may overwrite the
+    entries, and the disk may not reflect that yet. A driver that delays the read must therefore check the term
+    again before reading.
     """
 
     to: MemberId

@@ -14,8 +14,8 @@ class RaftConfig:
     election_ticks: int = 10
     """The minimum and initial election timeout, in ticks.
 
-    The caller draws later timeouts at random, up to `longest_timeout_ticks`. A leader that loses
-    contact with its quorum steps down after this long.
+    The driver chooses later timeouts at random, between this value and `longest_timeout_ticks`. A leader steps down
+    after `election_ticks` without contact with a quorum.
     """
     heartbeat_ticks: int = 1
     cache_bytes_max: int = 4 * 1024 * 1024
@@ -32,8 +32,8 @@ class RaftConfig:
     window_count: int = 1024
     """The maximum number of appends in flight to one follower.
 
-    It must cover the round trip to the most distant follower, while closer ones commit a thousand
-    entries per second. `window_bytes` is normally reached first.
+    The nearby followers may commit a thousand entries per second, and the window must hold all appends sent during
+    one round trip to the most distant follower. Normally `window_bytes` is reached first.
     """
     window_bytes: int = 4 * 1024 * 1024
     """The maximum payload bytes in flight to one follower: about 10 ms at 2.5 Gbit/s."""
@@ -65,9 +65,9 @@ class InitialState:
     config_index: Index = 0
     """The index of the entry that holds `membership`, or 0 if the snapshot does not record it."""
     term_starts: tuple[tuple[Index, Term], ...] = ()
-    """The (first index, term) of each run of entries with the same term.
+    """For each term in the log, the pair (index of its first entry, term).
 
-    The log may overlap the snapshot, but leaves no gap after it.
+    The log may overlap the snapshot, but there is never a gap between them.
     """
     last_index: Index = 0
     """The index of the last log entry, or the snapshot's index if the log is empty."""

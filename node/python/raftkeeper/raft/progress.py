@@ -13,10 +13,11 @@ A learner may be promoted only when it keeps up with the leader, or commits woul
 Requiring every entry does not work, because under load there is always one more. A fixed entry
 count does not work either, because a thousand entries may take a millisecond or a minute.
 
-So the leader measures time, in *catch-up rounds*. A round ends when the learner reaches the index
-at which the leader's log ended when the round began. Each round replicates only what was written
-during the previous one, so rounds shrink if the learner is faster than the clients. The learner has
-caught up after three consecutive rounds that each take at most an election timeout (10 ticks here):
+So the leader measures how long the learner takes to catch up, in *catch-up rounds*. The target of a round is the
+leader's last index when the round begins, and the round ends when the learner reaches that target. Each round
+replicates only what was written during the previous one, so rounds get shorter if the learner is faster than the
+clients. The learner has caught up after three consecutive rounds that each take at most an election timeout (10
+ticks here):
 
     target       90,000    90,400    90,410    90,415
     ticks            40         2         1         1
@@ -45,7 +46,7 @@ A single short round could be a coincidence.
 CATCH_UP_COMMITS = 3
 """How far a healthy follower may lag, in multiples of the commit latency.
 
-The value is 3 because an entry can wait for two earlier fsyncs before the fsync that writes it.
+The value is 3 because a new entry may have to wait for two earlier fsyncs, and then for its own.
 """
 
 
@@ -76,7 +77,7 @@ class FollowerStatus(NamedTuple):
 
 
 class CommitLatency:
-    """Measures how long commits take, so that no follower is expected to be faster than the quorum."""
+    """Measures the commit latency, so that followers are not considered lagging when the whole quorum is slow."""
 
     __slots__ = ("_last_ticks", "_state", "_target", "_ticks")
 
@@ -89,7 +90,7 @@ class CommitLatency:
 
     @property
     def catch_up_ticks(self) -> int:
-        """The number of ticks within which a healthy follower persists all entries that the leader has now."""
+        """The time in ticks that a healthy follower may need to persist all of the leader's current entries."""
         ticks = self._state.election_ticks + CATCH_UP_COMMITS * self._last_ticks
         return min(ticks, BACKOFF_FACTOR_MAX * self._state.config.election_ticks)
 
@@ -98,7 +99,7 @@ class CommitLatency:
         if state.commit_index < self._target:
             self._ticks += 1
             return
-        # Decay the commit latency estimate if no entry was pending at the previous tick.
+        # If the leader was idle, let the latency estimate decay by one tick.
         self._last_ticks = self._ticks if self._target else max(0, self._last_ticks - 1)
         self._ticks = 0
         self._target = state.log.last_index if state.log.last_index > state.commit_index else 0
@@ -144,7 +145,7 @@ class Progress:
         self.last_awaited: Index = 0
         """The index of the last entry that the follower's clients are waiting for.
 
-        It has no effect once `sent_commit` has reached it.
+        Once `sent_commit` reaches this index, the follower has no clients left to notify.
         """
         self.paused = False
         """Whether sending is paused until a reply arrives or the next heartbeat is due."""
@@ -159,11 +160,11 @@ class Progress:
         self.ticks_silent = 0
         """Ticks since the follower's last message. A new follower is assumed to be active."""
         self.ineligible = ""
-        """Why the follower should not become the leader, as it reported itself, or '' if it is eligible."""
+        """The reason that the follower gave for not being eligible to lead, or '' if it is eligible."""
         self._match_at_resend: Index = -1
         """The value of `match_index` at the previous call of `allow_resend`.
 
-        If entries are in flight and it has not changed by the next call, the follower is probed.
+        If entries are in flight and `match_index` has not advanced by the next call, the follower is probed.
         """
         self._window: deque[tuple[Index, int]] = deque()
         """The last index and payload size of each message in flight."""
@@ -171,7 +172,7 @@ class Progress:
         self.available_bytes = window_bytes
         """The free space in the flow control window.
 
-        As long as neither the byte limit nor the message limit is reached, a message of any size may be sent.
+        The limit is soft: while the window is not full, a message of any size may be sent.
         """
         # The leader's last index at the start of the current catch-up round. The round ends when
         # `match_index` reaches it.
@@ -244,8 +245,8 @@ class Progress:
     def is_caught_up(self, catch_up_ticks: int) -> bool:
         """Return whether the follower has kept up with the leader for `CAUGHT_UP_ROUNDS` consecutive catch-up rounds.
 
-        The current round counts if it is complete. Neither that round nor the follower's silence
-        may have lasted longer than `catch_up_ticks`.
+        The current round counts if it is complete. The result is False if the current round has taken longer than
+        `catch_up_ticks`, or if the follower has been silent for longer than that.
         """
         rounds = self._rounds + (self.match_index >= self._round_target)
         ticks = max(self._round_ticks, self.ticks_silent)

@@ -31,7 +31,7 @@ from raftkeeper.raft.state import RaftState
 
 
 class LeadershipCheck(NamedTuple):
-    """A local request that needs only confirmed leadership, and so does not wait for the read index to commit."""
+    """A local request to confirm leadership. Unlike a read, it does not wait for the read index to commit."""
 
     token: int
 
@@ -40,10 +40,11 @@ Read: TypeAlias = int | ReadRequest | LeadershipCheck
 """A pending request: the token of a local read, a follower's `ReadRequest`, or a `LeadershipCheck`."""
 
 WAITING_READS_MAX = 4096
-"""The number of waiting reads at which a leader drops followers' read requests.
+"""The leader drops read requests from followers while this many reads are waiting.
 
-Followers repeat their requests with every heartbeat, so without a limit they would accumulate for
-as long as hung disks keep the leader from committing its first entry or an offered one.
+Reads have to wait until the leader has committed its first entry and any offered entries, which a hung disk can
+delay indefinitely. Followers resend their requests every heartbeat interval, so without a limit the queue would
+keep growing.
 """
 
 
@@ -71,7 +72,7 @@ class LeaderReads:
         self.rounds: deque[ReadRound] = deque()
         """The heartbeat rounds that a quorum has not confirmed yet, oldest first."""
         self.uncommitted: deque[tuple[Index, Read]] = deque()
-        """Confirmed reads whose read index is not committed yet, each with that index, in ascending order."""
+        """Confirmed reads that are waiting for their read index to commit, as (index, read) pairs in index order."""
         self._confirmed: dict[MemberId, int] = {}
 
     def on_request(self, request: ReadRequest) -> None:
@@ -190,7 +191,7 @@ class ForwardedReads:
         self._forwarded.clear()
 
     def _set_timeout(self, waited_ticks: int) -> None:
-        """Set the read timeout to twice the time that the latest request waited.
+        """Set the read timeout to twice the wait time of the latest request, within fixed bounds.
 
         With a fixed timeout, reads over a slow link would never complete.
         """

@@ -40,8 +40,8 @@ class Ready:
     4.  Without waiting for step 3, apply `committed_on_disk` and then `committed`, which are
         already durable. Call `applied(index)`, and serve each read once its index is applied.
 
-    Unset fields fall back to class attributes, which keeps construction cheap: each batch creates
-    two Readys. Treat a Ready as immutable.
+    The defaults are class attributes, so that constructing a Ready is cheap. This matters because each batch
+    creates two Readys. Treat a Ready as immutable.
     """
 
     messages: tuple[Message, ...] = ()
@@ -56,8 +56,8 @@ class Ready:
     hard_state: HardState | None = None
     """The new term and vote.
 
-    They must be durable before this Ready's entries, and before any peer learns of them: a member
-    that forgets its vote can elect two leaders.
+    They must be durable before this Ready's entries are written, and before any peer learns of them. A member that
+    forgets its vote could vote twice in one term, which could elect two leaders.
     """
 
     snapshot: SnapshotMeta | None = None
@@ -69,7 +69,7 @@ class Ready:
     messages_after_persist: tuple[Message, ...] = ()
     """Votes and acknowledgements to send once this Ready is durable.
 
-    If nothing is left to persist, they are in `messages` instead.
+    If there is nothing to persist, such messages are put in `messages` instead.
     """
 
     committed_on_disk: tuple[Index, Index] | None = None
@@ -103,7 +103,7 @@ class Ready:
     """
 
     membership: Membership | None = None
-    """The current membership, if it changed. This can be an earlier one, after a log truncation."""
+    """The new membership, if it changed. After a log truncation, this may be a return to an earlier membership."""
 
     disk_reads: tuple[DiskRead, ...] = ()
     """Uncached entries that followers need.

@@ -31,8 +31,8 @@ that is durable on the leader:
     leader     append 7 ──► fsync ──► offer 7                            ──► 7 commits
     partner            append 7 ──► fsync ──► 7 commits, acknowledgement ──┘
 
-A partner can thus respond to a write before the leader knows that it is committed. reads.py
-accounts for that, and ADR 27 explains why it is safe.
+A partner can therefore respond to a client's write before the leader knows that the write is committed.
+Linearizable reads take this into account (see reads.py), and ADR 27 explains why it is safe.
 
 See Raft, section 5.3, where appends and heartbeats carry the commit index. Deferred notices and
 commit offers are our additions.
@@ -83,18 +83,23 @@ class Replication:
         self.holds_notices = False
         """Whether commit index updates are deferred for followers whose clients are not waiting for an entry."""
         self.partners: frozenset[MemberId] = frozenset()
-        """The followers that each form a quorum with this leader.
+        """The followers that can form a quorum with the leader on their own. They are called partners.
 
-        It is empty until an entry from this term is committed, and during a membership change.
+        The set is empty until an entry from this term is committed, and during a membership change.
         """
         self.last_awaited_by_partner: Index = 0
-        """The last entry that a partner's clients are waiting for. An offer is due when it becomes durable."""
+        """The highest index that a partner's clients are waiting for.
+
+        A commit offer is sent once that entry is durable on the leader.
+        """
         self.offered_index: Index = 0
-        """The highest index offered in this term. A follower may already have committed it."""
+        """The highest index sent in a commit offer in this term. A follower may have committed it before the leader."""
         self.update_followers()
 
     def update_followers(self) -> None:
-        """Adopt a new membership: suspend offers to partners, and probe new members from the end of the log.
+        """Update the tracked followers after a membership change.
+
+        Commit offers to partners are suspended, and new members are probed from the end of the log.
 
         A member that is being removed keeps receiving entries until its removal commits. Otherwise
         it would never learn of its removal and would campaign forever.
@@ -141,7 +146,7 @@ class Replication:
         self.appends_due = True
 
     def _offer_commit(self, member: MemberId, progress: Progress) -> None:
-        """Send a commit offer, if it would cover another entry that the follower's clients are waiting for."""
+        """Send a commit offer if the follower could then commit more entries that its clients are waiting for."""
         state = self._state
         index = state.commit_index
         if member in self.partners and state.persisted_index > index:
@@ -276,10 +281,10 @@ class Replication:
             self._send_append(member, progress.next_index, ())
 
     def _probe(self, member: MemberId, progress: Progress) -> None:
-        """Send one probe at a time.
+        """Send a probe to find where the follower's log matches the leader's. Only one probe is in flight at a time.
 
-        Only the first attempt carries entries, if they are cached. Repeating them with every
-        heartbeat would flood a slow link.
+        The first attempt includes entries if they are cached. Retries are empty, because resending the entries with
+        every heartbeat would flood a slow link.
         """
         if progress.paused:
             return

@@ -36,8 +36,8 @@ from raftkeeper.raft.ready import SnapshotMeta
 class RaftState:
     """The state that all roles of a member share. Its indexes always satisfy the following inequalities.
 
-    applied_index <= applying_index <= commit_index <= log.last_index
-    applying_index <= persisted_index <= persisting_index <= log.last_index
+    `applied_index <= applying_index <= commit_index <= log.last_index`, and `applying_index <= persisted_index <=
+    persisting_index <= log.last_index`.
     """
 
     # Use slots, because CPython falls back to slower attribute lookups for objects with more than
@@ -177,8 +177,8 @@ class RaftState:
         An uncommitted entry that adds a member may be truncated, and the ID then goes to another
         member. Only the latest membership can be uncommitted, so the previous one is always final.
 
-        The initial membership is final as soon as it is durable, because a single member decides
-        it. It cannot wait for the commit, which needs the other members.
+        The initial membership is final as soon as it is durable, because a single member decides it. Waiting for it
+        to commit would deadlock, because the commit requires the other initial members.
         """
         history = self.memberships
         if self.commit_index >= history.current_index:
@@ -232,10 +232,9 @@ class RaftState:
         self.restored_snapshot = meta
 
     def _cap_persisted(self, index: Index) -> None:
-        """Lower the last index of pending disk writes to `index`.
+        """After a truncation, cap the last index of each pending disk write at `index`.
 
-        Otherwise, persisting a truncated entry would count as persisting the entry that replaced
-        it.
+        Otherwise a completed write of a truncated entry would mark its replacement as durable.
         """
         self.persisted_index = min(self.persisted_index, index)
         self.persisting_index = min(self.persisting_index, index)

@@ -1,8 +1,8 @@
 """Leadership transfer without an election timeout (Raft thesis, section 3.10).
 
-The leader stops accepting writes, waits for the transferee to catch up, and tells it to campaign.
-If the leadership has not ended after `CommitLatency.catch_up_ticks`, the leader aborts the transfer
-and resumes. Zone and priority preferences are enforced through transfers, not votes.
+The leader stops accepting writes, waits for the transferee to catch up, and tells it to campaign. If no new leader
+has taken over after `CommitLatency.catch_up_ticks`, the transfer is aborted and writes resume. Zone and priority
+preferences are enforced through transfers, not votes.
 """
 
 from collections.abc import Iterator, Mapping
@@ -59,7 +59,7 @@ class Transfer:
             state.messages.append(TimeoutNow(state.config.member_id, self.to, state.term))
 
     def tick(self) -> None:
-        """Resend TimeoutNow, or abort a transfer that has taken too long, because it blocks all writes."""
+        """Resend TimeoutNow, or abort the transfer if it has timed out. Writes are blocked until the transfer ends."""
         if self.to == NO_MEMBER:
             return
         self._ticks += 1

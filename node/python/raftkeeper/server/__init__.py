@@ -10,5 +10,5 @@
     memory       the memory budget and alarm
     tls          certificates for all ports
 
-`app` builds and runs a node. The admin package is injected from above and must not be imported here.
+`app` builds and runs a node. This package must not import the admin package, which the caller passes in.
 """

@@ -139,7 +139,7 @@ class Node:
             reloading.cancel()
 
     def _apply_reloadable_settings(self) -> None:
-        """Pass the reloadable settings to the components that cannot read them from the configuration."""
+        """Apply the reloadable log level and slow request threshold to the components that use them."""
         self._view.log_level.restore()
         if self._view.parts is not None:
             self._set_slow_request_threshold(self._view.parts.engine)
@@ -223,7 +223,10 @@ class Node:
     async def _load_data(
         self, directory: DataDirectory, transport: PeerTransport | None, stop: StopRequest
     ) -> OpenData | None:
-        """Load the data, first waiting to join an ensemble if necessary. Return None if stopped before that."""
+        """Load the data, first waiting to join an ensemble if necessary.
+
+        Return None if the node is stopped while it waits.
+        """
         identity = directory.identity
         bound = identity is not None and not identity.is_waiting
         ensemble = self._config.ensemble
@@ -345,7 +348,7 @@ class Node:
         )
 
     async def _serve(self, parts: NodeParts, stop: StopRequest) -> bool:
-        """Replay the log and start accepting clients. Return False if stopped before that."""
+        """Replay the log and start accepting clients. Return False if the node is stopped first."""
         asyncio.get_running_loop().add_reader(
             self._wakeups.read_fd, parts.driver.runner.guarded, parts.driver.on_wake
         )
@@ -392,7 +395,7 @@ class Node:
     ) -> int:
         """Report corrupt data over HTTP until stopped, without serving clients.
 
-        Exiting would only cause a restart loop in which the operator could not query the cause. A
+        The node stays up so that the operator can query the cause; exiting would only start a restart loop. A
         standalone node, or one without HTTP ports, raises the error instead.
         """
         config = self._config

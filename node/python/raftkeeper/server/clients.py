@@ -85,13 +85,13 @@ class Clients:
         """The IP address and port of each client listener."""
 
     def start_responder(self) -> None:
-        """Respond to `ruok` on the plaintext port until `stop_responder` is called, if configured to do so."""
+        """Answer `ruok` on the plaintext port during startup, if `four_letter.ruok_while_starting` is set."""
         settings, sock = self._config.four_letter, self._sockets[0]
         if settings.ruok_while_starting and sock is not None:
             self._responder = StartupResponder(sock, settings.whitelist)
 
     async def stop_responder(self) -> None:
-        """Release the plaintext port for `serve` or `stop`. New connections wait in its backlog."""
+        """Stop answering `ruok` during startup. New connections wait in the port's backlog until `serve`."""
         responder, self._responder = self._responder, None
         if responder is not None:
             await responder.stop()
@@ -203,7 +203,7 @@ class Clients:
         self._close_sockets()
 
     def _detach(self, slot: int) -> int | None:
-        """Start listening on a socket, and detach and return its descriptor. Return None if the port is disabled."""
+        """Start listening on a client socket and return its detached descriptor, or None if the port is disabled."""
         sock, self._sockets[slot] = self._sockets[slot], None
         if sock is None:
             return None
@@ -280,9 +280,11 @@ def _deliver_nothing() -> None:
 
 
 def chunk_response(pieces: Iterable[str]) -> Iterator[bytes]:
-    """Lazily group the pieces of a long response into bounded chunks, so that other work can run between them.
+    """Group the pieces of a long response into chunks of bounded size.
 
-    An empty piece represents work that produced no text, and counts toward the limit on pieces per chunk.
+    Chunks are produced lazily, so that other work can run between them.
+
+    An empty piece adds no text, but still counts toward the maximum number of pieces in a chunk.
     """
     chunk: list[str] = []
     remaining = limits.RESPONSE_CHUNK_BYTES

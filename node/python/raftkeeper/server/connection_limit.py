@@ -25,13 +25,13 @@ CONNECTIONS_MAX: Final = 1_000_000
 """Upper bound on the derived limit, equal to the highest value of client.connections_max."""
 
 RESERVE_PARTS: Final = 8
-"""The divisor of the connection limit that gives the number of additional connections for resuming sessions."""
+"""Clients that resume a session may exceed the connection limit by `limit / RESERVE_PARTS` connections."""
 
 PER_ADDRESS_PERCENT: Final = 75
 """The default limit for one client address, as a percentage of the connection limit."""
 
 MACOS_OPEN_FILES_MAX: Final = 10_240
-"""The value of OPEN_MAX on macOS, where a higher open file limit may be rejected even without a hard limit."""
+"""OPEN_MAX on macOS. The system may reject a higher open file limit even if the hard limit is unlimited."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class ConnectionLimit:
 
     total: int = 0
     reconnect_reserve: int = 0
-    """The number of connections beyond `total` that are accepted from clients that resume a session."""
+    """Extra connections allowed on top of `total`, only for clients that resume a session."""
     per_address: int = 0
     """The limit for one client address, or 0 for none."""
     source: str = ""
@@ -60,7 +60,7 @@ def establish_connection_limit(client: "Client", budget: MemoryBudget) -> Connec
             fitting = min(fitting, budget.clients_bytes // TLS_CONNECTION_BYTES)
         total, source = min(_without_reserve(fitting), CONNECTIONS_MAX), "memory"
     sockets = _raise_open_files(total + total // RESERVE_PARTS)
-    # A configured limit takes precedence over the reserve.
+    # If descriptors are scarce, shrink the reconnect reserve before lowering an explicitly configured limit.
     fitting = sockets if client.connections_max else _without_reserve(sockets)
     if fitting < total:
         if client.connections_max:
@@ -85,7 +85,10 @@ def _without_reserve(sockets: int) -> int:
 
 
 def _raise_open_files(sockets: int) -> int:
-    """Raise the open file limit as far as `sockets` client connections need, and return how many it allows."""
+    """Raise the open file limit to make room for `sockets` client connections, if possible.
+
+    Return the number of client connections that fit within the resulting limit.
+    """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = sockets + limits.SPARE_DESCRIPTORS
     if soft == resource.RLIM_INFINITY:

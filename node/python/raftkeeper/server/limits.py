@@ -7,7 +7,8 @@ from typing import Final
 CLIENT_ACCEPT_BACKLOG: Final = 65_535
 """Listen backlog of the client ports. The kernel lowers it to net.core.somaxconn.
 
-All clients of a failed member arrive within a second, and one that finds the backlog full retries only a second later.
+When a member fails, all of its clients reconnect within a second. The backlog must hold them all, because a client
+that finds it full waits a second before retrying.
 """
 
 HTTP_ACCEPT_BACKLOG: Final = 1024
@@ -53,16 +54,16 @@ This is enough for a typical request, and limits one parsing step to a few dozen
 """
 
 REMOTE_SLICE_US: Final = 2_000
-"""Maximum time spent on auxiliary requests, such as HTTP requests, before the scheduler pauses them.
+"""How long the scheduler may run auxiliary requests, such as HTTP requests, before it pauses.
 
 The pause lasts several event loop iterations, so that a client write can finish without delay.
 """
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
-"""Maximum run time that the scheduler charges for one callback.
+"""Maximum run time that one callback can add to its scheduler lane's usage.
 
-A longer run time means that the process was descheduled, which should not reduce the time share of
-the callback's kind of work.
+A callback that appears to run longer was descheduled by the operating system. Its lane should not be penalized for
+that.
 """
 
 SPARE_DESCRIPTORS: Final = 256
@@ -80,9 +81,9 @@ This is more than a restart or an election produces.
 """
 
 LOG_LINE_INTERVAL_US: Final = 1_000_000
-"""Minimum interval between log lines of one event type once its burst is used up.
+"""Minimum interval between log lines of one event type after LOG_BURST_LINES is exceeded.
 
-This is frequent enough to identify the source of a flood.
+One line per second is enough to identify the source of a flood.
 """
 
 LOG_EVENTS_MAX: Final = 1024
@@ -126,7 +127,7 @@ SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
 """Size of one snapshot chunk. The engine serializes about 1 GB/s, so a chunk takes well under a millisecond."""
 
 SNAPSHOT_BACKLOG_WAIT_S: Final = 0.001
-"""How long to stop applying entries when a snapshot in progress holds too many copy-on-write records.
+"""Delay before applying more log entries while a snapshot in progress holds too many copy-on-write records.
 
 This is about the time needed to write one snapshot chunk.
 """
@@ -166,9 +167,9 @@ If the snapshot is aborted, the next start replays the log instead.
 # Limits on replication and membership
 
 ENTRY_INTERVAL_COMMITS: Final = 2
-"""Interval between log entries, as a multiple of the latest commit latency.
+"""Under load, the leader waits this many commit latencies between log entries, to batch more writes.
 
-One part covers the commit, and the other gives clients as long to send their next writes.
+The first latency covers the commit itself. The second gives clients time to send their next writes.
 """
 
 ENTRY_INTERVAL_US_MAX: Final = 3_000
@@ -187,7 +188,7 @@ FORWARD_INTERVAL_US: Final = 1_000
 """Minimum interval between the write batches of a busy follower. Each batch is one message to the leader."""
 
 BATCH_LINK_LOSSES_MAX: Final = 3
-"""Number of times that the link to the leader may fail before a pending batch is discarded.
+"""A pending write batch is discarded after the connection to the leader has failed this many times.
 
 An ordinary leader failover counts as one link failure.
 """
@@ -196,7 +197,7 @@ TIMER_US_MIN: Final = 1_000
 """Shortest timer delay. Event loops have millisecond resolution, so a shorter timer would busy-loop."""
 
 STREAM_GAP_US: Final = 2_000
-"""Maximum gap between log entries that still counts as a steady stream of writes.
+"""Log entries that are at most this far apart count as a steady stream of writes.
 
 A single synchronous client writes every 0.5 to 1 ms.
 """
@@ -216,21 +217,24 @@ SLOW_TICK_S: Final = 0.25
 RECONFIG_TIMEOUT_S: Final = 3.0
 """How long a follower waits for the result of a reconfig request that it forwarded to the leader.
 
-The leader's timeout for the change is shorter. A client with the minimum session timeout
-disconnects after about this long.
+This exceeds the leader's own timeout for the change. Waiting longer would not help a client with the minimum
+session timeout, which disconnects at about this point.
 """
 
 RECONFIGS_FORWARDED_MAX: Final = 16
 """Maximum number of forwarded reconfig requests. The leader executes only one at a time."""
 
 DISK_STALL_ELECTIONS: Final = 4
-"""Time after which a log write counts as hung, as a multiple of the minimum election timeout.
+"""A log write counts as hung after this many minimum election timeouts.
 
 Shorter stalls are normal on a busy disk.
 """
 
 DISK_STALL_FACTOR: Final = 3
-"""On a slow disk, a log write counts as hung only once it has taken this many times as long as the previous write."""
+"""A log write counts as hung only after taking `DISK_STALL_FACTOR` times as long as the previous write.
+
+This avoids false alarms on disks that are always slow.
+"""
 
 LOG_STALL_S: Final = 5.0
 """How long an entry may stay unapplied before the readiness check fails.
@@ -240,7 +244,7 @@ limit allows for several one-second fsyncs; ZooKeeper's usual syncLimit is ten s
 """
 
 DISK_DEAD_STALLS: Final = 4
-"""How long a log write may hang before the liveness check fails, as a multiple of LOG_STALL_S.
+"""The liveness check fails when a log write hangs for `DISK_DEAD_STALLS * LOG_STALL_S` seconds.
 
 The check fails only if the other members are healthy.
 """
@@ -267,9 +271,9 @@ SLOW_DISK_INTERVAL_US: Final = 1_000_000
 """Members average their fsync times over this interval, and exchange the result."""
 
 SLOW_DISK_FACTOR: Final = 4
-"""Factor by which a disk's fsync time must exceed that of the other voters for the disk to count as slow.
+"""A disk is slow if its fsync time exceeds that of the other voters by this factor, plus SLOW_DISK_MARGIN_US.
 
-SLOW_DISK_MARGIN_US is added to the threshold. The disk counts as recovered at half of the threshold.
+A slow disk counts as recovered when its fsync time drops to half of that threshold.
 """
 
 SLOW_DISK_MARGIN_US: Final = 20_000
@@ -324,7 +328,7 @@ SHED_ROUNDS_KEPT: Final = 32
 """Number of recent load balancing requests that the status reports, so that callers can check their effect."""
 
 FOLLOWER_LOG_FACTOR: Final = 8
-"""Maximum size of the log that is retained for active followers, as a multiple of snapshot.every_log_bytes.
+"""The leader keeps up to `FOLLOWER_LOG_FACTOR * snapshot.every_log_bytes` of log for active followers.
 
 A follower that is further behind receives a snapshot.
 """
@@ -333,13 +337,13 @@ DISCONNECT_POLL_S: Final = 0.005
 """Polling interval while waiting for client connections to close before the state is replaced."""
 
 CATCH_UP_ENTRY_COST_BYTES: Final = 512
-"""Minimum number of bytes that one log entry counts for in the rate limit on reads for lagging members.
+"""Each log entry read for a lagging member counts as at least this many bytes against the rate limit.
 
 It is the size of a disk sector.
 """
 
 CATCH_UP_PAUSE_MIN_S: Final = 0.001
-"""Minimum delay between log reads for lagging members once their rate limit is exceeded.
+"""Minimum delay between log reads for lagging members while the catch-up rate limit is exceeded.
 
 Without it, exceeding the limit by a few bytes would busy-loop.
 """
@@ -357,7 +361,7 @@ It must exceed 1, or the member might never catch up.
 """
 
 PEER_FRAME_BYTES_MIN: Final = 16 * 1024 * 1024
-"""Lower bound on the size limit for frames between members. The limit is higher if log entries require it."""
+"""Peer frames of up to this size are always accepted. The limit is raised if large log entries need more."""
 
 DISCOVERY_TIMEOUT_S: Final = 2.0
 """Timeout for a discovery request during bootstrap."""

@@ -18,14 +18,14 @@ T = TypeVar("T")
 Fingerprint = tuple[tuple[int, int, int], ...]
 
 UNUSABLE = (OSError, ValueError, ssl.SSLError)
-"""Exceptions raised when loading an unusable file."""
+"""The exceptions that indicate an unreadable or invalid file."""
 
 
 class ReloadingFiles(Generic[T]):
-    """A value loaded from files, which is reloaded when they change. `name` identifies the setting in logs."""
+    """A value that is reloaded whenever its source files change. `name` identifies the setting in logs."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T], name: str) -> None:
-        """Load the initial value, or raise one of UNUSABLE."""
+        """Load the initial value. If a file is unreadable or invalid, raise one of the `UNUSABLE` exceptions."""
         self._paths = tuple(paths)
         self._load = load
         self._name = name
@@ -64,7 +64,7 @@ class ReloadingFiles(Generic[T]):
 
 
 def describe_unusable(error: Exception, paths: Sequence[Path]) -> str:
-    """Describe one of the UNUSABLE errors for the user."""
+    """Return a user-facing message for an error that occurred while loading the files."""
     if isinstance(error, ssl.SSLError):
         files = ", ".join(map(str, paths))
         return f"{files} do not match or are not valid PEM files: {error}"

@@ -9,8 +9,9 @@ steps. Consensus, the log and session expiry run directly on the loop.
   starve another port or the health probes, however many addresses it comes from.
 - Within a lane, remote addresses are served round-robin. The steps of one address run in order.
 
-A connection queues at most one step per lane and cancels it when it closes, so the connection limits of the ports bound
-the queues. Steps are not preempted: a handler with a long response must produce it in parts.
+Each connection queues at most one step per lane, and the step is canceled when the connection closes. The queues
+are therefore bounded by the connection limits. Steps are not preempted, so a handler must produce a long response
+in parts.
 """
 
 import asyncio
@@ -70,8 +71,8 @@ class Scheduler:
         self._floor_us = 0
         """The accumulated run time (`used_us`) of the queue that ran last.
 
-        A queue that was idle resumes from this value, so that it cannot accumulate credit while
-        idle.
+        When an idle queue gets new work, its `used_us` is raised to this value. Otherwise the queue could
+        monopolize the scheduler after a long idle period.
         """
         self._slice_us = 0
         self._is_scheduled = False
@@ -79,7 +80,7 @@ class Scheduler:
     def submit(self, lane: Lane, address: str, step: Callable[[], None]) -> Cancel:
         """Queue a short callback on behalf of a remote IP address, and return a function that cancels it.
 
-        `lane` is the kind of work whose share of time the callback uses.
+        The callback's run time is charged to `lane`.
         """
         queue, key = self._queues[lane], object()
         queue.by_address.setdefault(address, OrderedDict())[key] = step
@@ -88,7 +89,7 @@ class Scheduler:
         return partial(self._remove, queue, address, key)
 
     async def wait_turn(self, lane: Lane, address: str) -> None:
-        """Wait until the scheduler has run the work of kind `lane` that this address has already queued."""
+        """Wait until the callbacks that `address` has already queued in `lane` have run."""
         turn = asyncio.Event()
         cancel = self.submit(lane, address, turn.set)
         try:
@@ -106,7 +107,7 @@ class Scheduler:
         return await self._drive(lane, address, work().__await__())
 
     def pause(self, lane: Lane) -> None:
-        """Hold back the queued work of kind `lane` until `resume`, for example while its worker thread is busy."""
+        """Stop running the callbacks in `lane` until `resume`, for example while a worker thread is busy."""
         self._queues[lane].is_paused = True
 
     def resume(self, lane: Lane) -> None:
@@ -157,8 +158,8 @@ class Scheduler:
         try:
             self._measure(queue, step)
         finally:
-            # Schedule the next step only after this one has run, so that any task that it woke runs first and
-            # is charged for its CPU time.
+            # Schedule the next step last. A task woken by the current step then runs before the next step, and is
+            # charged for its own CPU time.
             loop.call_soon(self._run_next)
 
     def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:

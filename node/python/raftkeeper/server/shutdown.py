@@ -118,7 +118,7 @@ async def _transfer_leadership(parts: NodeParts) -> None:
 
 
 def is_quorum_connected(driver: Driver) -> bool:
-    """Return whether a quorum is connected. Without one, a graceful shutdown has nothing to wait for."""
+    """Return whether this member is connected to a quorum. If not, shutdown skips its waits."""
     core, links = driver.core, driver.links
     me = core.config.member_id
     present = [member for member in core.members if links.is_up(member)]

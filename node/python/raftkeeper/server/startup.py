@@ -151,7 +151,7 @@ async def open_data(
 ) -> OpenData:
     """Load a locked data directory, or initialize it if it is empty.
 
-    A new node waits without a timeout until it has bootstrapped or been added to an ensemble.
+    A new node waits indefinitely until it has created an ensemble or been added to one.
 
     Raises:
         NodeError: The data does not match the configuration or this release.
@@ -225,14 +225,14 @@ def _build_core_config(config: "Config", identity: Identity) -> RaftConfig:
 def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
     """Perform the forced recovery in `ensemble.recovery` if this node is the survivor.
 
-    Blocks while reading all data.
+    This function blocks while it reads the snapshot and the log.
     """
     recovery, identity = parse_recovery(config.ensemble.recovery), directory.identity
     if recovery is None or recovery.survivor != config.peer_address:
         return
     if identity is None or identity.is_waiting:
-        # Skip the recovery, because this node's disk was replaced afterwards. The node has no data to recover
-        # and must rejoin as a new member.
+        # This node is named as the survivor but has no data, so its disk was replaced after the recovery. Skip the
+        # recovery; the node must rejoin as a new member.
         return
     if identity.recovery_epoch >= recovery.epoch:
         return

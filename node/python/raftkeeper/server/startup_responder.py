@@ -49,8 +49,8 @@ class StartupResponder:
         with suppress(OSError):  # includes the timeout
             async with asyncio.timeout(limits.STARTUP_COMMAND_TIMEOUT_S):
                 received = b""
-                # Read up to 64 bytes, so that a trailing newline is consumed too. Closing a socket with
-                # unread input resets the connection.
+                # Commands are four bytes long, but read up to 64 to consume any trailing newline. Closing a socket
+                # with unread input would reset the connection.
                 while len(received) < WORD_BYTES and (more := await loop.sock_recv(connection, 64)):
                     received += more
                 await loop.sock_sendall(connection, self._response_to(received[:WORD_BYTES]))

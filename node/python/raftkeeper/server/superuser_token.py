@@ -1,8 +1,10 @@
 """The token file through which a local tool authenticates as a superuser without configuration (ADR 19).
 
-A node generates a new token at each start. Only a user who can read the data directory can read it, and that user
-already has access to all data. The admin API also returns the token. A token that has left the host in this way is soon
-replaced, so that neither a captured token nor a revoked admin credential gives lasting access.
+A node generates a new token at each start. Reading the token file requires access to the data directory, which
+already gives access to all data.
+
+The admin API can also return the token to a remote caller. The token is then replaced shortly afterwards, so that
+neither a captured token nor a revoked admin credential gives lasting access.
 """
 
 import asyncio
@@ -23,7 +25,7 @@ log = get_logger(__name__)
 
 TOKEN_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 4096
-"""Maximum size of a token file. The read must be bounded, because the server tells the tool which file to read."""
+"""Maximum number of bytes read from a token file. The path comes from the server, so it could name any file."""
 DISCLOSED_LIFETIME_S: Final = 60.0
 """Time after which a superuser token is replaced once it has been sent to a remote caller.
 
@@ -90,10 +92,12 @@ def remove_token(data_dir: Path) -> None:
 
 
 def read_token(path: Path, server: SocketAddress) -> bytes | None:
-    """Return the token in the file that a local server named, or None if it is unreadable or not that server's.
+    """Read the superuser token of the local server at `server` from `path`.
 
-    The file name and the server's address are checked so that a malicious server cannot obtain an
-    arbitrary file or the token of a node, even one with the same port on another local address.
+    Return None if the file is unreadable or belongs to another server.
+
+    The path is supplied by the server, which may be malicious. Checking the file name and the listener addresses in
+    the file keeps the server from obtaining an arbitrary file or another node's token.
     """
     if path.name != SUPERUSER_TOKEN:
         return None
@@ -109,7 +113,7 @@ def read_token(path: Path, server: SocketAddress) -> bytes | None:
 
 
 def _accepts(listener: SocketAddress, local: SocketAddress) -> bool:
-    """Return whether a connection to a local address reaches this listener. `::` accepts IPv4 and IPv6."""
+    """Return whether a socket bound to `listener` accepts connections to `local`. `::` covers IPv4 and IPv6."""
     bound, reached = (
         ipaddress.ip_address(host.removeprefix("::ffff:")) for host, _ in (listener, local)
     )

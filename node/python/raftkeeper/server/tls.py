@@ -119,7 +119,7 @@ class PeerTlsSettings:
     ca_file: Path
     """PEM file with the CAs that sign members' certificates, ideally dedicated to this ensemble."""
     peer_names: tuple[str, ...] = ()
-    """Patterns, one of which must match a DNS name in a peer's certificate. Empty accepts any signed certificate."""
+    """Patterns for the DNS names in peer certificates; at least one must match. If empty, names are not checked."""
 
 
 class PeerTls:
@@ -209,8 +209,8 @@ def build_client_context(ca: Path | str | None) -> ssl.SSLContext:
 def check_certificate_dates(file: Path, setting: str, now_ms: int | None = None) -> None:
     """Warn if the first certificate in a PEM file is expired, not yet valid or about to expire.
 
-    This is not an error, because refusing to start would also take down the node's vote and its
-    plaintext ports, possibly only because of a wrong clock.
+    Invalid dates do not prevent startup, because the cause may only be a wrong clock. Refusing to start would cost
+    the ensemble a voter and close the node's plaintext ports too.
     """
     try:
         since, until = _dates_in(file)

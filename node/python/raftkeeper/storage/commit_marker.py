@@ -1,10 +1,10 @@
-"""A record of how much of the log is known to be committed, for tools that read a stopped member's data.
+"""Records how much of the log is known to be committed, for tools that read a stopped member's data.
 
     file = index u64, term u64, crc32c u32 of the cluster ID, index and term
 
-Raft does not store the commit index, and the end of a member's log may hold entries that never
-committed. The node never reads this file and never syncs it: any earlier value is still true, and
-a torn file is ignored.
+Raft does not persist the commit index, so without this file a tool could not tell whether the last entries were
+committed. The node never reads or syncs the file. An outdated value is still a valid lower bound, and a torn file
+is ignored.
 """
 
 import os
@@ -20,7 +20,7 @@ _POSITION = struct.Struct("<QQ")
 
 def write_commit_marker(directory: Path, cluster_id: bytes, committed: LogPosition) -> None:
     """Record that the log is committed up to `committed`. Raise OSError if the write fails."""
-    # Overwrite in place, because ext4 flushes a file that is truncated or renamed over another.
+    # Overwrite the file in place. Truncating or replacing it would make ext4 flush it to disk.
     fd = os.open(directory / COMMIT_MARKER, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         os.pwrite(fd, _encode(cluster_id, committed), 0)

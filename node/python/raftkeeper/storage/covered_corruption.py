@@ -1,7 +1,7 @@
 """Recovery from corruption in a part of the log that a snapshot already covers.
 
-The scan resumes after the corruption, as if the earlier log had been purged. If the remaining log does not reach back
-to the snapshot, the original error is raised. Corrupt segments are renamed, never deleted.
+The scan resumes after the corruption, as if the earlier log had been purged. If that leaves a gap between the
+snapshot and the remaining log, the original error is raised. Corrupt segments are renamed, never deleted.
 """
 
 import logging
@@ -22,7 +22,9 @@ def read_needed(
     snapshot_index: int,
     mark: LogMark,
 ) -> tuple[LogImage, StorageError | None, LogEnd]:
-    """Scan the log, skipping corruption in entries up to `snapshot_index`, which is 0 if there is no snapshot.
+    """Scan the log, skipping corruption in entries that the snapshot covers.
+
+    `snapshot_index` is the last index in the snapshot, or 0 if there is no snapshot.
 
     Returns:
         The log, the first error that was skipped (or None), and the position at which the usable
@@ -57,7 +59,10 @@ def _reaches(image: LogImage, snapshot_index: int, mark: LogMark) -> bool:
 def quarantine_segments(
     files: Files, directory: Path, corruption: StorageError, begin: LogEnd
 ) -> None:
-    """Rename the segments before `begin` to `*.corrupt`, oldest first, so that a crash leaves no gap in the log."""
+    """Rename the segments before `begin` to `*.corrupt`.
+
+    The oldest is renamed first, so that a crash cannot leave a gap in the log.
+    """
     old = [
         name
         for name in files.names(directory)

@@ -237,7 +237,7 @@ class DataDirectory:
     ) -> Writer:
         """Start the log writer. Call this once, after `recover`.
 
-        Starting the writer accepts any loss of entries that `Recovered.lost` reports.
+        If `Recovered.lost` reports missing entries, starting the writer accepts that loss.
 
         Args:
             channel: The channel through which background threads wake the event loop.
@@ -317,7 +317,10 @@ def _check_not_half_restored(files: Files, path: Path) -> None:
 
 
 def _check_untouched(files: Files, path: Path) -> None:
-    """Raise StorageError if a directory has data but no identity file, which a node always writes first."""
+    """Raise StorageError if a directory without an identity file contains data.
+
+    A node always writes its identity first, so the file must have been lost.
+    """
     data_files = [name for name in files.names(path) if name == HARD_STATE]
     data_files += [name for name in files.names(path / LOG) if segment_sequence(name)]
     if data_files:

@@ -6,7 +6,7 @@
 - `diverged`: the state differs from that of the other members. The node starts, serves no clients, and fetches a
   snapshot from one of the listed members.
 
-A marker applies to one disk incarnation and is ignored by any other. An unreadable marker still
+A marker is ignored if it belongs to a different incarnation of the data directory. An unreadable marker still
 counts as a fault.
 """
 

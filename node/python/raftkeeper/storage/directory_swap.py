@@ -1,8 +1,8 @@
 """Atomic replacement of all of a member's data. The old data is moved to a subdirectory and never deleted.
 
-The data consists of many files in several directories, which cannot be renamed atomically. The new data is therefore
-prepared in a staging directory, and a single file, `swap`, commits it. Once that file is durable, any process that
-opens the data directory completes the swap:
+The data consists of many files in several directories, so it cannot be renamed atomically. The new data is instead
+prepared in a staging directory, and is committed by writing a single file named `swap`. Once that file is durable,
+any process that opens the data directory completes the swap:
 
     fill staging/ ──► write swap: "out" ──► move the old data to discarded-<epoch>/
                   ──► write swap: "in"  ──► move the new data in ──► remove swap
@@ -93,8 +93,8 @@ def finish_swap(
         old_dir, stage = _read_stage(files, root)
     except FileNotFoundError:
         return None
-    # Sync the directories first, because the swap file and the new log may not be durable if the previous
-    # process was killed. Losing them in a power failure after the swap would corrupt the data directory.
+    # If the previous process was killed, the swap file and the new log may not be durable yet. Sync their
+    # directories first, or a later power failure could corrupt the data directory.
     for directory in (root, root / LOG):
         files.sync_directory(directory)
     if stage == _OUT:

@@ -23,8 +23,9 @@ require manual repair after every power failure. So a *mark* outside the log rec
                                      ▲ mark
 
 The disk thread writes the mark after each block is durable and before the block is acknowledged. `Writer` syncs the
-mark only periodically, so it adds no fsync per block. After a process crash the mark is exact. After a power failure it
-may be older, and so detect less. A missing or unreadable mark detects nothing.
+mark only periodically, to avoid a second fsync per block. After a process crash the mark is exact. After a power
+failure it may be out of date, so the loss of the most recent blocks can go undetected. If the mark is missing or
+unreadable, truncation cannot be detected at all.
 
 A standalone node does not start on a truncated log. A member of an ensemble fetches the lost entries from its peers;
 `raft/elections.py` explains how it votes in the meantime. See ADR 5.
@@ -56,7 +57,7 @@ That record has its own page, so writing it without an fsync cannot corrupt the 
 
 
 class LogEnd(NamedTuple):
-    """A byte position in the log, up to which it is known to have been durable."""
+    """A byte position in the log. Everything before it is known to have been made durable."""
 
     segment: int
     """The segment's sequence number, or 0 if the position is unknown."""
@@ -132,7 +133,7 @@ class HardStateFile:
         self.fd = fd
         self.state = state
         self.mark = mark
-        """The durable end of the log, as read at startup. The writer advances the copy on disk with each block."""
+        """The record of where the durable log ended, as read at startup. Only the copy on disk is updated later."""
 
     @classmethod
     def create(cls, files: Files, path: Path, term: int = 0) -> None:

@@ -22,7 +22,10 @@ class Identity:
     member_id: int
     incarnation: bytes
     bootstraps: bool = False
-    """Whether this member may bootstrap an ensemble while its log is empty. Later configuration cannot change this."""
+    """Whether this member may bootstrap an ensemble while its log is empty.
+
+    The flag is set when the identity is created, and configuration changes do not affect it.
+    """
     recovery_epoch: int = 0
     """The epoch of the latest forced recovery that this data has been through.
 

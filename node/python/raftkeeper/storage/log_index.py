@@ -1,7 +1,7 @@
-"""A sparse in-memory index of the locations and terms of log entries, with one item (extent) per 256 KiB of log.
+"""A sparse in-memory index of log entry locations and terms, with one extent per 256 KiB of log.
 
-A block whose first index is at or below the current last index replaces all entries from there on. This lets a follower
-resolve a conflict without overwriting anything on disk.
+If a new block starts at an index that is already in the log, it supersedes all entries from that index on. A
+follower can thus resolve a conflict without overwriting anything on disk.
 """
 
 from bisect import bisect_left, bisect_right
@@ -64,7 +64,10 @@ class LogIndex:
         return self._run_terms[bisect_right(self._run_starts, index) - 1]
 
     def add_block(self, segment: Segment, start: int, end: int, records: Records) -> None:
-        """Index a block that extends the log, replaces a suffix of it, or restarts it. Blocks never leave a gap."""
+        """Add a block to the index.
+
+        The block must extend the log without a gap, replace a suffix of the log, or restart it.
+        """
         if records[0][2] == RESTART:
             self.forget()
             segment.last_index = max(segment.last_index, records[0][0])
@@ -100,7 +103,7 @@ class LogIndex:
         tail.segment.last_index = max(tail.segment.last_index, last)
 
     def before_tail(self, last: int, bytes_max: int) -> int:
-        """Return the index just before the longest run of entries that ends at `last` and fits in `bytes_max`.
+        """Return the highest index to purge so that about `bytes_max` bytes of entries up to `last` remain.
 
         Sizes are counted in whole extents. The result is 0 if the log is empty.
         """
@@ -119,9 +122,9 @@ class LogIndex:
         return self.extents[at].first if at < len(self.extents) else 0
 
     def locate(self, first: int, last: int, bytes_max: int) -> list[Extent]:
-        """Return copies of the extents for the entries from `first` to `last`, or for about `bytes_max` of them.
+        """Return copies of the extents that hold entries `first` to `last`, stopping after about `bytes_max` bytes.
 
-        The indexes of the copies are clamped to that range. The result is empty if `first` is not in the log.
+        Each copy is trimmed to the requested range. The result is empty if `first` is not in the log.
         """
         found: list[Extent] = []
         at = bisect_right(self.extents, first, key=lambda extent: extent.first) - 1

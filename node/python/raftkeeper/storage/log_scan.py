@@ -47,7 +47,7 @@ class LogImage:
     index: LogIndex = field(default_factory=LogIndex)
     last_crc: int = 0
     restart_index: int = 0
-    """The log index in the last RESTART record. When that record was written, a snapshot covered this index."""
+    """The log index in the last RESTART record. A snapshot must cover this index."""
     torn: tuple[Segment, int, int] | None = None
     """The partial block after the last valid one, as (segment, start offset, end offset)."""
     ends_early: StorageError | None = None
@@ -86,7 +86,9 @@ class LogScan:
         return self._image
 
     def run(self) -> LogImage:
-        """Scan the log and zero a torn last block, unless that block was once durable (see `LogImage.ends_early`).
+        """Scan the log and zero out a torn last block.
+
+        If that block was known to be durable, it is left untouched and reported in `LogImage.ends_early`.
 
         Raises:
             StorageError: The log is corrupt.
@@ -112,9 +114,9 @@ class LogScan:
         return image
 
     def find_next(self, corruption: StorageError) -> LogEnd:
-        """Close all segments and return the position of the first valid block after the error that `run` raised.
+        """Return the position at which to resume scanning after `corruption`, and close all segments.
 
-        If the segment has no further valid block, return the start of the next segment.
+        This is the next valid block in the same segment or, if there is none, the start of the next segment.
         """
         sequence = segment_sequence(corruption.path.name) or 0
         at = max(corruption.offset or 0, HEADER_BYTES)
@@ -252,9 +254,8 @@ class LogScan:
                 next_one = first == last_index + 1
                 before = index.last_term if next_one else index.term_at(first - 1)
         terms = [location[1] for location in locations]
-        # Compare the term only with that of the preceding entry. An overwritten entry may
-        # legitimately have the same or a newer term than its replacement, because a new leader also
-        # replicates entries from earlier terms.
+        # Check the term against the preceding entry only, not against the entries being overwritten. Those may have
+        # a newer term, because a new leader also replicates entries from earlier terms.
         if terms != sorted(terms) or (before is not None and first_term < before):
             raise _corruption(segment, offset, f"the term decreases at entry {first}")
 

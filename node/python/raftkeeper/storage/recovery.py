@@ -35,8 +35,8 @@ _NO_VOTE = 0
 class Recovered:
     """The durable state found at startup.
 
-    If `lost` is set, acknowledged entries are missing. A caller that still calls `start_writer`
-    must pass `lost_tail` to the Raft core. The last three fields are used only by the log writer.
+    If `lost` is set, acknowledged entries are missing. To start anyway, the caller must pass `lost_tail` to the
+    Raft core. The last three fields are used only by the log writer.
     """
 
     term: int
@@ -124,8 +124,8 @@ def _build_result(
 ) -> Recovered:
     index, mark = image.index, hard_state.mark
     snapshot_index = snapshot.index if snapshot else 0
-    # The recorded end of the log is reliable only after a clean shutdown (`mark.closed`). After a
-    # power failure, entries beyond the recorded end may have been lost too.
+    # If the remaining data reaches the last recorded entry (`mark.last`), nothing was lost. This holds only after a
+    # clean shutdown, because after a power failure the mark may be out of date.
     is_complete = mark.closed and mark.last <= _find_last(image, snapshot)
     lost = None if is_complete else image.ends_early
     return Recovered(
@@ -213,7 +213,7 @@ def _make_hard_state(files: Files, root: Path, *, is_new: bool) -> HardStateFile
 def _check_log_covers_snapshot(
     corruption: StorageError, image: LogImage, snapshot_index: int
 ) -> None:
-    """Raise StorageError unless an older snapshot plus the log covers everything in the corrupt newest snapshot."""
+    """Raise StorageError unless an older snapshot and the log can replace the corrupt newest snapshot."""
     index = image.index
     begins = image.restart_index + 1 if index.is_empty else index.first_index
     reaches = begins <= snapshot_index + 1 and image.restart_index <= snapshot_index
@@ -239,11 +239,12 @@ def _check_log_covers_snapshot(
 def _adopt_term(
     files: Files, root: Path, hard_state: HardStateFile, snapshot: SnapshotMeta
 ) -> None:
-    """Advance the hard state to a received snapshot's term, in case the node crashed before persisting that term.
+    """Raise the stored term to that of a received snapshot, and clear the vote.
 
-    Clearing the vote is safe. A member votes or acknowledges only once its term is durable, so it
-    has sent nothing in the newer term. The old vote belongs to an older term, and any message from
-    the newer term would clear it too.
+    This is needed if the node crashed after storing the snapshot but before persisting its term.
+
+    Clearing the vote is safe. A member sends nothing in a term until that term is durable, so it cannot have voted
+    in the newer term.
     """
     _log.warning(
         "%s: adopting term %d from the snapshot at entry %d, which was received just before a crash",
@@ -271,7 +272,7 @@ def _check_consistency(
     index = image.index
     snapshot_index = snapshot.index if snapshot else 0
     if image.restart_index > snapshot_index:
-        # Fail if the snapshot is missing, because this member has already acknowledged it to the leader.
+        # This member has already acknowledged the snapshot to the leader, so it must not start without it.
         problem = f"the snapshot covering entry {image.restart_index} is missing"
         raise StorageError(root / SNAPSHOTS, problem, CORRUPTION_HINT)
     if index.is_empty:

@@ -3,8 +3,10 @@
     header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, zeros, crc32c u32
 
 A segment is renamed into place only after its header and zeros are durable. An unreadable header therefore means
-corruption, and switching to the next segment costs no more than writing a block. The index of a segment's first entry
-is in its first block. Only segments that are still being written stay open, since a log may have thousands.
+corruption. Because segments are prepared in advance, switching to the next one costs no more than writing a block.
+
+The header holds no entry index; the first block does. A log may have thousands of segments, so only those still
+being written stay open.
 """
 
 import struct
@@ -97,8 +99,8 @@ class SegmentAllocator:
             files.sync_directory(self._directory)
         except OSError:
             files.close(fd)
-            # Ignore a missing temporary file. The rename may already have succeeded, and a retry overwrites
-            # its result.
+            # The temporary file no longer exists if the rename succeeded. The renamed file can stay, because a
+            # retry overwrites it.
             with suppress(OSError):
                 files.remove(temporary)
             raise

@@ -43,7 +43,7 @@ class SnapshotMeta:
     installed: bool = False
     """Whether the snapshot came from another member, in which case the local log may end before it.
 
-    For a received snapshot this flag is in the file name, because the contents are copied unchanged.
+    This flag is stored in the file name, because a received file is kept byte for byte.
     """
     config_index: int = 0
     """The index of the entry that holds the membership, or 0 if the header does not record it."""
@@ -159,8 +159,8 @@ def read_contents(files: Files, fd: int, path: Path) -> tuple[SnapshotMeta, Iter
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
-    # If the frame declares a size, zstandard ignores max_output_size and allocates the declared
-    # size, so check the size first.
+    # Check the declared size first. If a frame declares one, zstandard allocates that much and ignores
+    # max_output_size.
     declared = zstandard.frame_content_size(frame)
     if declared > bytes_max:
         raise zstandard.ZstdError(

@@ -3,8 +3,8 @@
 A snapshot is renamed into place only after it is complete, durable and verified. `SnapshotJob.add` and `finish` block:
 run them on a worker thread, one at a time.
 
-Separate threads create, receive and send snapshots. A thread that adds, renames or removes a snapshot holds the store's
-lock from listing the directory until its last change.
+Snapshots are created, received and sent on different threads. To add, rename or remove a snapshot, a thread must
+take the store's lock before listing the directory, and hold it until the change is complete.
 """
 
 import errno
@@ -167,12 +167,15 @@ class SnapshotStore:
         return found
 
     def release(self, kept: Sequence[int]) -> None:
-        """Remove snapshots beyond the retention count, unless their index is in `kept` or above its last element."""
+        """Remove the snapshots that exceed the retention count and are no longer needed as history.
+
+        Snapshots whose index is in `kept`, or greater than `kept[-1]`, are not removed.
+        """
         with self._lock:
             self._remove_old(lambda index: index in kept or index > kept[-1])
 
     def quarantine_corrupt(self) -> None:
-        """Verify snapshots from the newest down to the first valid one, and rename corrupt ones to `*.corrupt`."""
+        """Rename corrupt snapshots to `*.corrupt`, starting with the newest and stopping at the first valid one."""
         for position in self._positions():
             try:
                 self._check(position)
@@ -255,10 +258,10 @@ class SnapshotStore:
             self._files.sync_directory(self._directory)
 
     def purge_index(self, before_tail: Callable[[int], int]) -> int:
-        """Return the index up to which recovery and replication no longer need the log. It ignores `keep_from`.
+        """Return the highest log index that neither recovery nor replication needs, ignoring `keep_from`.
 
-        The oldest retained snapshot must cover the index. While there is only one snapshot, the result is 0
-        (unless only one is retained), because that snapshot may turn out to be corrupt.
+        The result never exceeds the index of the oldest retained snapshot. A single snapshot may turn out to be
+        corrupt, so the result is 0 until there are two, unless the retention count is 1.
 
         Args:
             before_tail: `Writer.before_tail`, which protects the entries retained for lagging

@@ -32,7 +32,7 @@ small writes.
 """
 
 SNAPSHOT_SYNC_BYTES = 4 * MIB
-"""Number of bytes to write between fsyncs of a snapshot, so that log writes never queue behind all of it."""
+"""Bytes written between fsyncs of a snapshot file. Frequent fsyncs keep log writes from waiting for one large flush."""
 
 SNAPSHOT_PIECE_BYTES_MAX = 256 * MIB
 """The largest valid snapshot chunk. A greater length is treated as corruption."""
@@ -64,8 +64,8 @@ class StorageOptions:
     mark_ticks: int = 4
     """Number of 250 ms ticks between fsyncs of the `LogMark`, which records where the durable log ends.
 
-    0 disables these fsyncs. With the default, a truncation after a power failure can go undetected for at most the
-    last second of the log.
+    0 disables these fsyncs. With the default, a power failure can hide the loss of at most the last second of the
+    log.
     """
 
     def __post_init__(self) -> None:

@@ -80,7 +80,7 @@ class Wal:
         return read_entries(self._files, self._index, first, last)
 
     def before_tail(self, last: int, bytes_max: int) -> int:
-        """Return the index just before the longest run of entries that ends at `last` and fits in `bytes_max`."""
+        """Return the highest index to purge so that about `bytes_max` bytes of entries up to `last` remain."""
         self.follow()
         return self._index.before_tail(last, bytes_max)
 

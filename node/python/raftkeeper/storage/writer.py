@@ -5,8 +5,8 @@ The hot path is in Rust: `crates/engine/src/wal/writer.rs` batches records into 
 handles failures. It runs on the event loop and never blocks; the disk and files threads wake the loop through a
 `WakeupChannel`.
 
-A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in advance, so if that
-fails, accepted writes still fit and the server can reject new ones.
+A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in advance. If the
+allocation fails, the writes that were already accepted still fit, and the server has time to reject new ones.
 """
 
 import logging
@@ -155,7 +155,7 @@ class Writer(LogWriter):
         return self._wal.first_index
 
     def indexes_until(self, last: int) -> range:
-        """Return the indexes of the entries on disk, up to `last`. An empty log's range starts after `last`."""
+        """Return the range of indexes on disk, up to `last`. If the log is empty, the range starts at `last + 1`."""
         return range(self.first_index or last + 1, last + 1)
 
     def locate(self, first: int, last: int, bytes_max: int) -> list[Extent]:

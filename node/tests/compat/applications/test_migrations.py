@@ -32,7 +32,10 @@ def migration(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Migrat
 
 @contextmanager
 def clickhouse(directory: Path, keeper: Server | Ensemble) -> Iterator[Engine]:
-    """Start ClickHouse and wait until its replicas are writable, which requires its previous session to expire."""
+    """Start ClickHouse and wait until its replicas are writable.
+
+    They stay read-only until the session from the previous run has expired.
+    """
     members = keeper.members if isinstance(keeper, Ensemble) else [keeper]
     with Engine(directory / "clickhouse", [member.port for member in members]) as engine:
         engine.query("CREATE DATABASE IF NOT EXISTS app ENGINE = Atomic")
@@ -48,7 +51,10 @@ def clickhouse(directory: Path, keeper: Server | Ensemble) -> Iterator[Engine]:
 
 @pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64")
 def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) -> None:
-    """ClickHouse depends on migrated znode versions (schema) and sequence counters (block and mutation numbers)."""
+    """Check that ClickHouse can still insert, alter and mutate after the migration.
+
+    This depends on migrated znode versions (schema) and sequence counters (block and mutation numbers).
+    """
     mutate = "ALTER TABLE app.events UPDATE a = a + 1 WHERE 1 SETTINGS mutations_sync = 2"
     with clickhouse(tmp_path, migration.source) as engine:
         engine.query(
@@ -63,7 +69,8 @@ def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) 
         engine.query("INSERT INTO app.events (k) VALUES (2)")
     target = migration.cut_over()
     with clickhouse(tmp_path, target) as engine:
-        # This insert is a duplicate, which ClickHouse detects through a migrated znode.
+        # This row was already inserted before the cutover. ClickHouse must find its migrated deduplication znode
+        # and skip it.
         engine.query("INSERT INTO app.events (k) VALUES (2)")
         engine.query("INSERT INTO app.events (k) VALUES (3)")
         engine.query("ALTER TABLE app.events ADD COLUMN c UInt8 DEFAULT 3")
@@ -79,7 +86,10 @@ def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) 
 
 
 def test_hbase_works_after_migration(migration: Migration, tmp_path: Path) -> None:
-    """The test checks HBase's replication peers, because HBase could rebuild most other znodes from its own files."""
+    """Check that HBase's replication peers survive the migration.
+
+    Most other znodes would prove nothing, because HBase can rebuild them from its own files.
+    """
     with JavaApplication("hbase", tmp_path, migration.source.address) as hbase:
         hbase.run("create events a")
         hbase.run("add-peer first")
@@ -103,7 +113,10 @@ def test_hbase_works_after_migration(migration: Migration, tmp_path: Path) -> No
 
 
 def test_kafka_works_after_migration(migration: Migration, tmp_path: Path) -> None:
-    """Kafka depends on migrated znodes (topics), versions (controller fencing) and zxids (broker epochs)."""
+    """Check that Kafka keeps its topics and keeps working after the migration.
+
+    This depends on migrated znodes (topics), versions (controller fencing) and zxids (broker epochs).
+    """
     epochs = []
     with JavaApplication("kafka", tmp_path, migration.source.address) as kafka:
         kafka.run("create events")

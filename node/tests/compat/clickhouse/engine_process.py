@@ -4,9 +4,9 @@ Each input line is a query as a JSON string, and each output line is [true, resu
 error]. The script runs in the environment from requirements.txt and imports nothing from this
 project.
 
-chDB supports replicated tables, but has no interserver address to register for its replicas, so
-such tables stay read-only. This script patches the function that returns the address, in memory, to
-return an unused PORT. That is enough for a table with one replica.
+chDB supports replicated tables, but they stay read-only because chDB has no interserver address to register for a
+replica. This script patches chDB in memory to report 127.0.0.1:PORT as that address. Nothing listens there, which
+is fine for a table with one replica.
 """
 
 import ctypes
@@ -31,7 +31,7 @@ def patch_interserver_address(port: int) -> None:
     at = base + OFFSET
     if ctypes.string_at(at, len(PROLOGUE)) != PROLOGUE:
         raise SystemExit("unexpected chdb-core build: update OFFSET and PROLOGUE for this version")
-    # A short libc++ std::string is 23 bytes of text and a length byte. The port follows the string.
+    # Build the return value: a libc++ short string (23 bytes of text and a length byte), followed by the port.
     text = b"127.0.0.1".ljust(23, b"\0") + bytes([len("127.0.0.1")])
     code = b""
     for offset in range(0, len(text), 8):
@@ -57,7 +57,7 @@ def main(directory: str, configuration: str, port: str) -> None:
         except Exception as error:  # Report every error to the parent process.
             result = [False, str(error)]
         print(json.dumps(result), flush=True)
-    # Exit without interpreter shutdown, which crashes chDB's threads.
+    # Skip the normal interpreter shutdown, because it crashes chDB's threads.
     os._exit(0)
 
 

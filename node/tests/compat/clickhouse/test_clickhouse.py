@@ -65,8 +65,8 @@ def sums(batches: int) -> list[list[int]]:
 def check_alter(one: ClickHouse, two: ClickHouse) -> None:
     """Check that a column added on one replica appears on the other.
 
-    Call this before any restart: after a lost session, this ClickHouse version stalls ALTERs for a
-    long time, even on ZooKeeper.
+    Call this before restarting the coordination server. After losing a session, this ClickHouse version stalls
+    ALTERs for a long time, even on ZooKeeper.
     """
     one.query("ALTER TABLE events ADD COLUMN extra UInt8 DEFAULT 7")
     two.wait_for_result("SELECT sum(extra) FROM events", [[7 * ROWS]])

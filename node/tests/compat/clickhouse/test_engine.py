@@ -59,7 +59,7 @@ def use_table(engine: Engine) -> None:
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_clickhouse_keeper_map_table_reads_keys_in_batches(nodes: int, tmp_path: Path) -> None:
-    """KeeperMap reads 100 keys per multiRead, so the number of requests shows whether reads are batched."""
+    """Read many keys from a KeeperMap table. ClickHouse should need only one multiRead per 100 keys."""
     with (
         make("raftkeeper", nodes=nodes) as keeper,
         Engine(tmp_path / "engine", ports_of(keeper)[:1]) as engine,

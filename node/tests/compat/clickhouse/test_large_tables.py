@@ -1,7 +1,7 @@
 """Tests that ClickHouse works with large tables on a member that has the operator's default memory limit.
 
-These sizes make ClickHouse send requests above ZooKeeper's limit of 1 MiB. Background tasks only
-log their failures and retry, so every test also fails on a Keeper error in ClickHouse's log.
+With tables this large, ClickHouse sends requests above ZooKeeper's limit of 1 MiB. ClickHouse's background tasks
+only log failures and retry, so every test also checks its log for Keeper errors.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def engine(node: Node, tmp_path: Path) -> Iterator[Engine]:
 
 
 def test_table_with_many_parts_can_be_attached_and_dropped(engine: Engine, node: Node) -> None:
-    """The test creates the table's data parts by cloning them on disk, because inserting this many takes minutes."""
+    """Create the data parts by cloning them on disk, because inserting this many would take minutes."""
     engine.query(CREATE_TABLE)
     engine.query("INSERT INTO d.t VALUES (0), (1)")
     originals = engine.query("SELECT path FROM system.parts WHERE database = 'd'")

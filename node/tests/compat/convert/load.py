@@ -23,7 +23,7 @@ SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 CREATE_CONTAINER, CREATE_TTL = 19, 21
 TTL_MS = 3_600_000
 RECURSIVE = 0.1
-"""The probability that a delete of a parent znode is recursive."""
+"""The fraction of parent znode deletions that are recursive."""
 OPEN_ACL = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
 
 JOIN_S = 5

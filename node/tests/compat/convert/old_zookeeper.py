@@ -15,7 +15,7 @@ RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
 TRANSACTIONS_PER_SNAPSHOT = 200
 """ZooKeeper's `snapCount` setting.
 
-It is low so that every test has snapshots that were written during client writes.
+The value is low so that ZooKeeper takes snapshots during the write workload of every test.
 """
 
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">

@@ -27,7 +27,7 @@ SETTINGS = ServerProfile(
     min_session_timeout_ms=40_000,
     super_digest=SUPER_DIGEST,
     java_heap="512m",
-    # These servers run for seconds, so limit JIT compilation to speed them up.
+    # Each server runs for only a few seconds, so limit JIT compilation to make it start faster.
     environment={"JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"},
 )
 ROUNDS = int(os.environ.get("CONVERSION_ROUNDS", "1"))
@@ -67,7 +67,7 @@ def differences(tree: Tree, expected: Tree) -> dict[str, object]:
 def test_convert_and_export_preserve_every_znode(
     tmp_path: Path, release: str, compression: str, round_number: int
 ) -> None:
-    """ZooKeeper is killed under load. The converted tree must match the tree that ZooKeeper itself recovers."""
+    """Kill ZooKeeper under load and convert its data. The result must match the tree that ZooKeeper recovers."""
     seed = round_number * 1000 + CASES.index((release, compression))
     with OldZooKeeper(release, SETTINGS, compression=compression) as old:
         with clients_writing(old, seed, extended=release > "3.5.5"):
@@ -112,8 +112,8 @@ class Member(OldZooKeeper):
         super().__init__("3.9.7", profile, **more)
 
 
-def test_dry_run_conversion_reports_the_same_zxid_and_size_for_every_member(tmp_path: Path) -> None:
-    """The leader is restarted during the test, so that the members' logs differ and span two epochs."""
+def test_dry_run_reports_the_same_zxid_and_size_for_every_member(tmp_path: Path) -> None:
+    """Restart the leader under load, so that the members' logs differ. Dry-run conversions must still agree."""
     with Ensemble(server=Member, profile=SETTINGS) as old:
         with clients_writing(old, 1, extended=True):
             time.sleep(2)

@@ -20,7 +20,7 @@ MAIN = "raftkeeper.compat.Recipes"
 RUN_DEADLINE_S = 240.0
 
 ASK, DONE = "RESTART", "RESTARTED"
-"""The output line with which the program requests a server restart, and the input line that confirms it."""
+"""The program prints `ASK` to request a server restart, and receives `DONE` once the server is back."""
 
 
 @dataclass(frozen=True, slots=True)

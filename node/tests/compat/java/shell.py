@@ -21,8 +21,8 @@ SESSION_DEADLINE_S = 180.0
 MARK = "/no-such-znode-behind-command-"
 """The prefix of a nonexistent path that is used to separate the outputs of shell commands.
 
-The shell prints no prompt when its output is a pipe. So each command is followed by a `get` of such
-a path, whose error message marks the end of the command's output.
+The shell prints no prompt when its output is a pipe. Each command is therefore followed by a `get` of a nonexistent
+path, and the resulting error marks the end of the command's output.
 """
 
 _MARKED = re.compile(rf"^Node does not exist: {MARK}(\d+)$")
@@ -57,7 +57,10 @@ def read_commands() -> list[str]:
 
 
 def run(address: str, commands: Sequence[str], program: Sequence[str] = ()) -> Transcript:
-    """Run the commands in one session against `address`, in `program` or else ZooKeeper's shell."""
+    """Run the commands in one shell session against `address`.
+
+    `program` is the shell to run, and defaults to ZooKeeper's own.
+    """
     script = "".join(f"{command}\nget {MARK}{number}\n" for number, command in enumerate(commands))
     program = program or (
         *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-Dfile.encoding=UTF-8"),

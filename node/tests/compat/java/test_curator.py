@@ -46,10 +46,10 @@ def test_curator_recipes_work(kind: str, nodes: int, classes: Path) -> None:
     ],
 )
 def test_curator_reconfiguration_suite_passes(method: str, classes: Path, tmp_path: Path) -> None:
-    """Each test is retried, because Curator's tests race with the client's event thread.
+    """Run one of Curator's upstream reconfiguration tests, retrying it because it has a race.
 
-    Curator's tests end by comparing the new configuration with the client's address list, without
-    waiting for the event thread to update that list.
+    The upstream tests compare the new configuration with the client's address list, without waiting for the
+    client's event thread to update that list.
     """
     suite = "org.apache.curator.framework.imps.TestReconfiguration"
     for _ in range(ATTEMPTS):

@@ -1,4 +1,4 @@
-"""Tests that zkCli.sh prints the same output on RaftKeeper as on ZooKeeper, and that our zkCli.sh matches it."""
+"""Tests that compare shell output: RaftKeeper against ZooKeeper, and our zkCli.sh against ZooKeeper's."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ REWORDED = {
     "nonsense",
     "version",
 }
-"""The commands that our shell answers with different text: usage errors and `version`."""
+"""Commands for which our shell's output intentionally differs: usage errors and `version`."""
 
 
 def test_bundled_zkcli_output_matches_the_zookeeper_zkcli() -> None:

@@ -75,7 +75,7 @@ class Cluster:
         return iter(self._servers)
 
     def start(self) -> None:
-        """Start all stopped members, and only then wait for them, because no member becomes ready without a quorum."""
+        """Start all stopped members before waiting for any of them, because a member needs a quorum to become ready."""
         stopped = [server for server in self._members if not server.running]
         for server in stopped:
             server.launch()

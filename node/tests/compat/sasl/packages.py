@@ -1,4 +1,4 @@
-"""Install the packages of `requirements.txt` into a cached directory for PYTHONPATH, so they are compiled only once."""
+"""Installs the packages in `requirements.txt` into a cache directory, so that they are compiled only once."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ READABLE = "1,s{'world,'anyone}"
 def test_hbase_with_kerberos_loses_no_rows_when_a_member_is_killed(
     kind: str, tmp_path: Path
 ) -> None:
-    """Write to a table before, during and after the failure, then create a second table."""
+    """Write to a table before, during and after killing a member. No rows may be lost."""
     own = "31,s{'sasl,'hbase}"
     assert run(kind, tmp_path, "hbase", "Rows") == [
         "lost: 0 and 0",
@@ -43,7 +43,7 @@ def test_hbase_with_kerberos_loses_no_rows_when_a_member_is_killed(
 def test_kafka_with_kerberos_loses_no_records_when_a_member_is_killed(
     kind: str, tmp_path: Path
 ) -> None:
-    """Write to a topic before, during and after the failure, then create a second topic."""
+    """Write to a topic before, during and after killing a member. No records may be lost."""
     own = "31,s{'sasl,'kafka}"
     assert run(kind, tmp_path, "kafka", "Records") == [
         "lost: 0 and 0",
@@ -53,7 +53,10 @@ def test_kafka_with_kerberos_loses_no_records_when_a_member_is_killed(
 
 
 def run(kind: str, directory: Path, user: str, program: str) -> list[str]:
-    """Run `program` as `user` against a SASL-only ensemble, kill the busiest member, and return the output lines."""
+    """Run `program` as `user` against an ensemble that requires SASL, and return its output lines.
+
+    While the program is writing, kill the member that has the most connections.
+    """
     jars = fetch_jars(HERE / user / "pom.xml", user)
     compile_into(directory, HERE / user, jars)
     log_path = directory / "program.log"

@@ -42,7 +42,7 @@ def _kdc(
 
 
 def tickets(kdc: Kdc, name: str) -> Tickets:
-    """Create a Kerberos principal and return its credentials, configured to accept the ensemble's members as peers."""
+    """Create a principal, and return credentials that a member can use to authenticate with its peers."""
     principal = f"{name}@{REALM}"
     keytab = str(kdc.keytab(principal))
     return open_tickets(

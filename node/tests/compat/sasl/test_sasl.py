@@ -1,4 +1,7 @@
-"""Tests that clients that authenticate with SASL (password or Kerberos) get the same results as from ZooKeeper."""
+"""Differential tests for SASL authentication with a password or Kerberos.
+
+Clients must get the same results from RaftKeeper as from ZooKeeper.
+"""
 
 from __future__ import annotations
 
@@ -114,7 +117,7 @@ def test_kerberos_authentication_matches_zookeeper(
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_kazoo_authenticates_with_password_and_kerberos(logins: Logins, nodes: int) -> None:
-    """One set of servers accepts both mechanisms at the same time, which ZooKeeper does not support."""
+    """RaftKeeper accepts password and Kerberos logins at the same time, unlike ZooKeeper."""
     logins.kerberos(f"alice@{REALM}")
     ticket = logins.kdc.ticket(f"alice@{REALM}", logins.keytabs[f"alice@{REALM}"])
     logins.kerberos(SERVICE)

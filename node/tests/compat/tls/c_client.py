@@ -17,7 +17,7 @@ PROGRAM = Path(__file__).with_name("client.c")
 BUILD_DEADLINE_S = 600.0
 REQUIRED_TOOLS = ("apt-get", "dpkg", "dpkg-source", "gcc")
 
-# The definitions that `configure` would generate on Linux. OpenSSL 3 removed FIPS_mode.
+# The macros that `configure` would define on Linux, plus a stub for FIPS_mode(), which OpenSSL 3 removed.
 CONFIG = """
 #define PACKAGE_STRING "ZooKeeper's C client with TLS"
 #define FIPS_mode() 0

@@ -18,8 +18,8 @@ SESSION_TIMEOUT_S = 40.0
 STALL_S = 5.0
 """The response timeout.
 
-It must be shorter than 8 s, because a stalled kazoo client recovers by itself when it next pings,
-after 8 to 13 s.
+A stalled kazoo client recovers at its next ping, after 8 to 13 s. A timeout of 8 s or more could therefore hide the
+stall.
 """
 
 
@@ -65,7 +65,7 @@ def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     "ignore:Exception ignored in. <ssl.SSLSocket:pytest.PytestUnraisableExceptionWarning",
 )
 def test_kazoo_over_tls_does_not_stall_after_a_watch_event(servers: Servers) -> None:
-    """The watch event and the response arrive together, so one of them could stay unread in the TLS buffer."""
+    """An event and a response can arrive together. Neither may be left unread in kazoo's TLS buffer."""
     client = KazooClient(
         servers.hosts,
         timeout=SESSION_TIMEOUT_S,

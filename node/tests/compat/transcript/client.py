@@ -1,8 +1,7 @@
 """A named client that records every request it sends and every frame it receives.
 
-Each request waits for its response, except those queued with `send`. Watch events are recorded in
-arrival order, because their position among the responses is part of the comparison. The client
-never retries or reconnects.
+Request methods wait for the response, except for `send`. Watch events are recorded in arrival order, because the
+comparison also checks how events and responses interleave. The client never retries or reconnects.
 """
 
 from __future__ import annotations
@@ -72,7 +71,7 @@ class Client:
         self.timeout_ms = 0
         self.last_zxid = 0
         self.pipelined = False
-        """Whether request methods return without waiting for a response. If so, `drain` collects the responses."""
+        """If True, request methods return immediately, and `drain` collects the responses later."""
         self.connection = Connection(*address)
         self.address = address
         self._recording = recording
@@ -199,7 +198,7 @@ class Client:
         self._check_sent(self.connection.send_bytes(data))
 
     def drop(self) -> None:
-        """Close the socket without closing the session, which remains until it expires."""
+        """Close the socket but not the session. The session stays alive until it expires."""
         self._begin("drops the connection")
         self._closed = True
         self.connection.close()

@@ -21,10 +21,11 @@ ENSEMBLE_LIST = Path(__file__).with_name("ensemble.toml")
 class Divergence:
     """An intentional difference between ZooKeeper's and RaftKeeper's output in some steps of a scenario.
 
-    In each of `steps`, the text in the `zookeeper` field must appear only in ZooKeeper's output,
-    and the text in the `node` field only in RaftKeeper's. An empty text matches empty output, and a
-    trailing newline matches the end of a line. If `node` is None, RaftKeeper's lines must be a
-    strict subset of ZooKeeper's.
+    The `zookeeper` and `node` fields hold text that identifies the difference. In every listed step, the
+    `zookeeper` text must appear only in ZooKeeper's output, and the `node` text only in RaftKeeper's.
+
+    An empty string matches empty output, and a trailing newline matches the end of a line. If `node` is None,
+    RaftKeeper's lines must be a strict subset of ZooKeeper's.
     """
 
     id: str

@@ -1,7 +1,7 @@
 """A TCP connection that exchanges length-prefixed frames without decoding them.
 
-Every wait has a deadline. A closed connection is returned as `None` rather than raised, because
-disconnects are part of the compared behavior.
+Every wait has a deadline. When the server closes the connection, `receive` returns `None` instead of raising,
+because the tests compare disconnects too.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Format received values as text, masking only what may differ between two runs.
 
-A zxid becomes the position where it first appeared (`@12` is the first line received in step 12,
-`@12.2` the second), so the link between a request and the znode it created stays comparable. A
-session ID becomes the name of the client that opened it. A timestamp is expressed relative to the
+A zxid is replaced by the position where it first appeared: `@12` is the first line received in step 12, and `@12.2`
+is the second. This still shows which request created a znode.
+
+A session ID is replaced by the name of the client that opened the session. A timestamp is shown relative to the
 other timestamps in the same Stat. Everything else is printed unchanged.
 """
 
@@ -18,7 +19,7 @@ from .jute import Acl
 from .operations import ERRORS
 
 CLOCK_SLACK_MS = 3_600_000
-"""The maximum distance from the current time at which a timestamp is masked. Other timestamps are printed as is."""
+"""Timestamps within this many milliseconds of the current time are masked. Others are printed as is."""
 
 ITEMS_SHOWN = 60
 """The maximum number of list items to print. Longer lists are printed as a count and a digest."""
@@ -179,7 +180,7 @@ def _time(milliseconds: int) -> str:
 
 
 def _modification_time(stat: dict[str, int]) -> str:
-    """Replace mtime with a stable placeholder that still shows whether mtime is consistent with ctime."""
+    """Format mtime so that it is the same in every run but still shows any inconsistency with ctime."""
     created, modified = stat["ctime"], stat["mtime"]
     if stat["czxid"] == stat["mzxid"]:
         return "ctime" if created == modified else f"ctime{modified - created:+d}"

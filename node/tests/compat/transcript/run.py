@@ -1,4 +1,4 @@
-"""The context of a scenario: named clients on a server with known settings."""
+"""Manage the client connections of a scenario, and define the server settings that scenarios assume."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SETTINGS = ServerProfile(
 
 
 class Run:
-    """One execution of a scenario, which connects its clients to the server.
+    """One execution of a scenario. The scenario uses this object to connect clients to the server.
 
     `finish` closes the clients that are still open.
     """

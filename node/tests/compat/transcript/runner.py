@@ -12,7 +12,7 @@ from .run import Run
 from .scenarios import SCENARIOS, random_walk
 
 EXPLORED_STEPS = 500
-"""The number of requests in one random sequence, which takes about half a second on either server."""
+"""The number of requests in one random walk. A walk takes about half a second on either server."""
 
 
 def scenario_names() -> list[str]:

@@ -47,7 +47,7 @@ class Tab:
         self._clicks = 0
 
     def click(self, name: str, role: str = "link", within: Locator | None = None) -> None:
-        """Click the first element with this name. Fail if this exceeds CLICKS_MAX clicks since `open`."""
+        """Click the first element with this name. At most CLICKS_MAX clicks are allowed after `open`."""
         self._clicks += 1
         assert self._clicks <= CLICKS_MAX
         (within or self.page).get_by_role(role, name=name, exact=True).first.click()  # type: ignore[arg-type]

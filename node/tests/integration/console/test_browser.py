@@ -58,7 +58,7 @@ def test_lock_page_shows_the_holder_and_waiters(tab: Tab, staged: Incidents) -> 
         assert staged.diagnostics.lock(lock.path).holders[0].session_id == lock.waiters[0]
 
 
-def test_expired_session_page_shows_election_and_disk_events_on_a_timeline(
+def test_expired_session_timeline_shows_election_and_disk_events(
     tab: Tab, staged: Incidents
 ) -> None:
     with staged.expired_session() as expired:

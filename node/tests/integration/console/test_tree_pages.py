@@ -205,7 +205,9 @@ async def test_session_pool_stops_using_a_member_that_is_no_longer_serving(node:
         await Znodes(pool, ()).read("/")
 
 
-def test_children_can_be_paged_filtered_and_searched(visitor: Visitor, client: KazooClient) -> None:
+def test_child_list_supports_pagination_filtering_and_search(
+    visitor: Visitor, client: KazooClient
+) -> None:
     names = [f"item-{number}" for number in range(3 * PAGE_SIZE)]
     transaction = client.transaction()
     transaction.create("/wide")

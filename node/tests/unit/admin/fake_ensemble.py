@@ -34,7 +34,7 @@ def member(number: int) -> Member:
 
 @dataclass
 class FakeEnsemble:
-    """A fake of the node interfaces that the admin API uses, from the viewpoint of the member whose ID is `own`."""
+    """A fake of the node interfaces that the admin API uses. It shows the ensemble as member `own` sees it."""
 
     own: int = 1
     leader: int = 1
@@ -49,7 +49,7 @@ class FakeEnsemble:
     leader_confirmed: bool = True
     hangs: bool = False
     loses: bool = False
-    """Whether a simulated new leader overwrites each proposed membership change."""
+    """If True, the leader changes after each membership proposal, and the proposal is never committed."""
     clients: int = 3
     rounds: tuple[ShedRound, ...] = ()
     draining: bool = False

@@ -95,7 +95,7 @@ async def test_status_is_available_before_the_node_joins(tmp_path: Path) -> None
 
 
 async def test_huge_integers_and_deep_nesting_return_400(node: AdminNode) -> None:
-    """Python's JSON parser raises unusual exceptions for these inputs, which must not result in HTTP 500."""
+    """These inputs make Python's parsers raise unusual exceptions. The API must return 400, not 500."""
     many = "9" * 5000
     async with serving(node) as client:
         await done(client, "POST", "/v1/snapshot")
@@ -140,7 +140,7 @@ async def test_member_list_includes_replication_progress(node: AdminNode) -> Non
         assert (error["leader_id"], error["leader_address"]) == (2, "10.0.0.2:2888")
 
 
-async def test_repeated_operation_id_returns_the_first_result_without_a_second_change(
+async def test_retry_with_the_same_operation_id_returns_the_cached_result(
     node: AdminNode,
 ) -> None:
     async with serving(node) as client:
@@ -318,7 +318,7 @@ async def test_failed_snapshot_returns_500(node: AdminNode) -> None:
         assert error["code"] == "SNAPSHOT_FAILED"
 
 
-async def test_snapshot_request_takes_another_snapshot_if_the_first_is_out_of_date(
+async def test_snapshot_is_retaken_if_the_first_one_is_out_of_date(
     node: AdminNode,
 ) -> None:
     node.snapshotter.indexes = [40, 45]

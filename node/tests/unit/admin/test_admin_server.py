@@ -172,7 +172,7 @@ def test_admin_port_is_disabled_unless_authentication_is_configured() -> None:
     assert load_config(None, {}, {"--admin-token-file": "t"}).admin.enabled
 
 
-async def test_client_certificate_gets_the_reader_role_unless_listed_in_admin_names(
+async def test_client_certificate_is_read_only_unless_listed_in_admin_names(
     authority: Authority, tmp_path: Path
 ) -> None:
     authority.sign("dashboard")

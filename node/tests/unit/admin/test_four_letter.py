@@ -157,7 +157,7 @@ def test_crst_and_srst_reset_statistics(word: str, output: str, scope: str) -> N
 
 
 @pytest.mark.parametrize("word", ["wchc", "stmk"])
-def test_disabled_or_unsupported_command_returns_the_not_in_whitelist_message(word: str) -> None:
+def test_disabled_or_unsupported_command_reports_not_in_whitelist(word: str) -> None:
     output = FourLetter(build_view(whitelist="srvr")).execute(word.encode())
     assert output == f"{word} is not executed because it is not in the whitelist.\n"
 

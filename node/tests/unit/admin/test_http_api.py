@@ -69,7 +69,7 @@ async def test_readiness_fails_when_the_disk_is_full(served: tuple[NodeView, str
 async def test_health_probes_report_an_expired_lease_and_stalled_storage(
     served: tuple[NodeView, str],
 ) -> None:
-    """Every fault fails the readiness probe.
+    """An expired lease or a stalled disk must fail the readiness probe.
 
     The liveness probe fails only if this member's disk hangs while the other members' disks work.
     """
@@ -137,7 +137,7 @@ async def test_long_list_responses_yield_to_the_event_loop(
 async def test_client_disconnect_mid_response_is_not_logged(
     served: tuple[NodeView, str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Logging each disconnect would let an unauthenticated client flood the log."""
+    """If every disconnect were logged, an unauthenticated client could flood the log."""
     view, address = served
     assert view.parts is not None
     [row, *_] = view.parts.engine.watches()
@@ -176,7 +176,7 @@ async def test_pipelined_requests_do_not_delay_health_probes(
     writer.close()
 
 
-async def test_four_letter_whitelist_also_applies_to_http_commands_and_their_aliases(
+async def test_four_letter_whitelist_applies_to_http_commands_and_aliases(
     served: tuple[NodeView, str],
 ) -> None:
     view, address = served
@@ -190,7 +190,7 @@ async def test_four_letter_whitelist_also_applies_to_http_commands_and_their_ali
 async def test_disabling_sensitive_commands_hides_paths_and_session_ids(
     served: tuple[NodeView, str],
 ) -> None:
-    """Once the four commands that list paths or sessions are disabled, no response may contain a path or session ID."""
+    """With `cons`, `dump`, `wchc` and `wchp` disabled, no other command may reveal a path or session ID."""
     view, address = served
     words = {*FOUR_LETTER_WORDS} - {"cons", "dump", "wchc", "wchp"}
     view.config = build_view(whitelist=[*words]).config

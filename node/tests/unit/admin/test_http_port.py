@@ -104,7 +104,7 @@ async def test_busy_connections_on_an_authenticated_port_are_not_evicted(
     assert [await receive(client) for client in busy] == [b"late"] * 3
 
 
-async def test_busy_connection_on_an_unauthenticated_port_is_evicted_for_a_new_client(
+async def test_unauthenticated_port_evicts_a_busy_connection_when_full(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
@@ -169,7 +169,7 @@ async def test_half_closed_client_receives_its_response(served: Served) -> None:
 
 
 async def test_large_request_is_parsed_incrementally() -> None:
-    """The socket is not read again until all earlier input has been parsed."""
+    """Reading from the socket stays paused until all buffered input has been parsed."""
     scheduler, transport = build_view().scheduler, Mock(is_closing=lambda: False)
     parsed: list[bytes] = []
     submit = partial(scheduler.submit, Lane.HTTP_INPUT, "a")

@@ -35,7 +35,7 @@ def changes(ensemble: FakeEnsemble) -> MembershipChanges:
 
 
 async def add(ensemble: FakeEnsemble, number: int, index: int) -> dict[str, Any]:
-    """Add the node at 10.0.0.<number>, discovering its incarnation."""
+    """Add the node at `10.0.0.<number>` as a learner, with `index` as the expected config index."""
     new = NewMember(f"10.0.0.{number}:2888")
     return await changes(ensemble).add_learner(new, index, cluster_id=CLUSTER, timeout_s=1)
 
@@ -48,7 +48,7 @@ async def code_of(work: Awaitable[Any]) -> str:
     return caught.value.code.name
 
 
-async def test_learner_gets_the_next_id_and_its_discovered_incarnation() -> None:
+async def test_new_learner_gets_the_next_id_and_keeps_its_incarnation() -> None:
     ensemble = FakeEnsemble()
     result = await add(ensemble, 7, 10)
     assert result == {
@@ -223,7 +223,7 @@ async def test_timed_out_change_reports_an_unknown_outcome() -> None:
     assert await code_of(add(FakeEnsemble(hangs=True), 7, 10)) == "OUTCOME_UNKNOWN"
 
 
-async def test_membership_change_overwritten_by_a_new_leader_fails_with_not_leader() -> None:
+async def test_change_overwritten_by_a_new_leader_fails_with_not_leader() -> None:
     for work in (
         add(FakeEnsemble(loses=True), 7, 10),
         changes(FakeEnsemble(loses=True)).remove(3, 10, force=False, timeout_s=1),
@@ -233,7 +233,7 @@ async def test_membership_change_overwritten_by_a_new_leader_fails_with_not_lead
 
 
 async def test_deposed_leader_rejects_a_retried_change() -> None:
-    """A partitioned leader may have a stale membership, so it must not report that the change is already applied."""
+    """A partitioned leader must not report a change as already applied: its membership may be stale."""
     ensemble = FakeEnsemble(leader_confirmed=False)
     work = changes(ensemble).promote(2, 10, force=False, timeout_s=1)
     assert await code_of(work) == "NO_LEADER"

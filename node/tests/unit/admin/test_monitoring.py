@@ -134,7 +134,7 @@ def test_rqld_fails_on_a_learner_or_a_lagging_follower(core: dict[str, Any]) -> 
         assert calls(view) == []
 
 
-def test_ydld_starts_a_leadership_transfer_and_responds_the_same_if_it_is_rejected() -> None:
+def test_ydld_requests_a_leadership_transfer_and_ignores_rejection() -> None:
     view = view_of(FakeEnsemble())
     assert FourLetter(view).execute(b"ydld") == "Sent yield leadership request.\n"
     assert calls(view) == ["transfer"]

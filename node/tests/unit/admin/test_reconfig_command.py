@@ -106,7 +106,7 @@ async def test_reconfig_fails_while_the_new_member_lags_and_succeeds_on_retry() 
     assert len(ensemble.added) == 1
 
 
-async def test_reconfig_fails_with_bad_version_if_the_membership_changes_concurrently() -> None:
+async def test_concurrent_membership_change_fails_reconfig_with_bad_version() -> None:
     ensemble = FakeEnsemble(lagging={4})
 
     async def sleep(_seconds: float) -> None:
@@ -156,9 +156,10 @@ async def test_full_reconfig_replaces_the_voters_atomically() -> None:
     ],
 )
 async def test_no_op_reconfig_only_increments_the_version(request_body: bytes) -> None:
-    """As in ZooKeeper, `joining` overrides `leaving`, and a full member list overrides both.
+    """Each request leaves the membership unchanged, as it would in ZooKeeper.
 
-    Unknown member IDs are ignored.
+    Removing an unknown member has no effect. A member listed in both `joining` and `leaving` stays. A full member
+    list overrides both `joining` and `leaving`.
     """
     ensemble = FakeEnsemble()
     before = ensemble.membership
@@ -174,7 +175,7 @@ async def test_one_request_can_add_remove_and_demote_several_members() -> None:
     assert len(ensemble.done) == 3
 
 
-async def test_full_reconfig_changes_no_voters_until_all_joining_servers_catch_up() -> None:
+async def test_full_reconfig_keeps_the_old_voters_until_new_servers_catch_up() -> None:
     ensemble = FakeEnsemble(lagging={5})
     request = body(members="server.1=10.0.0.1:2888,server.4=10.0.0.7:2888,server.5=10.0.0.8:2888")
     assert await command(ensemble).run(request) == -13

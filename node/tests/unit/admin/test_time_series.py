@@ -9,7 +9,7 @@ from raftkeeper.admin.time_series import SAMPLES_KEPT, TimeSeries
 
 
 class Sampled:
-    """A test fixture that samples a fake node with a controlled clock and read counters."""
+    """A time series of a fake node. The test controls the node's clock and read latency metrics."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         view = build_view()
@@ -26,7 +26,10 @@ class Sampled:
         self.series = TimeSeries(view)
 
     def take(self, read_counts: list[int], read_sum_us: int) -> None:
-        """Take a sample two seconds after the previous one. The buckets end at 0.1 ms and 1 ms."""
+        """Advance the clock by two seconds, set the read latency metrics and take a sample.
+
+        `read_counts` holds the histogram buckets: up to 0.1 ms, up to 1 ms, and slower.
+        """
         self._now_ms += 2_000
         self._metrics |= {"latency_read_us": read_counts, "latency_read_sum_us": read_sum_us}
         self.series.sample(self._parts)

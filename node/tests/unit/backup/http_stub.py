@@ -19,7 +19,10 @@ class Request:
 def http_stub(
     respond: Callable[[Request], tuple[int, bytes]], tls: ssl.SSLContext | None = None
 ) -> Iterator[tuple[str, list[Request]]]:
-    """Run an HTTP server that responds with `respond(request)`. Yield its URL and the list of received requests."""
+    """Run an HTTP server that answers each request with `respond(request)`.
+
+    Yield the server's URL and a list that collects the requests.
+    """
     requests: list[Request] = []
 
     class Handler(BaseHTTPRequestHandler):

@@ -47,7 +47,7 @@ def set_environment(monkeypatch: pytest.MonkeyPatch, variables: dict[str, str]) 
 
 @contextmanager
 def run_s3_server(directory: Path, *flags: str) -> Iterator[S3Server]:
-    """Serve one empty bucket from `directory`. Skips the test if rclone is not installed."""
+    """Serve one empty bucket from `directory`, or skip the test if rclone is not installed."""
     rclone = shutil.which("rclone")
     if rclone is None:
         pytest.skip(

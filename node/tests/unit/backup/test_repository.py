@@ -75,7 +75,7 @@ def test_backup_with_corrupt_metadata_is_skipped_with_a_warning(
 
 
 def test_newer_backup_metadata_version_is_an_error(tmp_path: Path, file: Path) -> None:
-    """A backup with a newer metadata version must not be skipped as corrupt. It is probably the latest backup."""
+    """Such a backup is probably the latest one, so it must not be skipped as if it were corrupt."""
     repository, _ = open_repository(str(tmp_path))
     for name in ("a", "b"):
         repository.store(replace(RECORD, name=name), file)
@@ -218,7 +218,7 @@ def test_restore_can_be_retried_after_an_interrupted_directory_swap(tmp_path: Pa
     (tmp_path / "staging").mkdir()
     for name in ("lock", "swap", "hard_state"):
         (tmp_path / name).touch()
-    # The error is about the missing backup, which shows that the leftover files were accepted.
+    # The restore accepts the leftover files and fails only because the backup does not exist.
     with pytest.raises(BackupError, match="No such file"):
         restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap")
 

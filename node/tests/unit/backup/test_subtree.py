@@ -46,7 +46,7 @@ def stat(client: EngineClient, path: str) -> Stat:
 
 @pytest.fixture
 def populated() -> Engine:
-    """An engine in which five children were created under /app/queue and only the last remains."""
+    """Return an engine in which `/app/queue` has had five children, of which only the last remains."""
     engine = bootstrapped_engine()
     client = EngineClient(engine)
     create(client, "/app", "/app/queue", "/app-two", "/app-two/below", "/other")
@@ -150,7 +150,7 @@ async def test_copy_with_the_replace_flag_changes_only_the_target_subtree(
     assert (await copy_once(source, target, "/app", "")).created == 0
 
 
-async def test_copy_keeps_an_ancestor_that_a_client_creates_concurrently(
+async def test_subtree_copy_keeps_a_concurrently_created_ancestor(
     populated: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
@@ -167,7 +167,7 @@ async def test_copy_keeps_an_ancestor_that_a_client_creates_concurrently(
     assert dump(target, "/app/queue") == dump(source, "/app/queue")
 
 
-def test_in_process_client_returns_long_child_lists_completely() -> None:
+def test_in_process_client_does_not_truncate_long_child_lists() -> None:
     client = EngineClient(bootstrapped_engine())
     expected = [f"{number:0100d}" for number in range(40_000)]
     create(client, "/wide")

@@ -1,4 +1,4 @@
-"""Tests for keyless access to object stores, against emulators and stubs of the token services.
+"""Tests of object store access with workload identity, using emulators and stub token services.
 
 The tests set the environment variables that each cloud's webhook or agent would provide to a pod.
 """
@@ -38,7 +38,10 @@ def token_file(tmp_path: Path) -> str:
 
 @pytest.fixture
 def tls(tmp_path: Path) -> ssl.SSLContext:
-    """Return a TLS server context for 127.0.0.1, and write the CA to ca.pem and the certificate to server.pem."""
+    """Return a TLS server context for 127.0.0.1.
+
+    The CA is written to `ca.pem` and the server certificate to `server.pem`, both in `tmp_path`.
+    """
     ca = trustme.CA()
     ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     ca.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "server.pem")
@@ -136,7 +139,7 @@ def test_s3_client_gets_credentials_from_the_pod_identity_agent(
 
 
 def issue_token(_: Request) -> tuple[int, bytes]:
-    """Respond with an access token whose claims Azurite accepts."""
+    """Respond with an access token that Azurite, the Azure Storage emulator, accepts."""
     claims = {
         "aud": "https://storage.azure.com",
         "iss": "https://sts.windows.net/tenant/",
@@ -185,7 +188,7 @@ def test_workload_identity_token_is_sent_to_the_object_store(
 def test_objects_round_trip_through_the_gcs_xml_api(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """The S3 server stands in for Google Cloud Storage, because fake-gcs-server does not support XML API uploads."""
+    """Use rclone's S3 server as a stand-in, because fake-gcs-server does not support XML API uploads."""
     monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)
     port = free_port()
     (tmp_path / "gcs" / BUCKET).mkdir(parents=True)

@@ -67,7 +67,7 @@ def test_healthy_run_has_no_warnings() -> None:
         ({"lag": Latency({MS: 1000})}, "own lag is a large part"),
     ],
 )
-def test_report_warns_about_each_problem_within_80_columns(
+def test_report_warns_about_each_problem_and_fits_in_80_columns(
     changes: dict[str, Any], warning: str
 ) -> None:
     report = format_report(OPEN_LOOP, replace(HEALTHY, **changes), is_interrupted=False)

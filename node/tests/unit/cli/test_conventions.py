@@ -21,7 +21,7 @@ from raftkeeper.server.settings.sources import load_config
 ROOT = Path(__file__).parents[4]
 COMMANDS = {name: command for top in ENTRIES for name, command in find_commands(top).items()}
 
-# Exclude `server`, because it has its own parser, which test_commands.py covers.
+# `server` has its own argument parser, which is tested in test_commands.py.
 TYPER_COMMANDS = [name for name in COMMANDS if name != "server"]
 WITHOUT_JSON = {"server", "secret create", "delete", "completion", "version", "shell"}
 CONNECTION_FLAGS = {
@@ -56,7 +56,7 @@ def test_help_fits_80_columns_without_truncation(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", TYPER_COMMANDS)
-def test_every_command_has_examples_that_appear_in_its_help_and_parse(name: str) -> None:
+def test_every_command_has_valid_examples_in_its_help(name: str) -> None:
     examples = COMMANDS[name].examples
     assert examples
     for example in examples:

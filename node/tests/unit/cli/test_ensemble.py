@@ -22,7 +22,7 @@ Client = TestClient[Any, Any]
 
 @pytest.fixture
 def node(tmp_path: Path) -> AdminNode:
-    """The leader of a three-member ensemble."""
+    """Return a node that is the leader of a fake three-member ensemble."""
     node = AdminNode(tmp_path, FakeEnsemble())
     node.open()
     return node
@@ -38,7 +38,7 @@ def json_of(result: Result) -> Any:
 
 
 async def run(endpoints: str, node: AdminNode, *arguments: str, timeout: str = "2") -> Result:
-    """Run a command in a thread, because the admin API runs on this event loop."""
+    """Run a CLI command in a thread, so that the event loop stays free to serve the admin API."""
     options = ["--endpoints", endpoints, "--token-file", str(node.token_file), "--timeout", timeout]
     return await asyncio.to_thread(CliRunner().invoke, app, [*arguments, *options])
 
@@ -134,7 +134,7 @@ async def test_membership_change_is_sent_to_the_leader(node: AdminNode, tmp_path
     assert not follower.ensemble.done
 
 
-async def test_member_and_leader_commands_change_the_membership_and_the_leader(
+async def test_member_and_leader_subcommands_apply_their_changes(
     node: AdminNode,
 ) -> None:
     async with serving(node) as client:

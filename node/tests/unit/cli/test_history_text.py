@@ -54,7 +54,7 @@ def test_history_is_grouped_by_session_on_a_narrow_terminal(
 
 
 @pytest.mark.parametrize(("columns", "is_terminal"), [(200, True), (80, False)])
-def test_history_shows_the_session_in_each_row_on_a_wide_terminal_or_when_piped(
+def test_wide_or_piped_history_output_shows_the_session_in_each_row(
     monkeypatch: pytest.MonkeyPatch, *, columns: int, is_terminal: bool
 ) -> None:
     lines = output_lines(monkeypatch, columns=columns, is_terminal=is_terminal)

@@ -48,9 +48,7 @@ def test_relative_paths_are_resolved_against_the_current_znode(text: str, expect
 @pytest.mark.parametrize(
     ("text", "directory"), [("", "/a"), ("a", None), ("/a/", None), ("/a/..", None)]
 )
-def test_empty_paths_and_paths_that_zkcli_rejects_are_errors(
-    text: str, directory: str | None
-) -> None:
+def test_empty_or_invalid_path_is_rejected(text: str, directory: str | None) -> None:
     with pytest.raises(ClientError):
         resolve_path(text, directory)
 

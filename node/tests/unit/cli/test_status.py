@@ -13,7 +13,7 @@ Servers = dict[str, dict[str, object]]
 
 @pytest.fixture
 def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
-    """The metrics of a healthy three-member ensemble, by client address."""
+    """Return the metrics of each server in a healthy three-member ensemble, keyed by client address."""
     servers: Servers = {
         "zk-1:2181": {"server_state": "follower"},
         "zk-2:2181": {"server_state": "leader", "quorum_size": 3, "synced_followers": 2},

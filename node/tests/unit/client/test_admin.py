@@ -59,7 +59,7 @@ def test_html_response_is_reported_as_not_coming_from_the_admin_api() -> None:
 
 
 class ScriptedClient(AdminClient):
-    """An admin client whose request fails with each of the given error codes in turn, and then succeeds."""
+    """An admin client that fails with the given error codes, one per attempt, and then succeeds."""
 
     def __init__(self, *rejections: str) -> None:
         super().__init__(Access(("here",), timeout_s=5.0))
@@ -97,7 +97,7 @@ def test_membership_change_is_retried_on_a_stale_config_index() -> None:
     ("rejections", "index"),
     [(["CONFIG_INDEX_STALE"], 8), (["UNREACHABLE", "CONFIG_INDEX_STALE"], None)],
 )
-def test_stale_config_index_is_not_retried_if_explicit_or_after_a_lost_response(
+def test_no_retry_if_config_index_is_explicit_or_a_response_was_lost(
     rejections: list[str], index: int | None
 ) -> None:
     client = ScriptedClient(*rejections)

@@ -166,7 +166,7 @@ async def test_console_works_behind_a_proxy(prefix: str, host: str) -> None:
         assert (await visitor.send("GET", "static/console.css")).status == 200
 
 
-async def test_no_page_returns_500_for_bad_input_while_no_member_responds() -> None:
+async def test_bad_input_does_not_cause_a_500_when_all_members_are_down() -> None:
     async with visit() as visitor:
         await visitor.sign_in()
         assert "Waiting for a member" in await (await visitor.send("GET", "")).text()

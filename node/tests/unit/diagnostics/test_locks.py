@@ -1,4 +1,4 @@
-"""Tests that a lock's waiters are ordered by the znode names that Curator and kazoo create."""
+"""Tests of finding a lock's holders and waiters from the znode names that Curator and kazoo create."""
 
 import pytest
 
@@ -45,7 +45,7 @@ def test_readers_share_the_lock_until_the_first_writer(read: str, write: str) ->
     assert sequences(queue(*names[2:])) == ([2], [3])
 
 
-def test_persistent_znode_with_a_curator_lock_name_is_reported_as_the_holder() -> None:
+def test_persistent_curator_lock_znode_is_reported_as_the_holder() -> None:
     found = queue(f"{CURATOR}lock-0000000001", kind="persistent")
     assert sequences(found) == ([1], [])
     assert "not ephemeral" in found.notes[0]

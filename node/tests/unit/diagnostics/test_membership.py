@@ -1,4 +1,4 @@
-"""Tests that ensemble health, and which members are safe to stop, are derived correctly from member summaries."""
+"""Tests of the checks that determine ensemble health and which members are safe to stop."""
 
 from dataclasses import replace
 from typing import Any
@@ -23,7 +23,7 @@ def peer(number: int, **changes: Any) -> Peer:
 
 
 def ensemble(*peers: Peer) -> dict[int, Any]:
-    """Return the summaries of an ensemble that member 1 leads, by member ID."""
+    """Return a status summary for each member, keyed by member ID. Member 1 is the leader."""
     peers = peers or (peer(1), peer(2), peer(3))
     follower = Summary(
         member_id=0, cluster_id="aa", version="", host="", zone="", access="admin", now_ms=0,
@@ -97,7 +97,7 @@ def test_no_member_can_be_stopped_if_the_leader_does_not_respond() -> None:
     assert list(query_order(overview)) == [2, 3, 1]
 
 
-def test_no_member_can_be_stopped_if_the_responding_leader_has_a_stale_term() -> None:
+def test_no_member_can_be_stopped_if_the_leader_has_a_stale_term() -> None:
     results = ensemble() | {3: DOWN}
     results[2] = replace(results[2], term=6, leader_id=3)
     assert stoppable(observe(results)) == []

@@ -45,7 +45,7 @@ def test_ended_session_combines_the_details_that_each_member_knows() -> None:
 @pytest.mark.parametrize(
     ("time_ms", "is_named"), [(50_000, False), (95_000, True), (101_000, False)]
 )
-def test_expiry_explanation_mentions_only_events_that_occurred_while_the_client_was_silent(
+def test_expiry_explanation_mentions_only_events_during_client_silence(
     time_ms: int, *, is_named: bool
 ) -> None:
     explanation = explain_end(
@@ -74,7 +74,7 @@ def test_path_rates_are_summed_over_members_with_different_windows() -> None:
 @pytest.mark.parametrize(
     ("size", "level"), [(700_000, "ok"), (1_048_575, "warning"), (1_048_576, "exceeded")]
 )
-def test_child_list_warning_level_depends_on_the_java_client_response_limit(
+def test_child_lists_are_rated_against_the_java_client_response_limit(
     size: int, level: str
 ) -> None:
     assert rate_child_list(ChildListUsage(path="/", children=1, response_bytes=size)).level == level

@@ -14,7 +14,7 @@ from raftkeeper.diagnostics.fanout import Fanout
 from raftkeeper.diagnostics.poller import RESULTS_MAX, Poller
 
 
-def test_member_that_accepts_connections_but_never_responds_is_reported_unreachable() -> None:
+def test_hung_member_is_reported_as_unreachable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         hung = f"127.0.0.1:{listener.getsockname()[1]}"
         results = Fanout(Access((), timeout_s=0.05)).ask([hung], routes.SUMMARY, NoParameters())

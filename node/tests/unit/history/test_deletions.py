@@ -27,12 +27,12 @@ class Changes:
             )
 
     def deletions(self) -> list[tuple[str, bool, int, int]]:
-        """Return (path, includes root, znodes, restore zxid) for each deletion."""
+        """Return a tuple for each deletion: (path, whether the root was deleted, znode count, zxid to restore)."""
         found = self._finder.finish()
         return [(one.path, one.includes_root, one.znodes, one.restore_zxid) for one in found]
 
 
-def test_recursive_delete_is_reported_as_one_deletion_despite_interleaved_writes() -> None:
+def test_interleaved_writes_do_not_split_a_recursive_delete() -> None:
     changes = Changes()
     changes.add("/app/a/1", "/app/a/2")
     changes.add("/other", operation="create", session=2)

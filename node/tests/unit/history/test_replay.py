@@ -1,4 +1,4 @@
-"""Tests that list changes and rebuild earlier states by replaying a recorded log."""
+"""Tests of log replay, which lists past changes and rebuilds earlier states."""
 
 import struct
 from pathlib import Path
@@ -73,7 +73,7 @@ def test_history_lists_successful_changes_in_the_subtree_only(member: RecordedMe
     assert read_history(member, "/").total_changes == 7
 
 
-def test_filtered_history_suggests_the_zxid_before_the_whole_recursive_delete(
+def test_suggested_restore_zxid_precedes_the_whole_recursive_delete(
     member: RecordedMember,
 ) -> None:
     conn = member.connect()
@@ -163,7 +163,7 @@ def test_state_can_be_rebuilt_at_every_zxid_and_timestamp(
         assert top_level_at(member, point, tmp_path) == state, point
 
 
-def test_restore_by_time_skips_a_snapshot_that_contains_later_entries_due_to_clock_skew(
+def test_restore_by_time_skips_a_snapshot_with_a_skewed_timestamp(
     member: RecordedMember, tmp_path: Path
 ) -> None:
     member.write(member.connect(), create("/a"), create("/b"))
@@ -171,7 +171,7 @@ def test_restore_by_time_skips_a_snapshot_that_contains_later_entries_due_to_clo
     assert top_level_at(member, Point(time_ms=member.now_ms - 1), tmp_path) == {"a"}
 
 
-def test_restore_to_a_zxid_skipped_by_an_import_yields_the_preceding_state(
+def test_restore_inside_a_zxid_gap_uses_the_state_before_the_gap(
     member: RecordedMember, tmp_path: Path
 ) -> None:
     conn = member.connect()
@@ -198,7 +198,7 @@ def test_backup_is_not_created_for_a_point_outside_the_retained_history(
     assert not (tmp_path / "backups").exists()
 
 
-def test_replay_restarts_from_a_later_snapshot_if_the_log_is_compacted_during_download(
+def test_replay_restarts_from_a_later_snapshot_after_log_compaction(
     member: RecordedMember, tmp_path: Path
 ) -> None:
     conn = member.connect()

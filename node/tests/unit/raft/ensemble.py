@@ -6,7 +6,7 @@ from raftkeeper.raft import RaftCore
 
 
 def ensemble(first: str = "nodes 3", **limits: int) -> ClusterScenario:
-    """Run the scenario command `first` to create the members, and elect member 1 as the leader."""
+    """Create an ensemble with member 1 as the leader. `first` is the scenario command that creates it."""
     scenario = ClusterScenario()
     scenario.limits = limits
     scenario.do(first)

@@ -32,7 +32,7 @@ def leader() -> RaftCore:
 
 
 def settle(core: RaftCore) -> None:
-    """Process Readys until the core is idle."""
+    """Handle each `Ready` batch until the core has no more work."""
     while core.may_have_ready:
         ready = core.ready()
         core.persisted(ready.number)
@@ -77,7 +77,7 @@ def test_persisting_a_ready_also_persists_earlier_ones() -> None:
     assert [entry.payload for entry in core.ready().committed] == [b"a", b"b", b"c"]
 
 
-def test_committed_entries_missing_from_the_cache_are_returned_as_an_index_range() -> None:
+def test_uncached_committed_entries_are_returned_as_an_index_range() -> None:
     core = leader()
     for _ in range(10):
         core.propose(b"x" * 50)
@@ -98,7 +98,7 @@ def test_committed_entries_missing_from_the_cache_are_returned_as_an_index_range
 
 
 def test_bootstrap_entry_always_has_term_1() -> None:
-    """With a higher term, a log with only the bootstrap entry would look newer than a log with committed entries."""
+    """A higher term would let a freshly bootstrapped log appear newer than one with committed entries."""
     for hard_state in HardState(0, 0), HardState(1, 2), HardState(7, 1):
         core = RaftCore(RaftConfig(1, nonce=0), InitialState(hard_state=hard_state))
         core.bootstrap(Membership.of([1, 2, 3]))
@@ -165,7 +165,7 @@ def test_hard_state_with_a_lower_term_than_the_log_is_rejected() -> None:
 
 
 def test_entry_cache_is_bounded_while_apply_is_stalled() -> None:
-    """Nothing is applied while a snapshot loads, but the leader keeps sending entries."""
+    """A follower that is loading a snapshot applies no entries, but keeps receiving them from the leader."""
     core = RaftCore(RaftConfig(1, cache_bytes_max=1_000, nonce=0), InitialState())
     bootstrap = Entry(1, 1, EntryKind.CONFIG, Membership.of([1, 2, 3]).encode())
     core.step(Append(2, 1, 1, 0, 0, (bootstrap,), 0, 1))

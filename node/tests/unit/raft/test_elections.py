@@ -25,7 +25,7 @@ from raftkeeper.raft import (
 from raftkeeper.raft.election_timer import STAGGER_TICKS
 
 
-def test_leader_ignores_campaign_requests_and_leader_unreachable_notifications() -> None:
+def test_leader_ignores_campaign_and_leader_unreachable_calls() -> None:
     core = core_of(ensemble(), 1)
     core.campaign()
     core.leader_unreachable(2)
@@ -34,7 +34,7 @@ def test_leader_ignores_campaign_requests_and_leader_unreachable_notifications()
 
 
 def test_candidate_does_not_lead_before_own_vote_is_durable() -> None:
-    """If the candidate became leader first, it could crash and then vote for another member in the same term."""
+    """A leader whose own vote is not durable could crash, then vote for another member in the same term."""
     scenario = ClusterScenario()
     for line in ("nodes 3", "campaign 1", "deliver", "deliver", "deliver"):
         scenario.do(line)
@@ -59,7 +59,7 @@ def test_learners_and_non_members_never_campaign() -> None:
 
 
 def test_learner_without_leader_grants_pre_vote() -> None:
-    """A learner must grant pre-votes, because a membership that it has not received yet may make it a voter."""
+    """A learner must grant pre-votes, because it may have been promoted without knowing it yet."""
     core = core_of(ensemble("nodes 3 learners=4"), 4)
     core.set_election_timeout(core.config.election_ticks)
     core.step(Heartbeat(1, 4, 2, 2, 1))

@@ -30,7 +30,7 @@ def test_two_leaders_in_one_term_raise_an_invariant_violation() -> None:
         core_of(scenario, 2).step(Heartbeat(3, 2, 2, 0, 1))
 
 
-def test_only_the_first_heartbeat_of_a_new_leader_requests_a_new_election_timeout() -> None:
+def test_only_a_new_leaders_first_heartbeat_picks_a_new_election_timeout() -> None:
     core = core_of(ensemble(), 2)
     core.ready()
     core.step(Heartbeat(3, 2, 3, 0, 1))
@@ -47,7 +47,7 @@ def test_committed_entry_cannot_be_truncated() -> None:
         core.truncate_from(2)
 
 
-def test_installing_a_snapshot_already_covered_by_the_log_only_advances_the_commit_index() -> None:
+def test_snapshot_covered_by_the_log_only_advances_the_commit_index() -> None:
     scenario = ensemble()
     core = core_of(scenario, 3)
     scenario.do("cut 2")
@@ -129,7 +129,7 @@ def test_truncated_entry_is_not_acknowledged() -> None:
 
 
 def test_rewritten_entry_is_durable_only_after_its_second_write() -> None:
-    """The entry is written, truncated and written again. Completion of the first write must not mark it as durable."""
+    """Write an entry, truncate it and write it again. The first write must not make the entry durable."""
     core = core_of(ensemble(), 3)
     numbers = []
     for leader, term, entry in (

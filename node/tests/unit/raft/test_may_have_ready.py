@@ -1,6 +1,7 @@
-"""Tests of when `may_have_ready` is set. They complement the invariant that `check_core` verifies.
+"""Tests that the core sets `may_have_ready` when it has work for the driver.
 
-If the flag is not set although the core has pending work, that work is delayed until the next tick.
+If the core fails to set the flag, the work is delayed until the next tick. `check_core` also verifies this as an
+invariant.
 """
 
 from tests.unit.raft.ensemble import core_of, ensemble

@@ -35,7 +35,10 @@ def test_member_ids_are_never_reused() -> None:
 
 
 def test_new_member_id_is_confirmed_on_commit() -> None:
-    """Until the change commits, its entry may be truncated and the ID assigned to another member."""
+    """A new member's ID is not final until the change commits.
+
+    If the entry is truncated, the same ID may be assigned to another member.
+    """
     scenario = ensemble("nodes 3 learners=4")
     leader, follower = core_of(scenario, 1), core_of(scenario, 2)
     scenario.do("change 1 add m5")
@@ -44,7 +47,8 @@ def test_new_member_id_is_confirmed_on_commit() -> None:
     assert leader.confirmed_members() == follower.confirmed_members() == {1, 2, 3, 4}
     scenario.do("settle")
     assert leader.confirmed_members() == follower.confirmed_members() == {1, 2, 3, 4, 5}
-    # The commit index is lost in a restart, but the previous membership is known to be committed.
+    # A restarted member forgets its commit index, so it trusts only the previous membership, which must have been
+    # committed.
     scenario.do("crash 1")
     scenario.do("restart 1")
     assert core_of(scenario, 1).confirmed_members() == {1, 2, 3, 4}

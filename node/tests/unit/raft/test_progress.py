@@ -57,7 +57,7 @@ def test_probe_is_due_only_when_replication_stalls() -> None:
     assert not progress.probe_due
 
 
-def test_follower_is_caught_up_only_after_consecutive_fast_replication_rounds() -> None:
+def test_follower_is_caught_up_only_after_several_fast_rounds_in_a_row() -> None:
     progress = Progress(11, 2, 100)
     assert not progress.is_caught_up(5)
     progress.accepted(10)

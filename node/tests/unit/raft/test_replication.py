@@ -78,7 +78,7 @@ def test_heartbeats_are_sent_at_the_configured_tick_interval() -> None:
 
 
 def notices(core: RaftCore) -> list[tuple[int, int]]:
-    """Return the (receiver, commit index) of each message in the next Ready that announces a new commit index."""
+    """Return (receiver, commit index) for each commit notification in the next `Ready`."""
     messages = core.ready().messages
     return [
         (notice.to, notice.up_to if isinstance(notice, CommitOffer) else notice.commit)
@@ -94,7 +94,7 @@ def acknowledge(core: RaftCore, index: int) -> None:
         core.step(AppendReply(member, 1, core.term, index - 1, True, index, 0, 1))
 
 
-def test_busy_leader_announces_a_new_commit_index_only_to_followers_waiting_for_it() -> None:
+def test_busy_leader_sends_commit_notifications_only_to_waiting_followers() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", [1, 2], in_stream=True)
     core.ready()

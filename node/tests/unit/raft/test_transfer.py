@@ -66,7 +66,7 @@ def test_preferred_leader_is_chosen_by_zone_then_priority() -> None:
     assert (core.preferred_leader, core.followers(), core.first_needed_index) == (NO_MEMBER, (), 6)
 
 
-def test_leadership_transfer_targets_the_longest_log_if_no_follower_is_caught_up() -> None:
+def test_transfer_picks_the_longest_log_if_no_follower_is_caught_up() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("change 1 priority 3 2")

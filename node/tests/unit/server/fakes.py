@@ -6,7 +6,10 @@ from typing import Any
 
 
 class FakeEngine:
-    """A fake engine that echoes its input. Input that starts with `W` is a write, which is echoed once applied."""
+    """A fake engine that echoes its input.
+
+    Input that starts with `W` is treated as a write and is echoed only after it is applied.
+    """
 
     def __init__(self) -> None:
         self.fed: list[tuple[int, bytes]] = []

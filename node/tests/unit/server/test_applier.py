@@ -77,7 +77,7 @@ def test_entries_are_applied_in_time_slices() -> None:
 
 
 def test_entries_committed_together_are_applied_in_time_slices() -> None:
-    """Each entry can be applied within one loop iteration, but applying all of them together would delay heartbeats."""
+    """Each entry is quick to apply, but applying all of them without yielding would delay heartbeats."""
     fixture = Fixture()
     apply = fixture.engine.apply
 

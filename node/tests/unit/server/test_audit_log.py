@@ -54,7 +54,7 @@ def test_close_on_full_disk_logs_error_and_returns() -> None:
 def test_audit_lines_are_buffered_until_the_file_is_writable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The test blocks log rotation by creating a directory at the rotated file's path, and later removes it."""
+    """Make log rotation fail temporarily. The buffered line must be written once rotation succeeds."""
     monkeypatch.setattr(limits, "AUDIT_FILE_BYTES_MAX", 10)
     monkeypatch.setattr(limits, "AUDIT_FILES_KEPT", 1)
     monkeypatch.setattr(limits, "AUDIT_RETRY_S", 0.01)

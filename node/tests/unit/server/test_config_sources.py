@@ -14,7 +14,7 @@ TLS = {"--client-tls-certificate": "node.pem"}
 
 
 def problems_of(tmp_path: Path, text: str, environment: dict[str, str] | None = None) -> list[str]:
-    """Return the validation errors of an invalid configuration file, with the directory removed from its path."""
+    """Load an invalid configuration file and return its errors, with `tmp_path` stripped from them."""
     file = tmp_path / "node.toml"
     file.write_text(text)
     with pytest.raises(ConfigError) as raised:
@@ -23,7 +23,7 @@ def problems_of(tmp_path: Path, text: str, environment: dict[str, str] | None = 
 
 
 def errors_of(tmp_path: Path, text: str) -> tuple[str, ...]:
-    """Return the validation errors of a configuration file, which are empty if it is valid."""
+    """Load a configuration file and return its validation errors, or an empty tuple if it is valid."""
     file = tmp_path / "node.toml"
     file.write_text(text)
     try:
@@ -242,7 +242,7 @@ MEMBERS = "1=a:2888,2=b:2888,3=c:2888"
 
 
 def load_with_members(**flags: str) -> Config:
-    """Load a configuration with the initial member list and these flags."""
+    """Load a configuration with three initial members and the given command-line flags."""
     named = {f"--{name.replace('_', '-')}": value for name, value in flags.items()}
     return load_config(None, {}, {"--ensemble-members": MEMBERS, **named})
 

@@ -40,14 +40,14 @@ def process(monkeypatch: pytest.MonkeyPatch) -> Process:
 def test_default_limit_grows_with_memory(
     process: Process, memory_mib: int, plaintext: int, tls: int
 ) -> None:
-    """The table in docs/operating/sizing.md shows these values."""
+    """The expected connection limits must match the table in docs/operating/sizing.md."""
     assert process.start(memory_mib, MANY_FILES, tls_port=2281).total == tls
     limit = process.start(memory_mib, MANY_FILES)
     assert limit == ConnectionLimit(plaintext, plaintext // 8, plaintext * 3 // 4, "memory")
     assert process.open_files[0] == limit.total + limit.reconnect_reserve + limits.SPARE_DESCRIPTORS
 
 
-def test_default_limit_and_reserve_fit_into_the_open_file_limit(process: Process) -> None:
+def test_default_connection_limit_is_capped_by_the_open_file_limit(process: Process) -> None:
     limit = process.start(4096, 9000 + limits.SPARE_DESCRIPTORS)
     assert limit == ConnectionLimit(8000, 1000, 6000, "open_files")
 
@@ -57,7 +57,7 @@ def test_settings_override_the_derived_limits(process: Process) -> None:
     assert limit == ConnectionLimit(80_000, 10_000, 0, "setting")
 
 
-def test_low_open_file_limit_reduces_the_reserve_before_a_configured_limit(
+def test_low_open_file_limit_shrinks_the_reconnect_reserve_first(
     process: Process,
 ) -> None:
     open_files = 8100 + limits.SPARE_DESCRIPTORS
@@ -71,6 +71,6 @@ def test_overcommitted_memory_budget_still_allows_connections(process: Process) 
     assert process.start(64, MANY_FILES).total > 100
 
 
-def test_open_file_limit_without_space_for_a_connection_is_an_error(process: Process) -> None:
+def test_open_file_limit_too_low_for_any_connection_is_an_error(process: Process) -> None:
     with pytest.raises(NodeError, match="ulimit -n"):
         process.start(1024, 200)

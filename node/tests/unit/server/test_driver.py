@@ -1,4 +1,4 @@
-"""Tests of the order of log writes, applies and responses in the driver.
+"""Tests of the order in which the driver writes log entries, applies them and sends responses.
 
 The tests control when each fsync completes.
 """
@@ -124,7 +124,7 @@ async def test_clients_are_admitted_once_bootstrap_is_durable(fixture: Fixture) 
     assert fixture.engine.applied[-1][1] == b"bootstrap"
 
 
-async def test_write_gets_response_only_when_durable(fixture: Fixture) -> None:
+async def test_write_is_acknowledged_only_once_it_is_durable(fixture: Fixture) -> None:
     await fixture.serve()
     fixture.write(b"W1")
     await fixture.turn()
@@ -239,7 +239,7 @@ WRITE = wire.request_frame(1, wire.SET_DATA, wire.set_body("/", b""))
 
 @pytest.mark.parametrize("member", [1, 2])
 def test_delayed_batch_is_flushed_by_a_timer(member: int) -> None:
-    """The leader waits for another write that never comes, so only its timer can flush the batch."""
+    """The leader delays a batch to wait for more writes. If none arrive, a timer must flush the batch."""
     with running_nodes(3) as nodes:
         node = nodes.all[member - 1]
         leader = nodes.all[0]
@@ -250,7 +250,7 @@ def test_delayed_batch_is_flushed_by_a_timer(member: int) -> None:
             node.feed(conn, WRITE)
         nodes.settle()
         node.responses.clear()
-        leader.driver.metrics.commit.add(1_000)  # The fake clock measures no commit latency.
+        leader.driver.metrics.commit.add(1_000)  # Fake a nonzero commit latency.
         node.feed(conns[0], WRITE)
         nodes.settle()
         assert not node.responses
@@ -260,7 +260,7 @@ def test_delayed_batch_is_flushed_by_a_timer(member: int) -> None:
         assert len(node.responses) == 1
 
 
-def test_leader_transferring_leadership_is_idle_despite_queued_forwarded_writes() -> None:
+def test_forwarded_writes_do_not_keep_leader_busy_during_leadership_transfer() -> None:
     with running_nodes(3) as nodes:
         nodes.all[1].connect()
         nodes.all[1].wake()

@@ -47,7 +47,7 @@ def test_long_fields_are_truncated_and_configuration_problems_are_omitted() -> N
     assert len(repr(event)) < 2 * limits.EVENT_FIELD_MAX
 
 
-def test_event_history_lists_only_existing_log_events_and_api_event_kinds() -> None:
+def test_event_history_table_matches_the_log_events_and_api_kinds() -> None:
     files = Path(raftkeeper.__file__).parent.rglob("*.py")
     source = "".join(file.read_text() for file in files if file.name != "event_history.py")
     assert [

@@ -1,4 +1,8 @@
-"""Tests of a full ensemble in which a follower has responded to a write that the leader has not committed (ADR 27)."""
+"""Tests of an ensemble in which a follower's commit index is ahead of the leader's (ADR 27).
+
+The follower has already responded to a client's write, but the leader does not yet know that the write is
+committed.
+"""
 
 from collections.abc import Iterator
 
@@ -10,7 +14,10 @@ from raftkeeper.raft import AppendReply, Message
 
 
 class Ensemble:
-    """Three members. The leader, member 1, has not received the acknowledgements of a write at member 2."""
+    """A three-member ensemble in which a follower has committed a write before the leader.
+
+    A client writes through member 2. The followers' acknowledgements to the leader, member 1, are held back.
+    """
 
     def __init__(self, nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
         self.nodes = nodes
@@ -40,7 +47,7 @@ class Ensemble:
         for node, message in self._delayed:
             node.links.send(message)  # type: ignore[misc]
         self.nodes.settle()
-        self.tick()  # The leader may have deferred its commit notices.
+        self.tick()  # The leader may wait for a tick before it announces the new commit index.
 
     def tick(self) -> None:
         for node in self.nodes.all:
@@ -91,10 +98,10 @@ def test_writer_keeps_its_session_on_a_member_that_is_behind(
     assert wire.parse_connect_response(ensemble.take_frames(node)[0]) == ensemble.session
 
 
-def test_session_leases_are_renewed_while_the_offered_entry_is_uncommitted(
+def test_leases_are_renewed_while_a_follower_is_ahead_of_the_leader(
     ensemble: Ensemble,
 ) -> None:
-    """Without renewals, the members would stop serving well within these 3 seconds."""
+    """Run for 3 seconds, which is long enough for the members to stop serving if leases are not renewed."""
     nodes = ensemble.nodes
     for _ in range(3_000_000 // TICK_US):
         ensemble.tick()

@@ -13,9 +13,9 @@ STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` `([\w.]+)` \|
 
 
 def trace_create(member: int) -> dict[int, list[str]]:
-    """Return the functions that each member calls for a create sent to `member`. Member 1 is the leader.
+    """Trace a create request sent to `member`, and return the functions called on each member.
 
-    The fourth create is traced, to exclude first-use initialization.
+    Member 1 is the leader. Three untraced requests run first, so that the trace excludes one-time initialization.
     """
     with running_nodes(3) as nodes:
         node = nodes.all[member - 1]
@@ -58,7 +58,7 @@ def test_write_path_matches_the_architecture_document() -> None:
     ],
 )
 def test_write_path_function_count_matches_the_docs(row: str, client_at: int, member: int) -> None:
-    """A write's CPU cost depends mostly on the number of function calls, so ARCHITECTURE.md must track that number."""
+    """Keep the function counts in ARCHITECTURE.md current, because calls dominate the CPU cost of a write."""
     functions = {call for call in trace_create(client_at)[member] if "<locals>" not in call}
     files = {call.partition(":")[0] for call in functions}
     assert f"| {row} | {len(functions)} | {len(files)} |" in ARCHITECTURE.read_text().splitlines()

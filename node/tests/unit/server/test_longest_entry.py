@@ -31,7 +31,7 @@ TICK_US = 100_000
 EXPIRED_MAX = 4096
 """The maximum number of sessions that a single expiry request in the log can end."""
 WRITE_BYTES, OVERHEAD_BYTES, SLACK_BYTES = 200, 22, 300
-"""Three sizes in bytes: one filler write, the log entry's overhead per write, and the space to leave in the batch."""
+"""The size of each write that fills the batch, the overhead included in that size, and the space left free."""
 LEADER_REQUESTS_BYTES = 64 * KIB
 """The entry size at which the leader stops adding internal requests, such as session expiries."""
 
@@ -106,7 +106,10 @@ def create_ttl_frame(path: str) -> bytes:
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
 def test_largest_batch_fits_in_a_log_record(config: Config) -> None:
-    """A nearly full batch is followed by the largest write from a client with the most auth identities allowed."""
+    """Build the worst case: a nearly full batch, followed by a write of the maximum size.
+
+    The client that sends the last write has the maximum number of auth identities.
+    """
     node = Node(config)
     probe, first, last = node.client(), node.client(), node.client()
     node.commit()
@@ -144,7 +147,7 @@ def test_full_batch_plus_large_write_fits_in_a_log_segment() -> None:
 
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
-def test_largest_entry_of_session_expiries_and_ttl_deletions_fits_in_a_log_record(
+def test_largest_session_and_ttl_expiry_entry_fits_in_a_log_record(
     config: Config,
 ) -> None:
     """The entry deletes nearly the maximum number of TTL znodes and expires the maximum number of sessions."""

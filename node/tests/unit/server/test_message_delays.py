@@ -42,7 +42,7 @@ def count_delays(nodes: Nodes, node: Node) -> int:
 def test_write_takes_the_documented_number_of_message_delays(
     voters: int, client_at: int, expected: int
 ) -> None:
-    """Member 1 is the leader. Two message delays are one round trip."""
+    """Count the one-way message delays from a write request to its response. Member 1 is the leader."""
     with running_nodes(voters) as nodes:
         node = nodes.all[client_at - 1]
         conn = node.connect()

@@ -55,7 +55,10 @@ async def test_client_addresses_are_served_round_robin() -> None:
 
 
 async def test_scheduler_lanes_get_equal_shares_of_time() -> None:
-    """Work that costs a third as much as another kind runs three times as often, however many clients request it."""
+    """If work in one lane costs a third as much as work in another, it runs three times as often.
+
+    The number of clients in each lane makes no difference.
+    """
     recorder = Recorder()
     recorder.submit(Lane.HTTP, "abcdefgh", 300)
     await recorder.run_until(4)
@@ -70,7 +73,7 @@ async def test_scheduler_yields_after_its_time_slice() -> None:
     assert await recorder.run_until(3) == "a.b"
 
 
-async def test_each_coroutine_step_is_scheduled_separately_and_counted_as_busy_time() -> None:
+async def test_each_coroutine_resumption_is_scheduled_and_counted_as_busy_time() -> None:
     """Coroutines that are woken together still run in separate loop iterations."""
     recorder, wake = Recorder(), asyncio.Event()
 

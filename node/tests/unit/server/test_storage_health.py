@@ -30,10 +30,10 @@ def test_hung_disk_handling_escalates_over_time() -> None:
 
 
 def test_hung_disk_fails_liveness_only_if_the_leader_is_healthy() -> None:
-    """Liveness fails only if the leader's disk is known to work.
+    """A member with a hung disk fails its liveness probe only if the leader's disk is known to work.
 
-    A lease from a leader whose own log is stalled does not prove this, and neither does an old
-    lease.
+    The test covers two cases in which this is not known: the leader reports that its own log is stalled, or the
+    leader has stopped granting leases.
     """
     for has_leader in (True, False):
         health = StorageHealth(EnsembleSettings())

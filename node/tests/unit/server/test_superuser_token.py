@@ -1,4 +1,4 @@
-"""Tests of the superuser token's expiry, and of which servers a local tool gives it to."""
+"""Tests of when the superuser token expires and which servers a local tool may send it to."""
 
 import asyncio
 from pathlib import Path
@@ -22,7 +22,7 @@ def is_accepted(engine: Engine, token: bytes) -> bool:
 
 
 @pytest.mark.parametrize("is_writable", [True, False])
-def test_superuser_token_is_rotated_after_disclosure_even_if_its_file_is_unwritable(
+def test_disclosed_token_is_rotated_even_if_its_file_is_unwritable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_writable: bool
 ) -> None:
     monkeypatch.setattr(superuser_token, "DISCLOSED_LIFETIME_S", 0.0)
@@ -54,7 +54,7 @@ def test_superuser_token_is_rotated_after_disclosure_even_if_its_file_is_unwrita
         ("::", ("::1", 2181), True),
     ],
 )
-def test_read_token_returns_none_unless_the_node_listens_on_the_target_address(
+def test_token_is_returned_only_for_an_address_that_the_node_listens_on(
     tmp_path: Path, bound: str, server: tuple[str, int], is_same_node: bool
 ) -> None:
     SuperuserToken(bootstrapped_engine(), tmp_path, [(bound, 2181)])

@@ -1,4 +1,7 @@
-"""Tests of certificate trust, and of validity date warnings, which never prevent startup."""
+"""Tests of certificate verification and of warnings about validity dates.
+
+An expired or not yet valid certificate is logged, but never prevents startup.
+"""
 
 import ssl
 import subprocess
@@ -25,7 +28,10 @@ SUBJECT = "/O=ZooKeeper/CN=zookeeper.apache.org"
 
 
 class Certificates:
-    """Test certificates that mimic those of ZooKeeper 3.9's script: they share one subject and have no extensions."""
+    """Test certificates that share one subject and have no extensions.
+
+    They mimic the output of the certificate generation script in ZooKeeper 3.9.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.root, root_key = directory / "root.pem", directory / "root.key"

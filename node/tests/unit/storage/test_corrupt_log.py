@@ -119,7 +119,7 @@ def test_log_corruption_not_covered_by_a_snapshot_fails_startup(
     assert member.files.paths() == before
 
 
-def test_corrupt_log_covered_by_a_snapshot_is_discarded_only_after_a_clean_shutdown(
+def test_snapshot_replaces_a_fully_corrupt_log_only_after_a_clean_shutdown(
     member: Member,
 ) -> None:
     member.snapshot(LAST)
@@ -182,7 +182,10 @@ def test_lost_log_tail_is_remembered_until_the_log_catches_up(
 def test_truncated_log_restarts_from_the_snapshot_index(
     member: Member,
 ) -> None:
-    """The process is killed after recovery has detected the lost entries, but before the new log has been started."""
+    """If the log ends before the snapshot, a new log starts at the snapshot index.
+
+    This must also work if the process is killed after detecting the lost entries but before starting the new log.
+    """
     member.snapshot(12)
     assert remove_last_segments(member) == 10
     data = member.open()

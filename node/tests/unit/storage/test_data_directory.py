@@ -80,7 +80,7 @@ def test_invalid_path_raises_storage_error(tmp_path: Path) -> None:
 def test_missing_identity_hard_state_or_log_fails_startup(
     tmp_path: Path, missing: str, message: str
 ) -> None:
-    """A partially empty directory must not be mistaken for a new one."""
+    """A data directory with missing files must not be mistaken for a new one."""
     write_something(tmp_path)
     target = tmp_path / missing
     for path in target.iterdir() if target.is_dir() else [target]:

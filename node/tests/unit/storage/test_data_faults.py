@@ -1,4 +1,7 @@
-"""Tests that markers of corrupt or diverged data survive restarts and apply only to the disk that wrote them."""
+"""Tests of the marker files that flag a member's data as corrupt or diverged.
+
+A marker must survive restarts. It is ignored if it was written by another incarnation of the data directory.
+"""
 
 from pathlib import Path
 

@@ -36,7 +36,7 @@ CHUNKS = [b"one" * 100, b"two" * 100]
 
 
 def populate(files: FaultyFiles) -> None:
-    """Create a closed directory with a vote, a snapshot and some entries."""
+    """Create a data directory with a vote, a snapshot and some log entries, and close it."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes)
     directory.create(OLD)
     directory.recover()
@@ -164,8 +164,11 @@ def test_directory_swap_is_atomic_across_crashes(
 
 
 @pytest.mark.slow
-def test_interrupted_swap_is_fsynced_before_it_resumes() -> None:
-    """Without the fsync, a power failure could undo a stage of the directory swap, and the old log would be lost."""
+def test_directory_is_fsynced_before_an_interrupted_swap_resumes() -> None:
+    """Kill the process during a directory swap, then cut the power while the swap resumes.
+
+    Unless the earlier steps are fsynced first, the power failure could undo them and lose the old log.
+    """
     reference = FaultyFiles()
     populate(reference)
     stages: list[int] = []
@@ -241,10 +244,10 @@ def test_corrupt_data_can_be_discarded(name: str) -> None:
 
 
 def test_repeated_discard_uses_a_new_directory_name() -> None:
-    """The directory for discarded data is named after the recovery epoch, so two discards can collide.
+    """Discarding data twice in one recovery epoch must not overwrite the first discarded copy.
 
-    The second discard happens when a corrupt identity file hides that the epoch was already
-    applied.
+    The copy's directory is named after the epoch. A second discard can happen if the identity file is corrupt,
+    because the node then cannot tell that it has already discarded its data in this epoch.
     """
     files = FaultyFiles()
     populate(files)

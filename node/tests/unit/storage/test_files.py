@@ -22,7 +22,10 @@ def test_preallocation_without_fallocate_keeps_the_contents(
 
 
 def fake_macos(monkeypatch: pytest.MonkeyPatch, error: int) -> list[str]:
-    """Add a fake F_FULLFSYNC that fails with errno `error` (0 for success). Return the list that records the calls."""
+    """Fake the F_FULLFSYNC call of macOS, and return a list that records the sync calls.
+
+    The fake fails with errno `error`, or succeeds if `error` is 0.
+    """
     calls: list[str] = []
 
     def control(fd: int, command: int) -> None:

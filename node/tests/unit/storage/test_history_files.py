@@ -1,4 +1,4 @@
-"""Tests of the storage features that history depends on: log pages, extra snapshots and the commit marker."""
+"""Tests of the storage support for history: log pages, retained snapshots and the commit marker."""
 
 from pathlib import Path
 
@@ -14,7 +14,7 @@ from raftkeeper.storage.log_page import decode_page, read_page
 
 
 def filled_log() -> LogFixture:
-    """Return a log of 20 entries in several segments, in which a new leader replaced the entries from 10 on."""
+    """Return a log of 20 entries in several segments. A new leader has overwritten entries 10 and later."""
     log = LogFixture()
     for index in range(1, 13):
         log.append((index, 1, 2, b"old"))
@@ -43,7 +43,7 @@ def test_corrupt_log_page_is_rejected() -> None:
         list(decode_page(page.replace(b"new", b"bad", 1), LOG))
 
 
-def test_first_index_after_purge_matches_the_result_of_an_actual_purge() -> None:
+def test_predicted_first_index_matches_an_actual_purge() -> None:
     for index in range(21):
         wal = filled_log().wal
         predicted = wal.first_index_after_purge(index)

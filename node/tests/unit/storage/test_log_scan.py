@@ -180,7 +180,7 @@ def test_decreasing_term_is_reported_as_corruption(log: LogFixture, records: lis
 
 
 def test_entry_can_be_replaced_by_one_with_older_term(log: LogFixture) -> None:
-    """A term-4 leader replicates entry 2 (term 2) to a member that has a term-3 entry there."""
+    """Entry 2 has term 3 and was never committed. The leader of term 4 replaces it with a term 2 entry."""
     log.append((1, 1, 2, b""), (2, 3, 2, b"never committed"))
     log.append((2, 2, 2, b""), (3, 4, 1, b""))
     assert log.scan().index.term_starts == ((1, 1), (2, 2), (3, 4))
@@ -203,7 +203,10 @@ def test_index_gap_after_a_log_reset_record_is_reported_as_corruption(log: LogFi
 
 
 def test_same_entry_can_be_written_twice(log: LogFixture) -> None:
-    """This happens if one leader truncates an entry and the next restores it within one loop iteration."""
+    """An entry is written twice if one leader truncates it and the next leader sends it again.
+
+    Both must happen within one event loop iteration.
+    """
     log.append((1, 1, 2, b""), (2, 2, 2, b"x"))
     log.append((2, 2, 2, b"x"), (3, 4, 2, b"y"))
     image = log.scan()

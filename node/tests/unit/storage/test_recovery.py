@@ -151,7 +151,7 @@ def test_recovery_never_falls_back_past_an_installed_snapshot(
 
 
 def test_missing_snapshot_after_a_log_reset_fails_startup(member: Member) -> None:
-    """After a restore, the snapshot holds all the data. If it is lost, the node must not start as if it were empty."""
+    """After a log reset, the snapshot holds all the data. If it is lost, the node must not start empty."""
     member.snapshot(7, 1, installed=True)
     member.write(1, [])
     member.files.remove(ROOT / "snapshots" / snapshot_name(7, 1, installed=True))

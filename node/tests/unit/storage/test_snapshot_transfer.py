@@ -208,7 +208,7 @@ def test_recovery_keeps_a_vote_newer_than_the_snapshot() -> None:
 
 
 def test_matching_log_is_kept_after_received_snapshot() -> None:
-    """The log can match the received snapshot if the member fetched it to repair a diverged state, not to catch up."""
+    """A member may fetch a snapshot to repair a diverged state. Its log is still valid and must be kept."""
     follower = Follower()
     data, writer = follower.start()
     writer.write(1, (4, 1), [(index, 4, 2, b"right") for index in range(1, 61)])
@@ -220,7 +220,7 @@ def test_matching_log_is_kept_after_received_snapshot() -> None:
     assert (recovered.restart, recovered.first_index, recovered.last_index) == (None, 1, 60)
 
 
-def test_snapshot_cleanup_deletes_a_newer_local_snapshot_in_favor_of_the_received_one() -> None:
+def test_cleanup_keeps_the_received_snapshot_and_deletes_a_newer_local_one() -> None:
     data, writer = Follower().start()
     for index in (40, 70):
         data.snapshots.begin(meta_of(index, 4)).finish()
@@ -234,7 +234,7 @@ def test_snapshot_cleanup_deletes_a_newer_local_snapshot_in_favor_of_the_receive
 
 
 def test_snapshot_cleanup_keeps_a_snapshot_that_was_received_later() -> None:
-    """A snapshot received later must be kept, because the Raft core may already have started a new log after it."""
+    """Cleanup must keep a snapshot that was received later, because the log may already depend on it."""
     data, writer = Follower().start()
     first = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
     receive(data.snapshots, bytes_of_snapshot(90, 4), 90, 4)

@@ -186,7 +186,7 @@ def test_canceled_snapshot_is_not_published(files: FaultyFiles, store: SnapshotS
 
 
 def test_snapshot_directory_changes_are_serialized() -> None:
-    """Without serialization, one thread could remove a file that another has just listed."""
+    """Without locking, one thread could remove a snapshot file that another thread has just listed."""
     files = HookedFiles()
     files.make_directory(ROOT)
     store = SnapshotStore(files, ROOT, StorageOptions(snapshots_kept=2))

@@ -56,8 +56,11 @@ class WriterFixture:
         self.writer.poll()
 
 
-def test_write_is_durable_once_both_hard_state_copies_and_the_log_block_are_written() -> None:
-    """The write does not wait for the fourth disk job, which updates the end-of-log marker (`LogMark`)."""
+def test_write_is_durable_once_hard_state_and_log_block_are_on_disk() -> None:
+    """Only the first three disk jobs are needed: both copies of the hard state, and the log block.
+
+    The fourth job updates the end-of-log marker (`LogMark`). The write does not wait for it.
+    """
     fixture = WriterFixture()
     fixture.writer.write(1, (2, 1), [(1, 1, 2, b"x")])
     assert len(fixture.disk.waiting) == 4
@@ -173,7 +176,7 @@ def test_empty_write_completes_with_the_previous_write() -> None:
 
 
 def test_hard_state_is_durable_before_the_log_is_reset() -> None:
-    """A crash between the two writes must not leave a log whose term is ahead of the hard state."""
+    """If the log were reset first, a crash could leave the log with a higher term than the hard state."""
     fixture = WriterFixture()
     fixture.writer.write(1, (4, 0), [(51, 4, 2, b"x")], restart=(50, 4))
     kinds = [job[2][:4] for job in fixture.disk.waiting]
@@ -197,7 +200,7 @@ def test_end_of_log_marker_is_updated_after_each_block() -> None:
     for index in (1, 2, 3):
         fixture.writer.write(index, None, [(index, 2, 2, b"x")])
         fixture.writer.poll()
-    # So far, the end-of-log marker has been written only for the segment's first block.
+    # The marker is fsynced only for the first block of a segment, so a power failure would lose the later updates.
     assert mark_on_disk(fixture).last == (2, 1)
     before = fixture.files.steps
     fixture.writer.write(4, None, [(4, 2, 2, b"x")])
@@ -234,7 +237,7 @@ def test_end_of_log_marker_is_fsynced_only_if_changed() -> None:
 
 
 def test_end_of_log_marker_is_fsynced_on_segment_rollover() -> None:
-    """Syncing the recorded end of the log (`LogMark`) for each new segment ensures that a lost segment is detected."""
+    """The end-of-log marker is fsynced for each new segment, so that recovery can detect a lost segment."""
     fixture = WriterFixture(manual=False)
     for index in range(1, 12):
         fixture.writer.write(index, None, [(index, 1, 2, bytes(1500))])
@@ -313,7 +316,7 @@ def test_writes_are_blocked_while_file_descriptors_are_exhausted() -> None:
 
 
 def fail_with_emfile(step: str) -> None:
-    """Raise EMFILE in those fake disk operations whose real counterparts open a file."""
+    """Raise EMFILE if `step` is an operation that would need a new file descriptor on a real disk."""
     if step.startswith(("create", "sync directory")):
         raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
 

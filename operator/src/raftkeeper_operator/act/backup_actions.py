@@ -38,7 +38,7 @@ RESULT_FIELDS = {
     "sha256": "sha256",
     "location": "location",
 }
-"""Map from each backup status field to the field of the backup Job's result that supplies its value."""
+"""Maps each backup status field to its source field in the backup Job's result."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class BackupContext:
     backups: Bodies
     schedules: Bodies
     scheduled: dict[str, Object] = field(default_factory=dict)
-    """Status updates still to be written for the backup schedules that created a backup during this reconcile."""
+    """Pending status updates, by schedule name. An update is queued here when a schedule creates a backup."""
 
     @property
     def now_ms(self) -> int:
@@ -149,7 +149,7 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
 
 
 async def _create(context: BackupContext, action: CreateBackup) -> None:
-    """Create the RaftKeeperBackup that is due for a schedule, and queue an update of the schedule's status."""
+    """Create the RaftKeeperBackup for a schedule that is due, and queue the schedule's status update."""
     schedule = next(s for s in context.observed.schedules if s.name == action.schedule)
     spec = schedule.spec.model_dump(mode="json", by_alias=True, exclude_none=True)
     body = {

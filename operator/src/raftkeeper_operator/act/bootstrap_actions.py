@@ -66,9 +66,9 @@ async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
 
 
 async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -> None:
-    """Fail if a pod or volume has appeared since the cluster was observed.
+    """Abort the forced recovery if a member pod or volume has appeared since the cluster was observed.
 
-    The new object may hold the data that was presumed lost.
+    A new pod or volume may hold the data that was presumed lost.
     """
     selector = f"{labels.CLUSTER}={context.observation.cluster.name}"
     kube, namespace = context.clients.kube, context.namespace

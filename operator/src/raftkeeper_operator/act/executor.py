@@ -1,4 +1,4 @@
-"""Execution of a single action, including the test failpoints around it and the classification of its result.
+"""Executes a single action and classifies its result. Test failpoints are checked before and after.
 
 An action that is based on stale state is not an error, because the next decision uses a fresh
 observation.
@@ -55,7 +55,7 @@ class Report:
     result: Result
     message: str = ""
     foreign: bool = False
-    """Whether the action was rejected because of a name conflict with another owner's object."""
+    """Whether the action was rejected because an object with the same name has a different owner."""
 
 
 Effect = Callable[[ActionContext, Any], Awaitable[None]]

@@ -40,7 +40,10 @@ async def start_import(context: ActionContext, action: StartImport) -> None:
 
 
 async def request_cut_over(context: ActionContext, action: RequestCutOver) -> None:
-    """Request the cut-over by annotating the importer's pod, which reads the annotation through the downward API."""
+    """Request the cut-over by annotating the importer's pod.
+
+    The importer reads the annotation through the Kubernetes downward API.
+    """
     patch = {"metadata": {"uid": action.uid, "annotations": {labels.CUT_OVER: "true"}}}
     await context.clients.kube.patch(PODS, context.namespace, action.pod, patch)
 

@@ -1,7 +1,7 @@
 """Handlers for actions on the ensemble.
 
-Membership changes are sent to the observed leader with a config index and an operation ID, so
-neither a retry nor a second operator can apply them twice.
+Each membership change is sent to the observed leader with a config index and an operation ID. These prevent a retry
+or a second operator from applying the change twice.
 """
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed

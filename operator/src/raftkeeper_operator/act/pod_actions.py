@@ -167,8 +167,8 @@ async def _membership(context: ActionContext) -> Ensemble:
 def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
     """Raise PreconditionFailed if a current member may be using the volume claim.
 
-    If the claim's labels do not identify a member of this ensemble, the claim counts as in use
-    whenever its pod belongs to a member, because that member may be starting up on this volume.
+    Normally, the claim's labels identify the member that uses it. A member that is still starting may be using a
+    claim without such labels. In that case, the claim counts as in use if its pod belongs to a member.
     """
     name = claim["metadata"]["name"]
     member = label(claim, labels.MEMBER)

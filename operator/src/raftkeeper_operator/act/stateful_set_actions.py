@@ -97,8 +97,8 @@ async def set_replicas(context: ActionContext, action: ScaleStatefulSet) -> None
 async def retain_volumes(context: ActionContext, action: RetainVolumes) -> None:
     """Set a StatefulSet's claim retention policy to Retain.
 
-    This does not use the recorded pod template, which may already be gone while the cluster is
-    being deleted.
+    Only this field is changed. A full update would need the recorded pod template, which may already be gone if the
+    cluster is being deleted.
     """
 
     def change(body: Object) -> None:
@@ -130,8 +130,8 @@ async def orphan_stateful_set(context: ActionContext, action: OrphanStatefulSet)
 async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet) -> None:
     """Delete an empty StatefulSet, provided that it is unchanged since the observation.
 
-    Its dependents are orphaned, because with `whenDeleted: Delete` they may include retired volumes
-    that must be kept. As a side effect, a few small ControllerRevisions are left behind.
+    The StatefulSet's dependents are orphaned rather than deleted. With `whenDeleted: Delete`, the dependents may
+    include retired volumes that must be kept. Orphaning also leaves a few small ControllerRevisions behind.
     """
     await context.clients.kube.orphan(
         STATEFUL_SETS,

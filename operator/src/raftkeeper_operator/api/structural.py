@@ -101,8 +101,8 @@ class _Converter:
     def _serialized_default(self, field: Schema, converted: Schema, default: Any) -> Any:
         """Return a field's default as it would appear in a manifest."""
         if "$ref" in field:
-            # Use the full default for an object with validation rules, because the API server validates a
-            # default before it fills in nested defaults. Other objects can default to `{}`.
+            # The API server validates a default before it fills in nested defaults. An object with validation rules
+            # therefore needs a fully populated default. Other objects can default to `{}`.
             model = self._models[field["$ref"].rpartition("/")[2]]
             full = model().model_dump(by_alias=True, exclude_none=True, mode="json")
             return full if _has_rules(converted) else {}

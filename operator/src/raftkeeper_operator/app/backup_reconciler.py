@@ -1,4 +1,4 @@
-"""Reconciliation of a cluster's backups, which runs in each reconcile after the action on the cluster itself.
+"""Reconciliation of a cluster's backups. It runs after the main action of each reconcile.
 
 API server errors are logged and retried in the next reconcile, so they never block work on the
 cluster itself.

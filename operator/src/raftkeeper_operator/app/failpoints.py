@@ -1,10 +1,10 @@
 """Failpoints for tests, which crash the operator before or after an action.
 
-A failpoint has the form `after:ACTION` or `before:ACTION`. `*` matches any action, and a `#N`
-suffix selects the Nth match in this process. Failpoints come from the command line or from a
-cluster annotation, which applies only to that cluster. Annotations are ignored unless
-`--cluster-failpoints true` is set, since they would let anyone who can edit a cluster crash the
-operator. The process exits without flushing or releasing anything.
+A failpoint has the form `after:ACTION` or `before:ACTION`. `*` matches any action, and a `#N` suffix selects the
+Nth match in this process. When a failpoint matches, the process exits without any cleanup.
+
+Failpoints are set on the command line, or for a single cluster with an annotation. Annotations are ignored unless
+`--cluster-failpoints true` is set. Otherwise, anyone who can edit a cluster could crash the operator.
 """
 
 import os

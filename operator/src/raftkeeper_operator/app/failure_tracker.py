@@ -1,7 +1,7 @@
 """Tracking of actions that keep failing or keep being reverted.
 
-Each reconcile executes only the action of the first rule that returns one, so an action that never takes effect
-would starve all later rules. After several attempts the action is therefore put in backoff
+A reconcile evaluates the rules in order and executes only the first action that they return. An action that never
+takes effect would therefore starve all later rules. After several attempts, such an action is put in backoff
 (`ObservedState.backed_off`) and skipped until the backoff expires.
 
 This state is in memory only. After a restart, every action is tried again.
@@ -28,14 +28,14 @@ REPEAT_MAX_S = 30.0
 """Upper bound of the exponential delay between runs of an action that has exceeded `FREE_REPEATS`."""
 
 ATTEMPTS_MAX = 5
-"""Number of failures before an action enters backoff. It allows for a brief write conflict or a busy member."""
+"""An action enters backoff after this many failures. Fewer may just be a write conflict or a busy member."""
 REVERTS_MAX = 8
-"""Number of consecutive successful runs after which an action is assumed to be undone by another controller."""
+"""If the same action succeeds this many times in a row, another controller is assumed to be reverting it."""
 BACKOFF_FIRST_S = 30.0
 BACKOFF_MAX_S = 120.0
-"""Upper bound of a failing action's backoff. It is short because no event signals when the action can succeed."""
+"""Maximum backoff for a failing action. It is kept short because only a retry reveals that the cause is fixed."""
 FORGET_S = 600.0
-"""Time after an action's last failure at which its failure count is reset."""
+"""An action's failure count is reset after this long without a failure."""
 FAILURES_MAX = 32
 """Maximum number of failing actions tracked per cluster. The oldest is evicted first."""
 

@@ -20,7 +20,7 @@ Key: TypeAlias = tuple[str, str]
 LOOP_STALL_S = 30.0
 """Time without a heartbeat after which the event loop is considered deadlocked."""
 RECONCILE_HUNG_S = 300.0
-"""Time after which a reconcile is considered hung. It exceeds the sum of the reconcile's request timeouts."""
+"""A reconcile that runs this long is considered hung. The value exceeds the sum of all its request timeouts."""
 WITHOUT_TASK_S = 180.0
 """How long a cluster may exist without a reconcile task before the operator reports itself unhealthy."""
 NO_IPV6_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
@@ -68,7 +68,7 @@ class Progress:
             self._steps.pop(key, None)
 
     def clusters_listed(self, keys: set[Key]) -> None:
-        """Record which clusters exist, and start timing each one that has no reconcile task."""
+        """Record which clusters exist, and track how long each has been without a reconcile task."""
         with self._lock:
             now = self._clock()
             self._without_task = {

@@ -23,7 +23,7 @@ from raftkeeper_operator.clients.resources import BACKUPS, CLUSTERS, SCHEDULES
 DELETION_POLL_S = 2.0
 """Interval at which kopf checks whether a deleted cluster's task has ended."""
 INSTANT_S = 2.0
-"""Time that kopf waits for a cluster's task to exit before it falls back to polling for the exit."""
+"""How long kopf waits for a cluster's task to exit before it switches to polling."""
 
 
 def build_registry(

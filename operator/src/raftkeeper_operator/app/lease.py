@@ -1,8 +1,8 @@
 """Leader election among operator replicas, using a Lease that a background thread renews.
 
-A process that loses the Lease exits immediately, so that it never acts concurrently with its
-successor. (Even if it did, the preconditions on membership changes and objects would protect the
-cluster.) The thread is independent of the event loop, so a blocked loop does not lose the Lease.
+A process that loses the Lease exits immediately, so two replicas never act at the same time. As a second safeguard,
+membership changes and object updates carry preconditions. The renewal thread is independent of the event loop, so a
+blocked loop does not lose the Lease.
 
 Clocks are never compared across machines. A Lease has expired when this process has seen no change
 to it for the lease duration.
@@ -30,8 +30,8 @@ DURATION_S = 15.0
 RENEW_DEADLINE_S = 8.0
 """Time without a successful renewal after which the process exits.
 
-This deadline plus the longest possible attempt (one retry interval and two timed-out calls) is less
-than `DURATION_S`, so the process exits before another replica takes over.
+The process must exit before another replica can take over. This deadline plus one last attempt must therefore be
+less than `DURATION_S`. An attempt takes at most one retry interval and two call timeouts.
 """
 RETRY_S = 2.0
 """Interval between attempts to acquire or renew the Lease."""
@@ -111,7 +111,7 @@ class Lease:
             log.info("lease.release_failed", lease=self._wanted.name, error=str(error))
 
     def _renew(self) -> None:
-        """Renew the Lease in a loop. If the loop ends for any reason but `release`, treat the Lease as lost."""
+        """Renew the Lease until `release` is called. If renewal stops for any other reason, the Lease is lost."""
         try:
             self._renew_until_lost()
         except Exception:

@@ -111,7 +111,7 @@ class ReconcileLoops:
             if outcome is not None:
                 await self._sleep(wake, outcome.next_s, max(outcome.min_delay_s, SPACING_S))
             else:
-                # Kubernetes watch events do not shorten the backoff after a failed reconcile.
+                # Pass the backoff as the minimum delay too, so that watch events cannot cut it short.
                 backoff_s = _backoff_s(failures)
                 await self._sleep(wake, backoff_s, backoff_s)
 

@@ -1,7 +1,7 @@
 """The supervisor, which wires the operator's components together and runs kopf.
 
-The supervisor also sends heartbeats to the liveness check and periodically lists all clusters, so
-that a cluster without a reconcile task is detected even if a watch has silently stalled.
+The supervisor also feeds the liveness check. It sends heartbeats and periodically lists all clusters. The listing
+reveals any cluster that has no reconcile task, even if a watch has silently stalled.
 """
 
 import asyncio
@@ -163,9 +163,8 @@ class Supervisor:
 def needs_task(body: Object) -> bool:
     """Return whether the cluster should have a reconcile task.
 
-    A terminating cluster without the operator's finalizer needs none. Such a cluster may wait
-    indefinitely for other finalizers, for example during foreground deletion with a pod on a dead
-    node.
+    A terminating cluster needs no task once the operator's finalizer is gone. Other finalizers can keep the cluster
+    around indefinitely, for example when foreground deletion waits for a pod on a dead node.
     """
     return not is_deleting(body) or labels.FINALIZER in (
         get_field(body, "metadata", "finalizers") or ()

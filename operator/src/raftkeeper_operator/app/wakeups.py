@@ -35,7 +35,10 @@ PAUSE_MAX_S = 60.0
 
 
 class Wakeups:
-    """The asyncio events that trigger each cluster's next reconcile. Only `from_thread` is thread-safe."""
+    """Holds one asyncio event per cluster. Setting the event triggers the cluster's next reconcile.
+
+    Only `from_thread` is thread-safe.
+    """
 
     def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics

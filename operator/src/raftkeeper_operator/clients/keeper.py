@@ -16,7 +16,7 @@ import aiohttp
 STATUS_DEADLINE_S = 2.0
 """Timeout for status requests, which members serve from memory."""
 OPERATION_DEADLINE_S = 10.0
-"""Server-side timeout for admin operations. The member responds by then, even if the outcome is unknown."""
+"""Server-side timeout for admin operations. When it expires, the member responds even if the outcome is unknown."""
 GRACE_S = 2.0
 """Allowance for network latency on top of the operation timeout."""
 RESPONSE_BYTES_MAX = 1024 * 1024
@@ -179,7 +179,7 @@ class KeeperClient:
     async def shed(
         self, access: KeeperAccess, endpoint: str, count: int, round_number: int, imbalance: int
     ) -> JsonObject:
-        """Make the member disconnect up to `count` clients. It does so at most once for each `round_number`."""
+        """Make the member disconnect up to `count` clients. Repeating a `round_number` has no effect."""
         body = {"count": count, "round": round_number, "imbalance": imbalance}
         return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
 

@@ -177,8 +177,8 @@ class KubeAccess:
         except (
             urllib3.exceptions.HTTPError,
             client.ApiException,
-            # Treat a configuration error as temporary, because the client library periodically reloads the
-            # service account token file, which may be briefly missing.
+            # Treat a configuration error as temporary. The client library periodically reloads the service account
+            # token file, and the file may be missing for a moment.
             config.ConfigException,
             OSError,
         ) as error:

@@ -1,4 +1,4 @@
-"""Rules for volumes whose stored member addresses differ from the addresses of the pods that now use the volumes.
+"""Rules for handling moved volumes, whose stored member addresses no longer match their pods.
 
 Addresses contain the cluster name, namespace and DNS domain. They become invalid when volumes are
 restored elsewhere, and the members then cannot elect the leader that a membership change needs.
@@ -64,7 +64,7 @@ def explain_moved_volumes(facts: Facts) -> Plan | None:
 
 
 def why_not_recoverable(facts: Facts, survivor: str) -> str:
-    """Explain why a forced recovery from volumes with outdated member addresses cannot start, or return '' if it can.
+    """Return why a forced recovery from moved volumes cannot start, or '' if it can.
 
     `survivor` is the name of the pod whose data should be kept, or '' to choose one automatically.
     """
@@ -89,10 +89,12 @@ def why_not_recoverable(facts: Facts, survivor: str) -> str:
 
 
 def update_addresses_of_sole_voter(facts: Facts) -> Plan | None:
-    """Update the member addresses of an ensemble with one voter, which becomes leader even if its address is wrong.
+    """Update outdated member addresses in a single-voter ensemble.
 
-    The voter is updated last, so that its outdated address identifies the observers and learners
-    that moved with it, even if the operator restarts in between.
+    A sole voter becomes leader even if its address is wrong, so ordinary membership changes still work.
+
+    The voter is updated last. Its old address is needed to recognize the non-voters that moved with it, even after
+    an operator restart.
     """
     ensemble = facts.settled
     if ensemble is None or len(ensemble.voters) != 1 or facts.is_ours(ensemble.voters[0]):
@@ -120,12 +122,12 @@ def update_addresses_of_sole_voter(facts: Facts) -> Plan | None:
 
 
 def _new_pod(facts: Facts, member: Member) -> str:
-    """Return the name of the pod that takes over a member with an outdated address, or '' if there is none."""
+    """Return the name of the pod that now runs a moved member, or '' if there is none."""
     for pod in facts.state.pods:
         if pod.node is not None and pod.node.incarnation == member.incarnation:
             return pod.name
-    # Assume that a non-voting member keeps its pod name if its StatefulSet is still in the spec, because
-    # its pod may not be running yet. If its volume turns out to be missing, it is replaced as a lost member.
+    # A non-voter's pod may not be running yet. If the StatefulSet is still in the spec, assume that the pod name is
+    # unchanged. If the volume is missing, the member is later replaced.
     keeps_name = not member.votes and Slot.of(member.pod).stateful_set in facts.sizes
     return member.pod if keeps_name else ""
 

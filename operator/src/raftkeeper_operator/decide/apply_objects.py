@@ -89,8 +89,8 @@ def _renewals(facts: Facts) -> Iterator[Plan]:
 def wanted_budget(facts: Facts) -> int | None:
     """Return minAvailable for the PodDisruptionBudget, or None if the number of voters is unknown.
 
-    The budget lets a Kubernetes node drain evict at most one voter, even if quorum would allow
-    more, to leave a margin for failures.
+    The budget lets a Kubernetes node drain evict at most one voter, even if the quorum would survive more. This
+    leaves room for an unplanned failure.
     """
     ensemble = facts.state.ensemble
     return _min_available(facts, len(ensemble.voters)) if ensemble is not None else None
@@ -103,7 +103,9 @@ def _min_available(facts: Facts, voters: int) -> int:
 
 
 def raise_budget(facts: Facts, voters: int) -> Plan | None:
-    """Raise the PodDisruptionBudget's minAvailable before a voter is added, since a node drain can start anytime.
+    """Raise the PodDisruptionBudget's minAvailable ahead of adding a voter.
+
+    The budget must be raised first, because a Kubernetes node drain can start at any time.
 
     Return None if minAvailable is already high enough, the budget is disabled, or its update is in
     backoff.

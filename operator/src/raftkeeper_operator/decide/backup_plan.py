@@ -21,7 +21,7 @@ from raftkeeper_operator.observe.observed_backups import (
 CONCURRENT_BACKUPS_MAX = 2
 """Maximum number of concurrent backups per cluster.
 
-A member streams at most four snapshots at a time, and some of that capacity is needed by its peers.
+A member streams at most four snapshots at a time, so backups must leave some capacity for its peers.
 """
 
 
@@ -72,7 +72,7 @@ class DeleteBackup:
 
 @dataclass(frozen=True, slots=True)
 class DeleteJob:
-    """Delete the Job of a finished backup, because a sidecar is keeping the Job's pod running and its volume in use."""
+    """Delete the Job of a finished backup whose pod is kept running by a sidecar. This frees the pod's volume."""
 
     job: str
     uid: str
@@ -120,8 +120,8 @@ def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
     result = parse_json_object(job.termination_message)
     if job.succeeded and "sha256" in result:
         return FinishBackup(backup.name, backup.uid, result)
-    # Fall back to the message in the backup's status, because Kubernetes deletes the pod when the Job's
-    # deadline passes.
+    # If the Job exceeded its deadline, Kubernetes has deleted the pod and its termination message. In that case,
+    # use the last message recorded in the backup's status.
     cause = result.get("error") or job.problem or job.termination_message or backup.message
     message = "; ".join(str(part) for part in (cause, job.failure) if part)
     return FinishBackup(
@@ -169,7 +169,7 @@ def _remove_outdated(
 
 
 def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[ObservedBackup, ...]:
-    """Return the backups that exceed the retention policy, never including the latest successful one."""
+    """Return the backups that the retention policy no longer keeps. The latest successful backup is always kept."""
     retention = schedule.spec.retention
     found = []
     for phase in ("Succeeded", "Failed"):

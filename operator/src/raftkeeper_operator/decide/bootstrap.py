@@ -1,8 +1,8 @@
 """Rules that bootstrap the ensemble exactly once.
 
-A pod that starts with an empty disk cannot tell whether it is an initial member, which should
-create the ensemble, or a member that lost its disk, which must wait to be re-added. If the latter
-created a second ensemble, clients would see an empty tree. The obvious signals are all unreliable:
+A pod that starts with an empty disk cannot tell why the disk is empty. An initial member should create the
+ensemble, but a member that lost its disk must wait to be re-added. If such a member created a second ensemble,
+clients would see an empty tree. The obvious ways to detect a new cluster are all unreliable:
 
 -   A new StatefulSet. StatefulSets are also recreated for volume expansion, and when a cluster is deleted and reapplied
     on top of its old volumes.
@@ -45,8 +45,7 @@ MONITORING: Final = frozenset({"ServiceMonitor", "PrometheusRule"})
 PLACEHOLDER_ADDRESS: Final = "nobody:1"
 """A peer address that matches no pod.
 
-It stands in for the unknown survivor of a past forced recovery, so that no member runs that
-recovery again.
+It is used when the survivor of a past forced recovery is unknown, so that no member repeats that recovery.
 """
 
 
@@ -73,9 +72,9 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
 def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
     """Return the ensemble's last forced recovery as `<epoch>@<survivor address>`, for the bootstrap ConfigMap.
 
-    If a previous cluster of this name was deleted, the survivor's address is lost, but the members
-    still know the recovery epoch. A placeholder address is used in that case: no member runs the
-    recovery again, but nodes still archive any data from earlier epochs.
+    If the cluster was deleted and recreated, the members still know the recovery epoch, but the survivor's address
+    is lost. In that case, use a placeholder address. No member then repeats the recovery, but nodes still archive
+    data from earlier epochs.
     """
     if facts.order is not None:
         return facts.order.text
@@ -172,9 +171,9 @@ def _prerequisites_pending(facts: Facts) -> bool:
 def _first_revision(facts: Facts) -> str:
     """Return the pod template revision for a new StatefulSet.
 
-    If all existing StatefulSets have the same revision, use that revision, so that new pods do not
-    bypass a rolling update. If the only StatefulSet is being recreated, the same applies to its
-    pods. Otherwise use the target revision, which is never one that was rolled back.
+    New pods must not bypass a rolling update, so reuse the revision of the existing StatefulSets if they all agree.
+    If there are no StatefulSets, reuse the revision of the existing pods if they all agree. Otherwise, use the
+    target revision, which is never a rolled-back revision.
     """
     state = facts.state
     revisions = {stateful_set.revision for stateful_set in state.stateful_sets}

@@ -50,9 +50,9 @@ def disruption_blockers(facts: Facts, ensemble: Ensemble, member: Member) -> tup
 def removal_blockers(facts: Facts, ensemble: Ensemble, member: Member) -> tuple[str, ...]:
     """Return the reasons why this voter cannot be removed from the membership now.
 
-    A voter that is down may be removed while another is also down, provided that the remaining
-    healthy voters form a majority. A voter that is in contact with the leader may not be removed
-    while another is down, even if its pod is unready, because the quorum may depend on its vote.
+    If another voter is down, this voter may be removed only if it is also down. A voter that is in contact with the
+    leader may be needed for quorum, even if its pod is unready. In all cases, a majority of the remaining voters
+    must be healthy.
     """
     blockers = list(change_blockers(ensemble))
     remaining = [other for other in ensemble.voters if other != member]

@@ -178,9 +178,9 @@ class Facts:
     def occupied_slots(self) -> tuple[Slot, ...]:
         """The pod ordinals that need a pod because they hold a member or take part in the bootstrap.
 
-        If there is a leader, the ordinals come from the membership. Otherwise they come from the
-        cluster's status and from the volumes of StatefulSets that are scaled to zero. The volumes
-        are considered because the status may have been lost and stopped members cannot be queried.
+        If there is a leader, the ordinals come from the membership. Otherwise, they come from the cluster's status.
+        The status may have been lost, and stopped members cannot be queried, so the volumes of StatefulSets with
+        zero replicas count too.
         """
         state = self.state
         if state.ensemble is not None:
@@ -227,8 +227,8 @@ class Facts:
     def recovered_epoch(self) -> int:
         """The epoch of the last forced recovery that the current ensemble has completed.
 
-        A recovery that is requested while the ensemble has a leader counts as completed and never
-        runs. This prevents users from acknowledging data loss in advance.
+        If a recovery is requested while the ensemble has a leader, it never runs and is counted as completed. Users
+        therefore cannot approve data loss ahead of an outage.
         """
         ensemble, done = self.state.ensemble, self.state.previous.recovery_epoch
         order, force = self.order, self.desired.force_quorum
@@ -243,9 +243,8 @@ class Facts:
     def settled(self) -> Ensemble | None:
         """The current membership if it is committed and no change is in progress, otherwise None.
 
-        Use only such a membership to conclude that a pod or volume is unused, because an
-        uncommitted one can still be rolled
-        back.
+        Use this property to decide whether a pod or volume is unused. An uncommitted membership is unsafe for that,
+        because it can still be rolled back.
         """
         ensemble = self.state.ensemble
         return ensemble if ensemble is not None and ensemble.settled else None
@@ -289,9 +288,10 @@ class Facts:
         return pod
 
     def has_other_disk(self, member: Member) -> bool:
-        """Return whether the member's pod now has a different data directory from the one that the member joined with.
+        """Return whether the member's data directory has been replaced since the member joined.
 
-        Return False if the incarnation (unique ID) of either data directory is unknown.
+        The check compares the incarnation (the directory's unique ID) in the membership with the one that the pod
+        reports. Return False if either is unknown.
         """
         pod = self.state.pod(member.pod)
         node = pod.node if pod is not None else None
@@ -388,8 +388,7 @@ class Facts:
     def obstacle(self, pod: Pod) -> str:
         """Explain why Kubernetes is not running the pod's containers, with a suggested fix.
 
-        Return '' if Kubernetes is not the obstacle, that is, if the containers are running or crash
-        after starting.
+        Return '' if the containers are running or crash after starting, since Kubernetes is then not the cause.
         """
         if pod.ready:
             return ""

@@ -1,12 +1,11 @@
-"""Rules that apply spec corrections before the ensemble is bootstrapped, while objects can still be replaced.
+"""Rules that apply changes to immutable fields while the ensemble is not yet bootstrapped.
 
-StatefulSet claim templates and storage classes are immutable, and volumes cannot shrink, so these
-objects are deleted
-and recreated. The pods are stopped first, because they could bootstrap an ensemble at any time. A
-claim that was never
-bound is known to be empty. Any other volume is assumed to hold data until its node reports an empty
-disk while
-bootstrapping is forbidden.
+Claim templates and storage classes are immutable, and volumes cannot shrink. To change them, the operator deletes
+and recreates the StatefulSets and volumes. It stops the pods first, because they could bootstrap an ensemble at any
+time.
+
+A claim that was never bound is known to be empty. Any other volume is assumed to hold data until bootstrapping is
+disabled and the volume's node reports an empty disk.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,6 @@
-"""The rule that imports another ensemble's data into a new cluster, which admits no clients until that is complete.
+"""The rule that imports another ensemble's data into a new cluster.
+
+The cluster admits no clients until the import is complete.
 
 An import overwrites the cluster, so repeating it after clients have written would lose their writes. Recording its
 completion in a Kubernetes object is not enough to prevent that:
@@ -13,8 +15,9 @@ importer. The operator reads it from the leader. Creating or deleting a Job is t
     live     copy Job: copying ──► following ── cutOver ──► verifying ──► record complete ──► Services open
     volumes  cutOver ──► one inspection Job per member ──► copy Job ──┘
 
-A Job that fails is replaced after a delay, except after a failed cut-over. That usually means that the source still has
-a writer, and a retry could succeed between two of its writes.
+A failed Job is replaced after a delay, unless it failed during the cut-over. A failed cut-over usually means that a
+client is still writing to the source. A retry could succeed between two of those writes, and the later writes would
+be lost.
 """
 
 from collections.abc import Iterable
@@ -97,9 +100,8 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
         why = f"Job {job.name} failed: {job.problem or 'it reported no result'}"
         if not is_due:
             return wait(FAILED, f"{why}; retrying shortly", target=job.name)
-        # If the copy Job failed, the results of the inspection Jobs may be out of date, so delete
-        # all Jobs. Delete the copy Job last, so that an operator that crashes partway still sees
-        # the failure and resumes the cleanup.
+        # If the copy Job failed, delete all Jobs, because the inspection results may be out of date. Delete the
+        # copy Job last. If the operator crashes partway, it then still sees the failure and resumes the cleanup.
         stale = sorted(jobs, key=lambda other: other is copy) if job is copy else [job]
         return _delete(facts, stale, FAILED, why)
     return None

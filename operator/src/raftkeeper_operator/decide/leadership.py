@@ -100,7 +100,7 @@ def move_leader(facts: Facts) -> Plan | None:
 
 
 def stays(facts: Facts, member: Member) -> bool:
-    """Return whether the member is neither draining nor due for removal, so that it could remain the leader."""
+    """Return whether the member can remain the leader, that is, it is neither draining nor due for removal."""
     pod = facts.pod_of(member)
     is_drained = pod is not None and pod.node is not None and pod.node.draining
     is_wanted = Slot.of(member.pod) in facts.wanted_slots or not facts.is_ours(member)

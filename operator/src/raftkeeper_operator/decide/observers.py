@@ -1,15 +1,15 @@
 """Rules that scale, repair and restart observers.
 
-An observer is a Raft learner in the StatefulSet `<cluster>-observer`. No write depends on it, which
-has two consequences:
+An observer is a Raft learner in the StatefulSet `<cluster>-observer`. Writes never depend on an observer, which has
+two consequences:
 
 -   It never delays work on the voters. It may be down for weeks, so the rules for voters ignore
     it, and a rollout reaches it only after the new revision is healthy on all voters.
 -   Its disk holds nothing unique. A broken observer is removed immediately, and a new observer is then added at the
     same pod ordinal.
 
-Observers do serve clients, so a healthy one is drained before removal, and is restarted only while
-the others are healthy.
+Observers do serve clients, however. A healthy observer is therefore drained before it is removed, and is restarted
+only while the other observers are healthy.
 """
 
 from collections.abc import Iterator

@@ -72,9 +72,9 @@ class CloseBootstrap:
 class StartRecovery:
     """Start a forced recovery by writing its epoch and survivor to the bootstrap ConfigMap.
 
-    Containers read the ConfigMap at startup. The executor rechecks that there is no leader and that
-    the majority is still lost. It aborts if a pod or volume has appeared since the action was
-    planned, because the new pod or volume might restore the majority.
+    Containers read the ConfigMap at startup. Before writing it, the executor checks again that there is no leader
+    and that the majority is lost. The executor also aborts if a new pod or volume has appeared, because that might
+    restore the majority.
     """
 
     epoch: int
@@ -250,7 +250,7 @@ class ExpandVolume:
 
 @dataclass(frozen=True, slots=True)
 class InspectSource:
-    """Create the Job that reports how recent the data is on the volumes of one member of the import source."""
+    """Create a Job that inspects one source member's volumes and reports how recent their data is."""
 
     member: int
 
@@ -383,7 +383,7 @@ class ShedClients:
     round: int
     """Sequence number of this rebalancing round. The node runs each round only once, so a retry has no effect."""
     imbalance: int = field(default=0, compare=False)
-    """Sum, over all members, of the client connections in excess of the mean. The node stores it with the round."""
+    """The total number of connections above the per-member mean. The node stores this value with the round."""
 
 
 @dataclass(frozen=True, slots=True)

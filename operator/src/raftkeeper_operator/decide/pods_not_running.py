@@ -1,8 +1,9 @@
 """Rules for pods that Kubernetes is not running: report the cause, and recreate some unscheduled pods.
 
-The scheduler retries an unscheduled pod after most changes. But if a Kubernetes node was blocked by
-another member's anti-affinity rule, and that member's pod is replaced by one without the rule, the
-scheduler retries only after five minutes. An unscheduled pod has never run, so deleting it is safe.
+The scheduler normally retries an unscheduled pod when the cluster changes, but it misses one case. Suppose that
+another member's anti-affinity rule kept the pod off a Kubernetes node. If that member's pod is replaced by one
+without the rule, the scheduler waits five minutes before it retries. Recreating the unscheduled pod avoids this
+wait, and is safe because the pod has never run.
 """
 
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -26,7 +27,7 @@ def pod_not_running(facts: Facts) -> Pod | None:
 
 
 def explain_pod_not_running(facts: Facts) -> Plan | None:
-    """Return a waiting plan that reports why Kubernetes cannot create or run a required pod, or None if it can."""
+    """Return a waiting plan that explains why a required pod is not created or running, or None."""
     pod = pod_not_running(facts)
     if pod is None:
         return _explain_missing_pod(facts)

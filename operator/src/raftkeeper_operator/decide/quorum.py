@@ -7,17 +7,16 @@ leader there is no authoritative membership, and the available sources can disag
 -   The status has the last membership that the operator saw a leader confirm. A later leader may have changed it.
 -   Each log has a membership, but the newest one may be uncommitted.
 
-Instead of picking one, we ask whether any member that still has its data could win an election if
-everything that still exists came back:
+Instead of trusting either source, we assume that every surviving volume comes back, and ask whether any member
+could then win an election:
 
     for each such member:    voters    taken from the membership in its own log
                              votes     granted, unless the voter is lost or has a newer log
     majority is lost         if no such member can collect a majority
 
-The log of an unreachable member is unknown, so in that case the last confirmed membership is
-considered too: the majority is not lost as long as a majority of that membership may return. Nor is
-it lost while a pod outside that membership is unreachable and may have data, because the operator
-may have crashed between promoting its member and recording that in the status.
+The majority is also not considered lost in two cases that involve unreachable pods, whose logs are unknown. First,
+a majority of the last confirmed membership may still return. Second, an unreachable pod outside that membership may
+have data. That pod could be a voter, if the operator crashed after promoting it but before updating the status.
 """
 
 from collections.abc import Iterable
@@ -126,7 +125,10 @@ def majority_is_lost(facts: Facts) -> bool:
 
 
 def _possible_new_voters(facts: Facts, voters: tuple[Member, ...]) -> list[str]:
-    """Return the pods that may be unrecorded voters: not in `voters`, with an intact volume of unknown contents."""
+    """Return the pods that might be voters even though they are not in `voters`.
+
+    These pods have an intact volume, but have not reported what it contains.
+    """
     known = {voter.pod for voter in voters}
     slots = (
         Slot(stateful_set.name, ordinal)

@@ -30,17 +30,17 @@ from raftkeeper_operator.observe.observed_state import Pod
 SETTLE_MS = 15_000
 """How long all members must be ready before rebalancing starts, so that clients have had time to reconnect."""
 WINDOW_MS = 30 * 60_000
-"""Duration of the period in which clients may be rebalanced, measured from when the last member became ready."""
+"""How long rebalancing may continue after the last member became ready."""
 INTERVAL_MS = 10_000
 """Minimum time between rebalancing rounds, which lets the disconnected clients reconnect."""
 
 START_SPREAD, START_SPREAD_MIN = 0.4, 10
-"""Difference in connections between the most and the least loaded member above which rebalancing starts.
+"""Rebalancing starts when the connection counts of the busiest and the least busy member differ by more than this.
 
-The threshold is given as a fraction of the mean connection count, and as an absolute minimum.
+The threshold is `max(START_SPREAD * mean, START_SPREAD_MIN)`, where `mean` is the mean connection count.
 """
 STOP_SPREAD, STOP_SPREAD_MIN = 0.2, 4
-"""Difference in connections between the most and the least loaded member at which rebalancing stops."""
+"""Once started, rebalancing continues until the difference is at most `max(STOP_SPREAD * mean, STOP_SPREAD_MIN)`."""
 
 ROUND_FRACTION, ROUND_CLIENTS_MIN, ROUND_CLIENTS_MAX = 0.1, 5, 500
 """Limits on the number of clients that one rebalancing round disconnects from a member.
@@ -49,16 +49,14 @@ The number is at most `ROUND_FRACTION` of the member's connections, clamped to `
 `ROUND_CLIENTS_MAX`.
 """
 ROUNDS_WITHOUT_PROGRESS_MAX = 4
-"""Number of consecutive rebalancing rounds without progress after which a member's clients are left alone.
+"""Stop disconnecting a member's clients after this many consecutive rounds without progress.
 
-With fewer rounds, clients that reconnect to the same member by chance would look like clients that
-cannot be moved.
+Clients may reconnect to the same member by chance, so fewer rounds would not show that they cannot be moved.
 """
 PROGRESS_MIN = 0.25
-"""Threshold at or below which a member's recent rebalancing rounds count as ineffective.
+"""Rebalancing rounds count as ineffective if they achieve at most this fraction of the expected progress.
 
-It is a fraction of the reduction in imbalance that would be expected if clients reconnected at
-random.
+The expected progress is the drop in imbalance if the disconnected clients picked a member at random.
 """
 
 
@@ -151,9 +149,10 @@ def _loads(facts: Facts) -> list[_Load]:
 def _pinned_pods(loads: list[_Load], imbalance: int) -> set[str]:
     """Return the pods whose recent rebalancing rounds have not reduced the cluster's imbalance.
 
-    A member's own connection count would be misleading, because clients that are pinned to a zone
-    just move between the members of that zone. Progress is compared with what random reconnects
-    would achieve: one in `len(loads)` of the disconnected clients would reach the least loaded
+    Progress is measured across the whole cluster. One member's connection count would be misleading, because
+    clients that are pinned to a zone only move within that zone.
+
+    The baseline is random reconnection, where one in `len(loads)` disconnected clients reaches the least loaded
     member.
     """
     history = sorted(

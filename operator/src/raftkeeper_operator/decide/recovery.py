@@ -225,10 +225,11 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
 def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
     """Return whether the pod must be restarted to apply the forced recovery.
 
-    If the pod's node responds, the decision is based on the recovery epoch that the node reports.
-    Otherwise the pod is restarted if it was created before the recovery started. An already
-    restarted survivor is not restarted again while it loads its data or if its data is corrupt,
-    even though it still reports the old epoch.
+    A pod is restarted if its node reports an old recovery epoch. If the node does not respond, the pod is restarted
+    only if it was created before the recovery started.
+
+    The survivor keeps reporting the old epoch while it loads its data, or if its data is corrupt. In those cases,
+    it is not restarted a second time.
     """
     bootstrap, node = facts.state.bootstrap, pod.node
     predates_order = bootstrap is not None and pod.uid in bootstrap.outdated_pods

@@ -1,8 +1,8 @@
 """Rules that replace members whose disks are lost or corrupt.
 
-A pod with an empty disk joins as a new member and replaces the old one once it has caught up. A pod
-whose disk is unavailable needs a new volume, so its member is removed first, after which
-`volumes.py` can delete the claim.
+A pod with an empty disk joins as a new member, and replaces the old member once it has caught up. A pod whose disk
+is unavailable needs a new volume first. In that case, the old member is removed, so that `volumes.py` can delete
+the claim.
 """
 
 from raftkeeper_operator.decide.disruption_check import removal_blockers

@@ -52,8 +52,8 @@ def roll_out(facts: Facts) -> Plan | None:
         if pod.revision != target == stateful_sets.get(pod.stateful_set)
     ]
     if facts.state.ensemble is None or len(facts.state.ensemble.voters) < facts.desired.replicas:
-        # Do not restart a pod just to remove its restore volumes until all voters have joined, because the
-        # restart could cause an outage.
+        # Some pods are outdated only because they still mount the volumes used to restore a backup. Do not restart
+        # them until all voters have joined, because that could cause an outage.
         outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
     if not outdated:
         return None
@@ -158,9 +158,8 @@ def _is_broken(ensemble: Ensemble, pod: Pod) -> bool:
 def _unsettled(facts: Facts, ensemble: Ensemble, target: str) -> Pod | None:
     """Return a restarted member pod that has not yet been healthy for `minHealthySeconds`, or None.
 
-    An outdated pod that has just become ready is also returned, since the spec may have changed
-    after its restart. A draining pod is exempt from the waiting period, because it is unready on
-    purpose.
+    Outdated pods that have just become ready count too, because the spec may have changed again since they were
+    restarted. A draining pod does not have to wait, because it is unready on purpose.
     """
     for pod in facts.voter_pods:
         drained = pod.node is not None and pod.node.draining and not pod.ready

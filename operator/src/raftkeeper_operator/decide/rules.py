@@ -25,9 +25,8 @@ finish it.
 Some rules are exclusive: if one returns a plan, no other rule runs. For example, nothing else may
 happen to a cluster that is paused or not yet bootstrapped.
 
-This has two consequences for a rule. It must not assume that an earlier rule has completed, because
-that rule may be waiting or in backoff. And if it handles several objects, it must return the first
-action that is not in backoff (see `Facts.first_possible`).
+A rule must not assume that an earlier rule has completed, because the earlier rule may be waiting or in backoff. A
+rule that handles several objects must return the first action that is not in backoff (see `Facts.first_possible`).
 """
 
 from collections.abc import Callable

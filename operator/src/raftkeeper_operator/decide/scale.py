@@ -1,8 +1,7 @@
 """Rules for scaling the ensemble and moving members between zones, one member at a time.
 
-Each step adds a member at a pod ordinal (slot) that the spec requires, or removes a member that the
-spec no longer requires. The voter count never falls below the smaller of the old and new sizes, and
-never exceeds the larger by more than one.
+Each step adds or removes one member. The number of voters always stays between `min(old, new)` and `max(old, new) +
+1`, where `old` and `new` are the sizes before and after the change.
 """
 
 from collections import Counter
@@ -63,7 +62,7 @@ def grow(
     occupied: dict[Slot, tuple[Member, ...]],
     missing: list[Slot],
 ) -> Plan | None:
-    """Add a member at one of the `missing` pod ordinals, which the spec requires but which have no member.
+    """Add a member at one of the `missing` pod ordinals. These are in the spec but have no member yet.
 
     Prefer an ordinal that already has a pod, and then the smallest StatefulSet. An ordinal that is
     blocked by a retained volume does not block other StatefulSets.
@@ -107,8 +106,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         # does not watch Events.
         return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
     if not stateful_set.current and not stateful_set.deleting:
-        # Update the pod template before scaling up, so that new pods do not mount the volumes that
-        # only the first pod needed for bootstrap.
+        # Update the pod template before scaling up. The old template may still mount volumes that only the first
+        # pod needed for bootstrap.
         return act(
             UpdateStatefulSet(stateful_set.name, stateful_set.resource_version),
             "ApplyingResources",
@@ -238,8 +237,8 @@ def drain_and_remove(facts: Facts, ensemble: Ensemble, slot: Slot, member: Membe
             pod.name,
         )
     if pod is not None and pod.node is not None and not _drain_timed_out(facts):
-        # Wait until the pod is unready before removing its member. A ready pod still counts toward the
-        # PodDisruptionBudget, so a node drain could otherwise evict a voter that quorum needs.
+        # Wait until the pod is unready before removing its member. Otherwise, the PodDisruptionBudget would still
+        # count the pod, and a node drain could evict a voter that is needed for quorum.
         left = f"{pod.node.clients} clients left" if pod.node.clients else ""
         left = left or ("not been marked unready yet" if pod.ready and pod.node.draining else "")
         if left:

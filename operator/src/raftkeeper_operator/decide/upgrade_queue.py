@@ -4,9 +4,9 @@ A new operator changes the pod template of every cluster that follows its versio
 all at the same time would expose all of them to a bad release. A counter in memory would be lost
 when the operator restarts, and a lock would need cleanup when its holder is deleted or paused.
 
-Instead, every cluster sorts the same list of pending clusters, and starts its rollout only if fewer clusters are
-ahead of it than may upgrade concurrently. Clusters that have started come first, so a stalled rollout stops the
-queue. Unhealthy clusters come last, so that they do not delay the others. Rollouts caused by a spec change are
+Instead, each cluster sorts the same list of pending clusters, and starts its rollout only if it is among the first
+N. N is the limit on concurrent upgrades. Clusters that have already started sort first, so a stalled rollout stops
+the queue. Unhealthy clusters sort last, so that they do not delay the others. Rollouts caused by a spec change are
 never queued.
 """
 

@@ -21,9 +21,8 @@ VERSION: Final = re.compile(r"^v?(\d+)\.(\d+)\.\d+")
 def level_in_use(facts: Facts, excluding: str = "") -> int:
     """Return the highest feature level that may have been written to disk, or 0 if it is unknown.
 
-    The result is the maximum of the level in the cluster's status, which is available even when no
-    node responds, and the
-    levels that the nodes report for their logs. The node in the pod named `excluding` is ignored.
+    This is the highest level found in the cluster's status or reported by a node. The status is available even when
+    no node responds. The report from the pod named `excluding` is ignored.
     """
     state = facts.state
     nodes = {pod.name: pod.node for pod in state.pods if pod.node is not None}
@@ -34,9 +33,9 @@ def level_in_use(facts: Facts, excluding: str = "") -> int:
 def why_incompatible(facts: Facts, pod: Pod) -> str:
     """Explain why the pod's release is incompatible, or return '' if it is compatible or its level is unknown.
 
-    The pod is compared with the leader, because the leader is compatible with a majority. Without a
-    leader it is compared with the active feature level, because a difference between two pods would
-    not show which of them is wrong.
+    The pod is compared with the leader, which is known to be compatible with a majority. If there is no leader, the
+    pod is compared with the active feature level. Comparing it with another pod would not show which of the two is
+    wrong.
     """
     level = pod.node.feature_level if pod.node is not None else 0
     if not level:
@@ -96,8 +95,8 @@ def _major_minor(version: str) -> tuple[int, int] | None:
 def _are_adjacent(one: tuple[int, int], other: tuple[int, int]) -> bool:
     """Return whether two (major, minor) versions are at most one minor release apart.
 
-    Consecutive major versions always count as adjacent, because the last minor version of the older
-    major version is unknown.
+    Consecutive major versions always count as adjacent, because the operator does not know which minor release was
+    the last of the older series.
     """
     if one[0] != other[0]:
         return abs(one[0] - other[0]) <= 1

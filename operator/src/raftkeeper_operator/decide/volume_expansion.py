@@ -86,7 +86,7 @@ def _recreate_stateful_sets(facts: Facts) -> Plan | None:
 
 
 def _blocked_by_claim_templates(facts: Facts) -> Iterator[StatefulSet]:
-    """Yield the StatefulSets with a claim that cannot be provisioned until their claim templates are corrected.
+    """Yield the StatefulSets whose outdated claim templates prevent a volume from being provisioned.
 
     These StatefulSets are recreated without waiting for their pods to be ready. Waiting could
     deadlock: a pod may need a

@@ -14,10 +14,10 @@ unsafe:
 -   The spec no longer includes x-2. Its member still votes until the removal commits.
 -   No pod is using the volume. The pod may just be down.
 
-Invariant: a volume is deleted only if the committed membership does not include the member whose
-data it holds. That member is identified by the node, or else by the label written when the node
-first responded. If neither is available, the volume is kept as long as its slot has a member.
-(Empty volumes and cluster deletion are handled in other modules.)
+Invariant: a volume is deleted only if its member is not in the committed membership. The node reports which member
+a volume belongs to. If the node does not respond, the operator uses the label that it wrote when the node first
+responded. Without either, the volume is kept as long as its pod ordinal has a member. (Empty volumes and cluster
+deletion are handled in other modules.)
 
     in use ── member removal ──► free ──► retired ── quarantine expires ──► deleted
               commits              └── slot is needed again ─────────────► deleted immediately
@@ -126,7 +126,9 @@ def wipe_removed(facts: Facts) -> Plan | None:
 
 
 def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
-    """Return a removed member's volume that blocks reuse of its pod name because of `whenScaled: Retain`.
+    """Return the volume of a removed member if `whenScaled: Retain` keeps it at this pod ordinal.
+
+    Such a volume prevents a new member from using the pod name.
 
     Corrupt, lost and never-used volumes are not returned, because they hold no data worth
     retaining.
@@ -164,10 +166,10 @@ def _belongs_to_removed_member(
 ) -> bool:
     """Return whether the pod's volumes belong to a removed member, and so must be replaced.
 
-    The member ID that the node reports takes precedence. Until the node responds, the volumes'
-    labels and ordinal are used instead. The result is also True in two cases where the pod has no
-    member: a volume is lost or is in a disallowed zone, or the disk is too corrupt for the node to
-    read its member ID.
+    Use the member ID that the node reports. Until the node responds, use the volumes' labels and ordinal instead.
+
+    If the pod has no member, also return True when its volumes are unusable. This covers a lost volume, a volume in
+    a disallowed zone, and a disk whose member ID is unreadable.
     """
     node = pod.node
     if node is not None and node.state == "starting" and node.corruption:

@@ -23,7 +23,7 @@ RETRIES_MAX: Final = 2
 JOB_TTL_S: Final = 86_400
 """Time for which a finished Job is kept. The operator must read the result within this time."""
 REMOVAL_JOB_TTL_S: Final = 3_600
-"""How long Kubernetes keeps a finished Job whose task was to delete a backup file.
+"""How long Kubernetes keeps a finished Job that deletes a backup file.
 
 If the Job failed, the deletion is retried after this time.
 """

@@ -23,7 +23,7 @@ VARIABLES: Final = {
     "RAFTKEEPER__ENSEMBLE__JOIN": JOIN,
     "RAFTKEEPER__ENSEMBLE__RECOVERY": RECOVERY,
 }
-"""Map from each of the node's environment variables to the bootstrap ConfigMap key that supplies its value."""
+"""Maps each of the node's environment variables to its source key in the bootstrap ConfigMap."""
 
 OPTIONAL: Final = frozenset({RECOVERY})
 """Keys that may be absent from the ConfigMap."""

@@ -3,10 +3,9 @@
 These containers are present only before bootstrap and do not affect the pod template revision.
 Their command must do nothing if the disk has data or the pod is not allowed to bootstrap.
 
-The volumes that they mount may be attachable to only one Kubernetes node. A StatefulSet is
-therefore not scaled up until the init container has been removed from its template
-(`decide/scale.py`). If the first pod mounted such a claim, the pod is restarted once to release it
-(`observe/workloads.py`).
+An init container may mount a volume that can be attached to only one Kubernetes node. A StatefulSet is therefore
+not scaled up until the init container has been removed from its template (`decide/scale.py`). If the first pod
+mounted such a volume, the pod is restarted once to release the volume (`observe/workloads.py`).
 """
 
 from collections.abc import Sequence
@@ -24,7 +23,7 @@ RESTORE_CONTAINER: Final = "restore"
 NO_PEER_PORT: Final = {"name": "RAFTKEEPER__PEER__LISTEN", "value": "127.0.0.1"}
 """Environment variable that sets the restore container's peer listen address to loopback.
 
-The image's default address would require peer credentials.
+With the image's default listen address, the container would need peer credentials.
 """
 
 

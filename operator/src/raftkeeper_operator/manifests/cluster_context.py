@@ -68,7 +68,7 @@ class ClusterContext:
     restore: BackupSource | None = None
     """The backup to restore, or None after bootstrap."""
     importing: bool = False
-    """Whether an import is incomplete, so that client access must be blocked."""
+    """Whether an import has yet to complete. Client access is blocked until it does."""
     served: frozenset[int] = frozenset()
     """The client ports used by the existing pods or the target pod template. If empty, the spec's ports are used."""
     existing_pods: frozenset[str] = frozenset()

@@ -1,8 +1,8 @@
 """Claim templates and mounts for a member's volumes.
 
-A separate log volume is mounted at `log` inside the data directory. If the container runtime had to
-create that mount point, it and its parent would be owned by root. The data directory is therefore
-mounted by subPath, which the kubelet creates with the volume's group and mode.
+If the log has its own volume, that volume is mounted at `log` inside the data directory. The container runtime
+would create a missing data directory with root as its owner. To avoid this, the data directory is mounted by
+subPath, so that the kubelet creates it with the volume's group and mode.
 """
 
 from typing import Final

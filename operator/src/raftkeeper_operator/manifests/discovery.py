@@ -1,8 +1,8 @@
 """The discovery ConfigMap, which gives applications the connection string in ready-to-use forms.
 
-The configuration files name the client Service instead of the members. They therefore do not change
-when the cluster is scaled, which would make ClickHouse reload its configuration and start a new
-session. A single host name also needs only one Kerberos principal.
+The configuration files name the client Service instead of the members, so scaling the cluster does not change them.
+This matters because ClickHouse reloads a changed configuration and starts a new session. A single host name also
+needs only one Kerberos principal.
 """
 
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
@@ -17,8 +17,8 @@ HBASE_TLS = {
 def build_discovery_config(cluster: ClusterContext) -> Object:
     """Build the ConfigMap `<cluster>-discovery`."""
     names, port = cluster.names, cluster.published_port
-    # Publish no pod names during an import, because clients could connect to the pods directly
-    # while the client Services are closed.
+    # Publish no pod names during an import. Clients could otherwise bypass the closed Services by connecting to the
+    # pods directly.
     pods = () if cluster.importing else cluster.wanted_pods
     return {
         "apiVersion": "v1",

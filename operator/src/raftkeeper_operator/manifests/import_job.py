@@ -163,8 +163,9 @@ def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...
     The members are addressed by pod name, because the client Service has no endpoints during an
     import.
     """
-    # Prefer TLS, because the connection carries the superuser token and all data. A user's
-    # certificate may lack ca.crt or the pod names, so use it only if there is no plaintext port.
+    # Prefer TLS, because the connection carries the superuser token and all data. However, a user-provided
+    # certificate may lack ca.crt or the pod names. With such a certificate, use TLS only if there is no plaintext
+    # port.
     has_own_certificate = cluster.client_tls_secret == cluster.names.tls_secret
     uses_tls = not cluster.serves_plain or (cluster.serves_tls and has_own_certificate)
     port = CLIENT_TLS_PORT if uses_tls else CLIENT_PORT
@@ -206,7 +207,7 @@ def _source_groups(cluster: ClusterContext) -> tuple[int, ...]:
         return ()
     if volumes.supplemental_groups is not None:
         return volumes.supplemental_groups
-    # Add no groups on a platform that assigns IDs, such as OpenShift. It gives this pod the same
+    # Add no groups on a platform that assigns IDs, such as OpenShift. Such a platform gives this pod the same
     # fsGroup as the source pods, and may reject other groups.
     return ZOOKEEPER_GROUPS if cluster.has_fixed_user_ids else ()
 

@@ -1,7 +1,7 @@
 """The pod template of every Job that the operator creates.
 
-A namespace that admits the members must also admit the Jobs, whatever its quotas and policies. A
-Job's pod therefore starts from the members' settings, and spec.jobPodTemplate is applied on top.
+A Job's pod inherits the members' pod settings, so that it passes the same namespace quotas and admission policies.
+spec.jobPodTemplate is applied on top.
 """
 
 import copy

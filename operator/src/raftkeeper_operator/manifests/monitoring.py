@@ -20,8 +20,8 @@ class Alert:
     expression: str
     """PromQL with placeholders for label selectors.
 
-    {SERIES} selects the members' series, {CLAIMS} their volumes, and {CLUSTER_OF_OPERATOR} the
-    operator's series for this cluster.
+    {SERIES} selects the members' time series, and {CLAIMS} selects the members' volume claims.
+    {CLUSTER_OF_OPERATOR} selects the time series that the operator exports for this cluster.
     """
     duration: str
     severity: str

@@ -59,7 +59,7 @@ def node_settings(cluster: ClusterContext) -> dict[str, Section]:
 
 
 def overridden_settings(cluster: ClusterContext) -> tuple[str, ...]:
-    """Return the `keeper.extra` keys that conflict with the value that the user has set in a dedicated spec field."""
+    """Return the `keeper.extra` keys that conflict with a dedicated spec field set by the user."""
     from_spec, defaults = (
         _own_settings(cluster),
         _own_settings(replace(cluster, spec=ClusterSpec())),

@@ -13,8 +13,7 @@ from raftkeeper_operator.manifests.cluster_context import Object
 
 NODE_CONTAINER: Final = "raftkeeper"
 
-# The field by which the items of each list are matched during a merge. Lists that are not named
-# here are replaced entirely.
+# Maps each list field to the key that identifies its items in a merge. Other lists are replaced entirely.
 _MERGE_KEYS: Final = {
     "containers": "name",
     "initContainers": "name",
@@ -47,7 +46,7 @@ def apply_overlay(
 ) -> tuple[Object, tuple[str, ...]]:
     """Return the merged template and the paths of the overrides that were ignored.
 
-    `overridable` lists container fields that may be set although the operator normally manages them.
+    `overridable` lists operator-managed container fields that the overlay may set anyway.
     """
     managed = _NODE_CONTAINER_OWNED.difference(overridable)
     ignored: list[str] = []

@@ -1,7 +1,7 @@
 """The members' pod template, and its specialization for each StatefulSet.
 
-The revision is a digest of the shared template, so all StatefulSets have the same revision and one
-recorded template can roll back all of them.
+The revision is a digest of the shared template, so it is the same for all StatefulSets. A single recorded template
+is therefore enough to roll them all back.
 """
 
 import copy
@@ -104,7 +104,10 @@ def build_pod_template(cluster: ClusterContext) -> PodTemplate:
 def for_stateful_set(
     cluster: ClusterContext, template: Object, revision: str, zone: str | None
 ) -> Object:
-    """Specialize the shared template for a zone's StatefulSet, or for the observers' if `zone` is `OBSERVERS`."""
+    """Adapt the shared pod template to the StatefulSet of one zone.
+
+    If `zone` is `OBSERVERS`, adapt it to the observers' StatefulSet instead.
+    """
     result = copy.deepcopy(template)
     metadata, spec = result["metadata"], result["spec"]
     metadata["labels"][labels.ZONE] = zone_label(zone)

@@ -1,7 +1,7 @@
 """The scheduling requirements of a pod template.
 
-Templates with equal requirements fit on the same Kubernetes nodes. So if the requirements did not
-change in a rollout, the new template is not the reason why a pod is unschedulable.
+Templates with equal requirements fit on the same Kubernetes nodes. If a rollout leaves the requirements unchanged,
+an unschedulable pod cannot be blamed on the new template.
 """
 
 from typing import Any, Final

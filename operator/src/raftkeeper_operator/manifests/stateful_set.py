@@ -65,8 +65,8 @@ def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str
     spec = stateful_set["spec"]
     restore = None
     if cluster.restore is not None:
-        # Include the workload identity annotations, so that correcting them recreates a pod whose restore
-        # failed. The identity is injected only at pod creation.
+        # The workload identity is injected only when a pod is created. Include its annotations in the digest, so
+        # that fixing them recreates a pod whose restore failed.
         identity = cluster.spec.service_account.annotations
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement

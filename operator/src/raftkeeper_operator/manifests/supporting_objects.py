@@ -113,8 +113,8 @@ def build_client_service(cluster: ClusterContext) -> Object:
 def build_pod_services(cluster: ClusterContext) -> tuple[Object, ...]:
     """Build a Service for each member, if the spec asks for them.
 
-    There is a Service for every pod that exists or that the spec requires, so that a restart or
-    hibernation does not release a load balancer's address.
+    Every pod that exists or is required by the spec has a Service. The Service outlives its pod, so a load balancer
+    keeps its address across restarts and hibernation.
     """
     service = cluster.spec.services.members
     if service is None:
@@ -176,10 +176,11 @@ def _port(name: str, number: int) -> Object:
 def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Object:
     """Build the PodDisruptionBudget. `min_available` is derived from the committed voters.
 
-    The budget selects on the voter label, so a pod that has just started counts as unavailable.
-    maxUnavailable is not used because it would count all StatefulSet replicas, including learners
-    and pods that cannot start. Unready pods can always be evicted, so that a broken pod does not
-    block a node drain.
+    The budget selects pods by the voter label. A newly started pod does not have that label yet, so it counts as
+    unavailable. Unready pods can always be evicted, so that a broken pod does not block a node drain.
+
+    maxUnavailable is not used, because it would count all StatefulSet replicas, including learners and pods that
+    cannot start.
     """
     return {
         "apiVersion": "policy/v1",

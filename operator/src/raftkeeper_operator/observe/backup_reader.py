@@ -112,7 +112,10 @@ async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies)
 
 
 def _owned_job(job: Object | None, uid: str) -> Object | None:
-    """Return the Job if this backup owns it, ignoring one left by an earlier backup of the same name."""
+    """Return the Job if the backup with this UID owns it, or None otherwise.
+
+    The Job may be left over from an earlier backup with the same name.
+    """
     return job if uid in owner_uids(job or {}) else None
 
 

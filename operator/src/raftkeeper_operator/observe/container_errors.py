@@ -45,7 +45,7 @@ def describe_exit(pod: Mapping[str, Any], container: str, ended: Mapping[str, An
 
 
 def last_error(message: str) -> str:
-    """Return the last error in a termination message, which is a JSON result or the tail of a log.
+    """Return the last error in a termination message. The message is a JSON result or the tail of a log.
 
     If no line is recognized as an error, return the last line unless it is a routine log record.
     """

@@ -21,7 +21,7 @@ class Strategy(StrEnum):
 
     AUTO = "Auto"
     ON_DELETE = "OnDelete"
-    """Update a pod only when something other than the operator deletes it."""
+    """Never restart pods. A pod is updated only when something else, such as a user, deletes it."""
     PAUSED = "Paused"
 
 

@@ -47,7 +47,7 @@ from raftkeeper_operator.tls.rotation import CERTIFICATE, trusted
 APPLIED_MAX = 4096
 """Maximum number of resource versions in the `Applied` cache.
 
-A full cache is cleared, which at worst makes the operator apply some objects again.
+The cache is cleared when it is full. At worst, the operator then applies some objects again.
 """
 
 APPLIED = f"{labels.GROUP}/applied"
@@ -58,9 +58,9 @@ DIGEST_CHARACTERS = 16
 class Applied:
     """In-memory cache of each object's resource version after the operator's last apply.
 
-    The API server may normalize values, so an applied object can differ from the desired one. An
-    object that still has the cached resource version has not drifted, despite any such difference.
-    After an operator restart the cache is empty, so normalized objects are applied once more.
+    The API server may normalize values, so a freshly applied object can differ from the desired one. Such a
+    difference is not drift if the object still has the cached resource version. After an operator restart, the
+    cache is empty and these objects are applied once more.
     """
 
     def __init__(self) -> None:
@@ -173,7 +173,7 @@ def with_digest(desired: Object) -> Object:
 
 
 def was_applied(desired: Object, actual: Mapping[str, Any]) -> bool:
-    """Return whether the digest annotation on `actual` shows that `desired` is what the operator last applied."""
+    """Return whether `desired` was the last object applied, according to the digest annotation on `actual`."""
     wanted = with_digest(desired)["metadata"]["annotations"][APPLIED]
     return annotation(actual, APPLIED) == str(wanted)
 

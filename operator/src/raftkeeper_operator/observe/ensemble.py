@@ -26,7 +26,7 @@ class Member:
     match_index: int = 0
     last_contact_ms: int = 0
     ineligible: str = ""
-    """Why the member should not lead, such as a slow disk. Empty if it is eligible."""
+    """Why the member should not become the leader, such as a slow disk. Empty if it is eligible."""
     client_address: str = ""
     """The address advertised to clients in /zookeeper/config, or '' if there is none."""
 

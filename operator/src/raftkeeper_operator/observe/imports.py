@@ -62,8 +62,8 @@ async def _read_job(kube: Kube, body: Object, wanted: str) -> ImportJob:
         cut_over=bool(annotation(pod, labels.CUT_OVER)),
         problem=str(result.get("error") or job.problem),
         finished_ms=_finished_ms(body, pod) if job.done else 0,
-        # Treat an inspection Job as failed if its pod is gone, because the log position was only in the pod's
-        # termination message.
+        # An inspection Job reports its log position only in its pod's termination message. If the pod is gone, the
+        # result is lost, so treat the Job as failed.
         succeeded=job.succeeded and (bool(position) or not member),
         cut_over_failed=bool(result.get("cutover_failed")),
         position=position,

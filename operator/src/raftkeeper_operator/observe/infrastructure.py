@@ -1,8 +1,8 @@
 """Cached view of Kubernetes nodes, zones, storage classes and volume topology.
 
-The cache is shared by all clusters. This data rarely changes, and the decisions that depend on it
-wait for minutes anyway. Anything that the operator lacks permission to read is treated as unknown,
-never as deleted.
+The cache is shared by all clusters. Slightly stale data is harmless, because it rarely changes and the rules wait
+for minutes before they act on it. If the operator lacks permission to read an object, the object is treated as
+unknown, never as deleted.
 """
 
 import asyncio

@@ -1,7 +1,6 @@
-"""Observation of a Job's outcome or, if the Job is unfinished, of the reason for the delay.
+"""Observation of a Job's result, or of the reason why the Job has not finished yet.
 
-The outcome is that of the main container. An injected sidecar may never exit, in which case the Job
-itself never completes.
+The result is taken from the main container, because an injected sidecar may keep the Job from ever completing.
 """
 
 from collections.abc import Mapping
@@ -23,7 +22,7 @@ from raftkeeper_operator.observe.pod_scheduling import why_unschedulable
 from raftkeeper_operator.observe.warning_events import creation_error, latest_warning
 
 SETUP_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
-"""Reasons of the Events that explain why a scheduled pod does not start."""
+"""Event `reason` values that explain why a scheduled pod does not start."""
 
 
 async def list_job_pods(kube: Kube, job: Object) -> list[Object]:

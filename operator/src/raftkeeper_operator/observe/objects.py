@@ -1,7 +1,7 @@
-"""Listing of a cluster's objects, selected by the cluster name label and filtered by the UID label.
+"""Listing of the Kubernetes objects that belong to a cluster, identified by their name and UID labels.
 
-An object with the right name but a different UID belongs to another owner or to a previous cluster.
-Such objects are ignored, except for volume claims, which may be adopted.
+An object with a matching name label but a different UID label belongs to another owner or to a previous cluster.
+Such objects are ignored. Volume claims are the exception, because the cluster may adopt them.
 """
 
 import asyncio
@@ -54,7 +54,10 @@ class Objects:
     absent_kinds: frozenset[str] = frozenset()
     """Kinds that the API server does not serve."""
     unreadable: Mapping[str, str] = field(default_factory=dict)
-    """Optional kinds that could not be listed, with the error. Their objects are left untouched."""
+    """The error message for each optional kind that could not be listed.
+
+    The operator does not modify objects of these kinds.
+    """
 
     def of(self, resource: Resource) -> dict[str, Object]:
         """Return all objects of a kind, keyed by name."""

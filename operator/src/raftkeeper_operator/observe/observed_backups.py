@@ -41,7 +41,10 @@ class ObservedBackup:
     removal: ObservedJob | None = None
     """The Job that deletes the backup's file."""
     message: str = ""
-    """The message from the status: the cause of a failure, or the last problem while running."""
+    """The backup's status message.
+
+    For a failed backup, this is the cause. For a running backup, it is the most recent problem.
+    """
 
     @property
     def ended(self) -> bool:

@@ -60,11 +60,11 @@ class ImportJob:
 
 @dataclass(frozen=True, slots=True)
 class ObservedImport:
-    """The Kubernetes objects that concern an import."""
+    """The observed import Jobs, and any other pods that are using the source volumes."""
 
     jobs: tuple[ImportJob, ...] = ()
     volume_users: tuple[str, ...] = ()
-    """Names of unrelated pods that mount a source volume. Populated only after the cut-over has been requested."""
+    """Names of non-import pods that mount a source volume. Empty until the cut-over is requested."""
 
     def job(self, member: int) -> ImportJob | None:
         return next((job for job in self.jobs if job.member == member), None)

@@ -14,7 +14,7 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
 from raftkeeper_operator.observe.observed_import import ImportRecord, ObservedImport
 
 BOOTSTRAP_SUFFIX = "-bootstrap"
-"""Suffix added to a pod's revision while the pod still mounts claims that were needed only for bootstrap."""
+"""Revision suffix for a pod that still mounts volume claims needed only during bootstrap."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class StatefulSet:
     """Storage class in the data claim template, or '' for the default class."""
     log_class: str = ""
     current: bool = True
-    """Whether the mutable fields other than replicas and template, such as labels, are up to date."""
+    """Whether the labels and other mutable fields are up to date. Replicas and the pod template are not compared."""
     deleting: bool = False
     deletes_volumes: bool = False
     """Whether the retention policy deletes the volumes with the StatefulSet."""
@@ -90,7 +90,7 @@ class Pod:
     start_blocker: str = ""
     """Why Kubernetes is not starting the containers, such as a failed node or unmounted volumes."""
     runnable_since_ms: int = 0
-    """Time since which the pod's Kubernetes node, volumes and network have been ready, or 0 if unknown."""
+    """Time at which the pod's node, volumes and network all became ready, or 0 if unknown."""
     problem: str = ""
     """The kubelet's reason why a container is not running, such as ImagePullBackOff or CrashLoopBackOff."""
     node_name: str = ""
@@ -145,12 +145,15 @@ class Volume:
     owned: bool = True
     """Whether the claim has this cluster's UID label. False if it was left by a previous cluster."""
     owner_uids: frozenset[str] = frozenset()
-    """UIDs of the claim's owners, whose deletion would cause Kubernetes to garbage-collect the claim."""
+    """UIDs of the claim's owners. Kubernetes garbage-collects the claim when its owners are deleted."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryOrder:
-    """The epoch and survivor of a forced recovery. Nodes read it as `ensemble.recovery`."""
+    """The parameters of a forced recovery: its epoch and the surviving member.
+
+    Nodes read them from the `ensemble.recovery` setting.
+    """
 
     epoch: int
     survivor: str
@@ -181,7 +184,7 @@ class BootstrapConfig:
     members: str = ""
     """The initial members as `1=<address>,2=<address>,…`, set while bootstrapping is allowed."""
     opened_ms: int = 0
-    """Time at which the ConfigMap began to allow bootstrapping. Pods created earlier must restart to see the change."""
+    """Time at which bootstrapping was enabled. Pods created before this time must restart to see the change."""
     cluster_id: str = ""
     """The ensemble's ID, written once the ensemble has elected a leader."""
     order: RecoveryOrder | None = None
@@ -226,7 +229,7 @@ class DisruptionBudget:
 
 @dataclass(frozen=True, slots=True)
 class DriftedObject:
-    """A supporting object, such as a Service or ConfigMap, that is missing, modified or no longer wanted."""
+    """A supporting object, such as a Service, that is missing, has been modified or is no longer needed."""
 
     kind: str
     name: str
@@ -276,13 +279,13 @@ class PreviousStatus:
     cluster_id: str = ""
     """The ensemble's ID. Once set, it prevents a second bootstrap."""
     leaderless_since_ms: int = 0
-    """Time since which there has been no leader, or 0 if the last reconcile found one."""
+    """Time at which the ensemble was first seen without a leader, or 0 if the last reconcile found a leader."""
     members: tuple[Member, ...] = ()
     """The last membership that a leader confirmed."""
     recovery_epoch: int = 0
     """Epoch of the last completed forced recovery."""
     order: RecoveryOrder | None = None
-    """The last forced recovery started, kept in case the bootstrap ConfigMap is lost."""
+    """The most recently started forced recovery. This is a copy in case the bootstrap ConfigMap is lost."""
     plan_reason: str = ""
     plan_since_ms: int = 0
     feature_level: int = 0
@@ -290,9 +293,8 @@ class PreviousStatus:
     completed_import: ImportRecord | None = None
     """The record of a completed import.
 
-    It is kept in the status, so that the operator still knows that the import is complete while
-    there is no leader, and
-    does not block clients again.
+    The status keeps a copy because the original cannot be read without a leader. Otherwise, losing the leader would
+    make the import look incomplete, and the operator would block clients again.
     """
     import_failure: str = ""
     """The error of the last failed import Job, which may have been deleted since."""
@@ -361,7 +363,10 @@ class ObservedState:
     """Zones that have at least one ready, schedulable node."""
     transfer_request: TransferRequest | None = None
     upgrade_queue: UpgradeQueue | None = None
-    """The clusters awaiting an operator upgrade. Set only if that upgrade is this cluster's only pending change."""
+    """The clusters that are waiting to roll out an operator upgrade.
+
+    Set only if the operator upgrade is this cluster's only pending change.
+    """
     previous: PreviousStatus = field(default_factory=PreviousStatus)
     imports: ObservedImport = field(default_factory=ObservedImport)
     backed_off: tuple[Backoff, ...] = ()

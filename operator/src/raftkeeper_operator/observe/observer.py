@@ -1,4 +1,4 @@
-"""Assembly of everything that a reconcile needs to know about a cluster into one immutable state.
+"""Collects everything that a reconcile needs to know about a cluster into one immutable value.
 
 Kubernetes objects are read first, then each member's status, then the membership, so that the
 observed membership is never older than the observed pods.
@@ -108,11 +108,11 @@ class Observation:
     """The last pod template on which all voters were healthy, or None if none is recorded."""
 
     without_zones: bool = False
-    """Whether no Kubernetes node has the topology label."""
+    """True if none of the Kubernetes nodes has the zone label."""
 
     @property
     def working_template(self) -> Object:
-        """The pod template that Jobs inherit from: the last healthy one if there is one, otherwise the desired one."""
+        """The base pod template for Jobs: the last healthy template, or the desired one if none is recorded."""
         return self.last_good or self.template.template
 
 
@@ -243,8 +243,8 @@ class Observer:
         name = cluster.peer_tls_secret
         secret = objects.get(SECRETS, name)
         if secret is None and name != cluster.names.tls_secret:
-            # Fetch a user-provided Secret by name, because it lacks the labels by which the
-            # cluster's objects are listed.
+            # A user-provided Secret does not have the cluster's labels, so it is missing from `objects`. Fetch it
+            # by name.
             secret = await self._kube.get(SECRETS, cluster.namespace, name)
         return read_access(cluster, objects, secret)
 

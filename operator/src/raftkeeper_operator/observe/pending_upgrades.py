@@ -26,13 +26,14 @@ from raftkeeper_operator.observe.observed_state import PendingUpgrade, UpgradeQu
 CACHE_TTL_MS = 5_000
 """Time for which the list of clusters is cached.
 
-A stale list can only show finished clusters as still pending, which delays an upgrade but is safe.
+A stale list is safe. At worst, a cluster that has finished its rollout still appears pending, which delays the next
+cluster's upgrade.
 """
 
 STARTED = frozenset({Reason.ROLLING_OUT, Reason.POD_NOT_RUNNING, Reason.UPGRADE_STALLED})
-"""Reasons of the Upgraded condition which mean that the cluster's rollout has started."""
+"""Values of the Upgraded condition's reason that indicate a rollout in progress."""
 REJECTED = frozenset({Reason.VERSION_SKEW, Reason.SPEC_INVALID})
-"""Reasons of the Upgraded condition which mean that the cluster's rollout will not start."""
+"""Values of the Upgraded condition's reason that indicate a rejected rollout."""
 
 
 class PendingUpgrades:
@@ -71,7 +72,10 @@ class PendingUpgrades:
 
 
 def is_pending(body: Object, operator_revision: str) -> bool:
-    """Return whether the operator has changed since the cluster's last rollout, with no spec change outstanding."""
+    """Return whether the cluster has yet to roll out the running operator's revision.
+
+    Return False if the cluster has not been bootstrapped, or if its spec has changed since the last reconcile.
+    """
     status = get_field(body, "status") or {}
     return (
         bool(status.get("clusterId"))
@@ -83,7 +87,7 @@ def is_pending(body: Object, operator_revision: str) -> bool:
 def can_roll_out(body: Object) -> bool:
     """Return whether the operator can restart the cluster's pods.
 
-    If not, the cluster is left out of the upgrade queue.
+    A cluster whose pods cannot be restarted, such as a paused cluster, is left out of the upgrade queue.
     """
     spec = get_field(body, "spec") or {}
     return (

@@ -1,6 +1,6 @@
 """Checks whether Kubernetes has scheduled a pod and set up its volumes and network.
 
-Until that has happened, a failure to start cannot be attributed to the pod template.
+If a pod fails to start before this setup is complete, the failure is not blamed on the pod template.
 """
 
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from typing import Any
 from raftkeeper_operator.observe.fields import condition, get_field, milliseconds
 
 MESSAGE_LENGTH_MAX = 300
-"""Length to which the scheduler's message is truncated. The message lists every reason for rejecting a node."""
+"""Maximum length of the scheduler's message, which can be long because it lists why nodes were rejected."""
 SANDBOX_READY = "PodReadyToStartContainers"
 """Pod condition that indicates mounted volumes and a ready network. Older kubelets do not set it."""
 
@@ -36,8 +36,8 @@ def why_unschedulable(body: Mapping[str, Any]) -> str:
 def last_scheduling_attempt_ms(body: Mapping[str, Any]) -> int:
     """Return the time of the scheduler's last attempt for an unschedulable pod, or 0 if unknown.
 
-    Use the scheduler's last status write, because the condition's timestamp records only the first
-    attempt.
+    The PodScheduled condition records only the first attempt. The time is therefore taken from the scheduler's last
+    status update in `managedFields`.
     """
     if not why_unschedulable(body):
         return 0

@@ -32,7 +32,7 @@ class ReferencedSecrets:
     """Error messages for the Secrets that the spec references."""
 
     missing: tuple[str, ...] = ()
-    """Secrets that are missing or incomplete, or whose certificate is invalid."""
+    """Error messages for Secrets that do not exist, lack a required key or hold an invalid certificate."""
     expired: tuple[str, ...] = ()
 
 
@@ -74,7 +74,10 @@ def _check_certificate(
 
 
 def _hosts(cluster: ClusterContext) -> tuple[str, ...]:
-    """Return the hostnames that backups, administrators and the operator use to reach members."""
+    """Return the hostnames that the peer certificate must cover.
+
+    Backups, administrators and the operator use these names to reach members.
+    """
     names = cluster.names
     return names.pod_host(f"{names.cluster}-0"), names.tls_server_name
 
@@ -98,7 +101,10 @@ def _references(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, 
 async def find_restore(
     kube: Kube, cluster: ClusterContext, objects: Objects
 ) -> tuple[BackupSource | None, str]:
-    """Return the backup to restore and '', or None and an error message. Return (None, '') if no restore is needed."""
+    """Find the backup that the cluster should be restored from.
+
+    Return `(backup, '')` on success, `(None, message)` on error, and `(None, '')` if no restore is needed.
+    """
     restore = cluster.spec.bootstrap.restore
     bootstrap = objects.get(CONFIG_MAPS, cluster.names.bootstrap_config)
     if restore is None or get_field(bootstrap or {}, "data", CLUSTER_ID):

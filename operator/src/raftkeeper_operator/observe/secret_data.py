@@ -65,7 +65,7 @@ def read_certificates(cluster: ClusterContext, objects: Objects) -> tuple[Certif
 def read_access(
     cluster: ClusterContext, objects: Objects, peer_secret: Mapping[str, Any] | None
 ) -> tuple[KeeperAccess | None, str]:
-    """Return the admin API credentials, or None and the reason why they are unavailable."""
+    """Return `(credentials, '')` for the admin API, or `(None, reason)` if they are unavailable."""
     token = token_of(objects.get(SECRETS, cluster.names.admin_secret))
     authority = decode(peer_secret).get(BUNDLE, "")
     if not token or not authority:

@@ -90,8 +90,8 @@ def _read_import_request(spec: ImportSpec | None) -> ImportRequest | None:
 def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object]) -> ClusterSpec:
     """Override `storage.log` in the spec to match the existing StatefulSets.
 
-    The API server rejects changes to `storage.log` after bootstrap. But it may have accepted a
-    change just before bootstrap, which the existing members cannot apply.
+    The API server rejects changes to `storage.log` after bootstrap, but a change made just before bootstrap can
+    slip through. The existing members cannot apply such a change, so it is ignored.
     """
     stateful_set = next(iter(stateful_sets), None)
     if stateful_set is None:

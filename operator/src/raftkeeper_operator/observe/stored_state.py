@@ -1,8 +1,7 @@
 """Parsing of the state that the operator stores in ConfigMaps: bootstrap settings and pod template revisions.
 
-Services, NetworkPolicies and backups are derived from the templates of the running pods and the
-target template, not from the spec. Otherwise they would change before the pods do, and would stay
-wrong after a rollback.
+Services, NetworkPolicies and backups are configured from the running pods and the target template. If they followed
+the spec directly, they would change before the pods do, and would not match the pods after a rollback.
 """
 
 import json

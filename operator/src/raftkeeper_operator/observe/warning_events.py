@@ -25,7 +25,7 @@ async def creation_error(
 ) -> str:
     """Return why a StatefulSet or Job cannot create a pod, or '' if there is no such error.
 
-    Errors from before the newest of `pods` was created are ignored.
+    Ignore errors that are older than the most recently created pod in `pods`.
     """
     created = (milliseconds(get_field(pod, "metadata", "creationTimestamp")) for pod in pods)
     return await latest_warning(kube, owner, ("FailedCreate",), max(created, default=0))

@@ -1,4 +1,7 @@
-"""A wrapper for running kubectl, which already implements `exec` and `port-forward` for every kind of kubeconfig."""
+"""A wrapper for running kubectl.
+
+The plugin uses kubectl for `exec` and `port-forward`, because kubectl supports every kind of kubeconfig.
+"""
 
 import subprocess
 from collections.abc import Sequence

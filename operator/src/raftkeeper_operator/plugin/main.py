@@ -28,7 +28,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command and return the exit status: 0 on success, 1 on failure, 3 on timeout."""
     parsed = build_parser().parse_args(arguments)
     if parsed.command == "console":
-        # Treat these signals like Ctrl-C, so that the pod is deleted when the terminal closes.
+        # Treat these signals like Ctrl-C, so that the console pod is deleted when the terminal closes.
         for name in ("SIGINT", "SIGTERM", "SIGHUP"):
             if hasattr(signal, name):
                 signal.signal(getattr(signal, name), signal.default_int_handler)

@@ -163,7 +163,7 @@ def show_plan(plan: PlanStatus | None, now: datetime) -> RenderableType:
 
 
 def show_conditions(conditions: Iterable[Condition]) -> RenderableType:
-    """Render the conditions, unhealthy ones first, followed by their runbook pages."""
+    """Render the conditions, unhealthy ones first, followed by references to the relevant runbooks."""
     table = _table("CONDITION", "STATUS", "REASON", "MESSAGE")
     for column in table.columns[:-1]:
         column.no_wrap = True
@@ -203,7 +203,10 @@ def _retired(status: ClusterStatus) -> RenderableType:
 
 
 def _recovery(recovery: RecoveryStatus) -> RenderableType:
-    """Render the voters' log positions while the majority is lost, and the last recovery."""
+    """Render `status.recovery`.
+
+    The output shows each remaining voter's log position if quorum is lost, and the most recent forced recovery.
+    """
     lines: list[RenderableType] = []
     if recovery.evidence:
         table = _table("REMAINING VOTER", "MEMBER", "LAST TERM", "LAST INDEX", "REACHABLE")

@@ -97,7 +97,7 @@ def run_console(
 
 
 def _member_pods(context: CommandContext, name: str) -> list[Object]:
-    """Return the member pods, running ones first, because their image is known to work."""
+    """Return the member pods. Running pods come first, because their image is known to work."""
     listed = context.kubectl.call("get", "pods", _selector_flag(selector(name)), "--output=json")
     pods: list[Object] = json.loads(listed)["items"]
     if not pods:
@@ -106,7 +106,7 @@ def _member_pods(context: CommandContext, name: str) -> list[Object]:
 
 
 def _cluster_context(cluster: Object, member: Object) -> ClusterContext:
-    # Only the operator is configured with the DNS domain, so read it from the member's address.
+    # The plugin does not know the Kubernetes DNS domain, so extract it from a member's peer address.
     variables = {item["name"]: item.get("value", "") for item in node_container(member)["env"]}
     domain = variables["RAFTKEEPER__PEER__ADDRESS"].split(".", 4)[4].rpartition(":")[0]
     metadata = cluster["metadata"]
@@ -220,7 +220,7 @@ def _relay_links(
 
         console = start("the console", "exec", "-i", pod, "-c", CONTAINER, "--", "sh", "-c", script)
         assert console.stdin is not None
-        with suppress(BrokenPipeError):  # reported below, as the end of the console's output
+        with suppress(BrokenPipeError):  # if the console has exited, the loop below reports it
             console.stdin.write(f"{options.auth}\n")
             console.stdin.flush()
         address = path = ""
@@ -264,7 +264,7 @@ def _stop(process: "subprocess.Popen[str]") -> None:
 def _read_lines(
     label: str, process: "subprocess.Popen[str]", lines: "queue.Queue[tuple[str, str | None]]"
 ) -> None:
-    # Close the output here, because closing it from another thread would wait for this read.
+    # Close the pipe in this thread. A close from another thread would block until the read returns.
     assert process.stdout is not None
     with process.stdout as output:
         for line in output:

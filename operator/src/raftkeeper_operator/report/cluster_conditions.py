@@ -42,12 +42,12 @@ from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, 
 C, R = ConditionType, Reason
 
 LEARNER_STALLED_MS = 30 * 60_000
-"""Age of a learner's pod at which the learner is reported as stalled.
+"""A learner is reported as stalled once its pod is older than this.
 
-It is long enough for the transfer of a large snapshot.
+The value is high enough to allow a large snapshot to be transferred.
 """
 OUT_OF_MEMORY_MS = 60 * 60_000
-"""Time for which an OOM kill is reported, unless the pod is replaced sooner."""
+"""How long an OOM kill continues to be reported, unless the pod is replaced first."""
 
 
 def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdict]]:
@@ -143,7 +143,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
 def _memory_healthy(facts: Facts) -> Verdict:
     """Compute the MemoryHealthy condition from the leader's memory usage level and from recent OOM kills.
 
-    A memory alarm must not block a rollout, because raising the memory limit requires one.
+    A memory alarm must not block rollouts, because raising the memory limit requires a rollout.
     """
     ensemble = facts.state.ensemble
     nodes = {pod.node.member_id: pod.node for pod in facts.state.pods if pod.node is not None}
@@ -286,8 +286,8 @@ def _upgraded(facts: Facts) -> Verdict:
     if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
         return no(C.UPGRADED, R.ROLLING_OUT, f"not ready yet: {', '.join(starting)}")
     if facts.state.upgrade_queue is not None and not is_rolled_out(facts, target):
-        # Keep reporting a rollout, so that the next cluster in the upgrade queue does not start
-        # yet.
+        # Report the rollout as in progress until all pods have stayed healthy. This keeps the next cluster in the
+        # upgrade queue waiting.
         return no(C.UPGRADED, R.ROLLING_OUT, "all pods must stay healthy on the new revision")
     return yes(C.UPGRADED, R.UP_TO_DATE, f"all pods run revision {target}")
 

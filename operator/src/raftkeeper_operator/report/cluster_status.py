@@ -1,6 +1,6 @@
 """Construction of the cluster status from the observed state and the plan.
 
-Timestamps in the status change only when the fact that they describe changes.
+A timestamp in the status is updated only when the state it refers to changes, not on every reconcile.
 """
 
 from collections import Counter
@@ -24,7 +24,7 @@ from raftkeeper_operator.observe.spec import TRANSFER_REQUEST
 from raftkeeper_operator.report.import_status import import_status
 
 LAG_ENTRIES = 1_000
-"""Number of committed entries that a member may be missing before it is reported as lagging."""
+"""A member is reported as lagging if it falls more than this many committed entries behind."""
 REQUESTS_MAX = 16
 RETIRED_MAX = 64
 """Maximum number of retired volumes to report, to keep the status readable."""
@@ -273,7 +273,7 @@ def _is_ready(state: ObservedState, member: Member) -> bool:
 
 
 def _pod_of(state: ObservedState, member: Member) -> Pod | None:
-    """Return the pod that runs this member, or None if the pod of that name does not report the member's ID."""
+    """Return the member's pod, or None if the pod is missing or does not report this member's ID."""
     pod = state.pod(member.pod)
     if pod is None or pod.node is None or pod.node.member_id != member.id:
         return None

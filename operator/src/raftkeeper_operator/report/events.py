@@ -25,7 +25,7 @@ REPEAT_S = 600.0
 BURST = 25
 """Maximum burst of Kubernetes Events per cluster (token bucket size). Creating a cluster produces about twenty."""
 REFILL_S = 2.0
-"""Interval at which the rate limit allows a cluster one more Kubernetes Event (token bucket refill interval)."""
+"""Token bucket refill interval. Each cluster may record one more Kubernetes Event per interval."""
 NOTE_CHARACTERS_MAX = 1024
 """Maximum length of an event note that the API server accepts."""
 CACHED_RESULTS_MAX = 256
@@ -94,8 +94,8 @@ class EventRecorder:
             return
         warning = plan.reason in WARNINGS or bool(failure)
         note = f"{plan.message}: {failure}" if failure else plan.message
-        # The message of a blocked plan can change every second, so deduplicate the Events for such
-        # a plan by reason and target only.
+        # A blocked plan's message can change every second. Ignore the message when deduplicating Events for blocked
+        # plans.
         key = f"{plan.reason}\0{plan.target}" + ("" if plan.action is None else f"\0{note}")
         if not self._may_record(uid_of(cluster), key):
             return

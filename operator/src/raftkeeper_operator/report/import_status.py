@@ -15,14 +15,13 @@ PHASES: Final[dict[str, ImportPhase]] = {
     imports.CUTTING_OVER: "CuttingOver",
     imports.FAILED: "Failed",
 }
-"""The `status.import` phase to report for each reason that an import plan can have."""
+"""Map from an import plan's reason to the phase shown in `status.import`."""
 
 
 def import_status(facts: Facts) -> ImportStatus | None:
     """Return the progress of the import, or None if the spec has no import.
 
-    The phase Completed is reported only once the client Service routes to the members, and it is
-    final.
+    The Completed phase is final. It is reported only after the client Service starts routing to the members.
     """
     state = facts.state
     if facts.desired.import_request is None:

@@ -1,7 +1,7 @@
 """Labeling of pods and volume claims with their member ID and role.
 
-A claim is labeled as soon as its pod responds, so that the owner of its data is still known when
-the pod is gone.
+A claim is labeled as soon as its pod responds. If the pod is later deleted, the label still identifies the member
+that owns the data.
 """
 
 import asyncio

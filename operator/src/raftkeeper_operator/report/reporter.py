@@ -31,12 +31,14 @@ from raftkeeper_operator.report.verdict import merge_conditions
 log = structlog.get_logger(__name__)
 
 NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUT_OVER, COPYING})
-"""Plan reasons that may normally persist for hours, and are excluded from the blocked-plan metric and its alert.
+"""Plan reasons that can last for hours in normal operation.
+
+They are excluded from the blocked-plan metric, so they do not trigger its alert.
 
 If the upgrade queue is stuck, the alert fires for the cluster whose rollout is blocking the queue.
 """
 VOLATILE_S = 30.0
-"""Minimum interval between status writes that change only fast-changing member fields, such as lag."""
+"""Minimum interval between status writes when only volatile member fields, such as lag, have changed."""
 VOLATILE = frozenset({"matchIndex", "lag", "clients"})
 """Member status fields that change continuously under client load."""
 

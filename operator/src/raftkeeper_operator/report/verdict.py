@@ -39,9 +39,8 @@ def merge_conditions(
 ) -> list[dict[str, Any]]:
     """Build `status.conditions`, updating lastTransitionTime only when a condition's status changes.
 
-    The end of hibernation or of an import also counts as a transition. Otherwise, a cluster that
-    has no leader at that point would appear to have been leaderless for the whole time that it was
-    not ready.
+    The time is also reset when hibernation or an import ends. Otherwise, a cluster that is still electing a leader
+    would appear to have been leaderless for the entire hibernation or import.
     """
     old = {item.get("type"): item for item in before}
     found = []

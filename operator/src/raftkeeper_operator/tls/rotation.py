@@ -11,8 +11,8 @@ the new bundle:
     A and B (`next`)                    A        for PROPAGATION_MS
     A (`previous`) and B                B        until the next rotation
 
-If the CA's Secret is lost, members still use certificates that it signed. Its certificate remains
-in their bundle and becomes the new CA's `previous`.
+If the CA's Secret is lost, the members keep using certificates signed by the old CA. The old CA certificate
+therefore stays in their bundle, and is stored as `previous` in the new CA Secret.
 
 Invariant: a CA signs only after it has been in the members' bundle for `PROPAGATION_MS` (tracked in
 `trusted-since-ms`), unless there is no usable certificate at all. Each step is derived from the
@@ -50,7 +50,7 @@ The key is absent until the bundle changes for the first time.
 """
 
 PREVIOUS_MAX = 4
-"""Maximum number of old CAs that stay in the trusted bundle when the CA Secret is lost and has to be recreated."""
+"""Maximum number of old CAs to keep trusting after a lost CA Secret is recreated."""
 
 Data = Mapping[str, str]
 """The decoded data of a Secret."""
@@ -84,8 +84,8 @@ def authority_due(data: Data) -> Due:
 def renew_authority(data: Data, leaf: Data, common_name: str, now_ms: int) -> dict[str, str]:
     """Return the data of the CA Secret after the next rotation step.
 
-    A step creates the first CA, stages a new CA, or switches to the staged CA. `leaf` is the members' Secret, from
-    which the trusted CAs are recovered if the CA Secret was lost.
+    A step creates the first CA, stages a new CA, or switches to the staged CA. `leaf` is the members' Secret. If
+    the CA Secret was lost, the trusted CAs are recovered from `leaf`.
     """
     if authority_due(data) == NOW:
         issued = make_authority(common_name, now_ms)

@@ -1,4 +1,4 @@
-"""A Curator client in a pod that, like a client outside Kubernetes, cannot use the cluster's DNS."""
+"""Runs a Curator client in a pod without cluster DNS, to simulate a client outside Kubernetes."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,7 +24,7 @@ def image() -> Path:
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """A successful write."""
+    """A successful write, as reported by the Curator client."""
 
     number: int
     session: str

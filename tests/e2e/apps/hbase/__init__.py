@@ -96,7 +96,10 @@ class HBase:
         self._namespace = namespace
 
     def start(self, cluster: str, kdc: kerberos.Kdc | None = None) -> None:
-        """Start HBase with the discovery ConfigMap of a RaftKeeperCluster. With `kdc`, use Kerberos."""
+        """Start HBase and connect it to `cluster` through that cluster's discovery ConfigMap.
+
+        If `kdc` is given, HBase authenticates with Kerberos.
+        """
         properties = PROPERTIES | (KERBEROS_PROPERTIES if kdc else {})
         include = f'<xi:include href="{DISCOVERY_DIR}/hbase-site.xml"/>'
         files = {"hbase-site.xml": _site(properties, include), "log4j.properties": LOGGING}
@@ -152,8 +155,8 @@ class HBase:
         )
 
     def _try(self, args: Sequence[str]) -> bool:
-        # Time out inside the pod too, or a stuck client would hold memory that the next client
-        # needs.
+        # Also enforce the timeout inside the pod. Otherwise a hung client would keep running and use up the memory
+        # that the next client needs.
         command = ["timeout", "--signal=KILL", str(CLIENT_TIMEOUT_S)]
         command += [
             "java",

@@ -12,7 +12,7 @@ from e2e.providers.local.layout import (
     server_url,
 )
 
-# The subject of each certificate. The API server's default RBAC rules use these groups.
+# The certificate subject for each user. Kubernetes' default RBAC rules expect these user and group names.
 USERS = {
     "admin": "/O=system:masters/CN=admin",
     "controller-manager": "/CN=system:kube-controller-manager",

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from e2e.framework.api import Api, ApiError, path_of
 
-# The resync interval, which bounds the effect of a lost event.
+# The resync interval. If a watch event is lost, the controller still wakes up after this long.
 WATCH_S = 20
 RETRY_S = 1.0
 

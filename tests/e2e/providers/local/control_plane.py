@@ -21,8 +21,8 @@ NODE_GRACE = "16s"
 NODE_CHECK = "2s"
 ETCD_URL = f"http://{CONTROL_PLANE_ADDRESS}:{ETCD_PORT}"
 
-# etcd and the API server start before the controllers, which exit if the API server has not created
-# its default RBAC roles yet.
+# etcd and the API server must start first. A controller exits if the API server has not yet created the default
+# RBAC roles.
 SERVER = ("etcd", "apiserver")
 CONTROLLERS = ("controller-manager", "scheduler", "proxy")
 
@@ -58,9 +58,10 @@ def _commands() -> dict[str, list[str]]:
             f"--service-cluster-ip-range={SERVICE_NETWORK}",
             "--authorization-mode=Node,RBAC",
             "--enable-admission-plugins=NodeRestriction",
-            # Tests use mutating policies to imitate a service mesh and assigned user IDs.
+            # The tests use mutating admission policies to simulate platforms that inject a service mesh or assign
+            # user IDs.
             "--feature-gates=MutatingAdmissionPolicy=true",
-            # WatchList needs a newer etcd. With the feature enabled, the operator's watches would fail.
+            # Disable WatchList. It needs a newer etcd, and would make the operator's watches fail.
             "--feature-gates=WatchList=false",
             "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
             "--anonymous-auth=false",

@@ -65,7 +65,7 @@ class Node:
     def daemons_cgroup(self) -> Path:
         """The cgroup of the node's daemons.
 
-        It only serves to track their PIDs, so it exists in just one cgroup hierarchy.
+        This cgroup is used only to track the daemons' PIDs, so one cgroup hierarchy is enough.
         """
         return CGROUPS / "pids" / "raftkeeper-e2e" / f"{self.name}-daemons"
 

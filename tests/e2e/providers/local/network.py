@@ -1,7 +1,7 @@
 """Addresses, routes and firewall rules of the local cluster, including network partitions.
 
-Each pod has a point-to-point link to the host (the `ptp` CNI plugin), so all traffic between pods
-passes the host's FORWARD chain. Our rules are in dedicated chains.
+Each pod has a point-to-point link to the host (the `ptp` CNI plugin), so all traffic between pods passes through
+the host's FORWARD chain. The cluster's firewall rules are kept in dedicated iptables chains.
 """
 
 import json
@@ -120,7 +120,10 @@ def _ensure(table: str, chain: str, rule: list[str]) -> None:
 
 
 def _remove_pod_links() -> None:
-    """Delete the network interfaces of deleted pods. Their stale routes would break new pods with the same IP."""
+    """Delete leftover pod network interfaces from the host.
+
+    Their stale routes would break a new pod that is assigned the same IP address.
+    """
     inside = ip_network(POD_NETWORK)
     for line in run("ip", "-o", "-4", "route", "show").splitlines():
         args = line.split()
@@ -134,7 +137,7 @@ def _remove_pod_links() -> None:
 
 
 def _remove_proxy_chains(table: str) -> None:
-    """Remove kube-proxy's chains. Its own `--cleanup` leaves some behind."""
+    """Remove kube-proxy's iptables chains, because `kube-proxy --cleanup` leaves some behind."""
     try:
         lines = run("iptables", "-w", "-t", table, "-S").splitlines()
     except CommandFailed:
@@ -151,7 +154,7 @@ def _remove_proxy_chains(table: str) -> None:
         jumps_in = any(chain in args[2:] for chain in chains)
         if args[0] == "-A" and args[1] not in chains and jumps_in:
             rule = line.replace("-A ", "-D ", 1)
-            # iptables prints comments with shell quoting, so let a shell parse the rule.
+            # iptables prints rule comments with shell quoting, so pass the rule through a shell to unquote them.
             run("sh", "-c", f"iptables -w -t {table} {rule}")
     for chain in chains:
         run("iptables", "-w", "-t", table, "-F", chain)

@@ -129,7 +129,8 @@ def _make_cgroups(node: Node) -> None:
         group.mkdir(parents=True, exist_ok=True)
         if hierarchy != "cpuset":
             continue
-        # Copy the parent's CPUs and memory nodes, because a new cpuset group accepts no process without them.
+        # A new cpuset cgroup has no CPUs or memory nodes, so no process can join it. Copy both settings from the
+        # parent.
         for directory in (group.parent, group):
             for name in ("cpuset.cpus", "cpuset.mems"):
                 (directory / name).write_text((directory.parent / name).read_text())
@@ -186,8 +187,8 @@ def _kubelet_config(node: Node) -> dict[str, object]:
 def _containerd_config(node: Node) -> str:
     """Return containerd's configuration.
 
-    `restrict_oom_score_adj` is required without CAP_SYS_RESOURCE. Otherwise every sandbox fails
-    with "can't get final child's PID from pipe: EOF".
+    The configuration sets `restrict_oom_score_adj` for hosts without CAP_SYS_RESOURCE. On such hosts, every sandbox
+    would otherwise fail with "can't get final child's PID from pipe: EOF".
     """
     return f"""version = 2
 root = "{node.directory}/containerd"

@@ -1,8 +1,8 @@
 """A minimal NetworkPolicy controller for the local cluster, based on iptables.
 
-It supports what the operator's policies use: ingress rules with label selectors, IP blocks and
-numeric ports. Unsupported rules are logged and allow nothing. Traffic from the host, such as
-probes, is not filtered.
+It supports only the features that the operator uses: ingress rules with label selectors, IP blocks and numeric
+ports. An unsupported rule is logged and allows no traffic. Traffic from the host, such as kubelet probes, is not
+filtered.
 """
 
 import json

@@ -13,8 +13,8 @@ from pathlib import Path
 
 # Grace period between SIGTERM and SIGKILL.
 STOP_TIMEOUT_S = 10.0
-# The shell joins the cgroup before starting the daemon, so that the daemon and its children inherit
-# the cgroup. The shell then exits, which reparents the daemon to init.
+# Shell script that launches a daemon and prints its PID. The shell joins the cgroup first, so that the daemon and
+# its children inherit it. When the shell exits, the daemon is reparented to init.
 START = '[ -z "$0" ] || echo $$ > "$0"; "$@" >&2 & echo $!'
 
 
@@ -56,14 +56,17 @@ class Processes:
         unfinished.rename(self._records / f"{name}.json")
 
     def names(self) -> list[str]:
-        """Return the daemons that were started and not stopped, including those that have exited."""
+        """Return the names of all daemons that were started and not stopped, even if they have exited."""
         return sorted(path.stem for path in self._records.glob("*.json"))
 
     def is_running(self, name: str) -> bool:
         return self._pid(name) is not None
 
     def stop(self, name: str, *, force: bool = False) -> None:
-        """Stop a daemon and wait for it to exit. Send SIGTERM and then SIGKILL, or only SIGKILL with `force`."""
+        """Stop a daemon and wait for it to exit.
+
+        Send SIGTERM, then SIGKILL after a grace period. With `force`, send SIGKILL immediately.
+        """
         pid = self._pid(name)
         if pid is not None:
             end(pid, force=force)

@@ -33,7 +33,9 @@ class UnhealthyError(Exception):
 
 
 class Ensemble:
-    """The controller of the testbed's nodes, each identified by its slot: a numbered network namespace and disk.
+    """Controls the nodes of the ensemble under test.
+
+    Each node is identified by its slot, the number of its network namespace and disk in the testbed.
 
     `members` holds the slots of current and joining members.
     """

@@ -1,6 +1,7 @@
-"""A deliberate violation that tests the checkers: two of three nodes lose acknowledged writes.
+"""A fault that deliberately loses acknowledged writes, to prove that the checkers detect data loss.
 
-No server can tolerate this fault, so the run must fail. It is not part of the normal schedule.
+It rolls back the disks of two of the three nodes. No server can tolerate that, so the run is expected to fail. The
+normal schedule does not include this fault.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from .faults import Fault, FaultContext
 async def roll_back_majority(context: FaultContext) -> None:
     """Restart two nodes from older copies of their disks, and accept writes without the third.
 
-    Clients open new sessions, because nodes reject a client that has seen a later zxid.
+    The clients must open new sessions, because a node rejects any client that has seen a newer zxid than its own.
     """
     ensemble = context.ensemble
     slots = sorted(ensemble.members)

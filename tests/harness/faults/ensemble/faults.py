@@ -17,13 +17,12 @@ from .slow_link import Impairment, SlowLink
 
 HOLD_S = (1.0, 6.0)
 FULL_DEADLINE_S = 90.0
-"""How long a node with a full disk may take to use up its preallocated log segments."""
+"""Timeout for a node to notice that its disk is full. It first has to use up its preallocated log segments."""
 TRANSFERS = 5
 GRAY_HOLD_S = (6.0, 12.0)
 """The minimum and maximum duration of a gray failure (a node or link that is degraded but not down).
 
-Nodes detect gray failures only through timeouts, so the durations exceed the shortest session
-timeout.
+Nodes can detect a gray failure only by timing out, so the failure must outlast the shortest session timeout.
 """
 HUNG_MS = 3_600_000
 
@@ -35,7 +34,7 @@ class FaultContext:
     ensemble: Ensemble
     rng: random.Random
     note: Callable[[str], None]
-    """A callback that adds a detail to the line that the test prints for this fault."""
+    """A callback that appends a detail to this fault's line in the test output."""
     renew_clients: Callable[[], None]
     """A callback that makes all clients open new sessions."""
 
@@ -43,7 +42,7 @@ class FaultContext:
         await asyncio.sleep(self.rng.uniform(*HOLD_S))
 
     async def hold_with_progress(self) -> None:
-        """Keep a gray failure in place for a while, and require writes to be acknowledged before it is repaired."""
+        """Keep a gray failure in place for a while, then check that writes still succeed."""
         await asyncio.sleep(self.rng.uniform(*GRAY_HOLD_S))
         await self.ensemble.progress()
 
@@ -151,7 +150,10 @@ async def slow_links(context: FaultContext) -> None:
 
 
 async def limit_bandwidth(context: FaultContext) -> None:
-    """Limit the leader's links to less bandwidth than the workload needs, with a queue several seconds long."""
+    """Throttle the leader's links below the bandwidth that the workload needs.
+
+    Packets queue up for several seconds.
+    """
     impairment = Impairment(0.015, bytes_per_s=context.rng.choice((40_000, 80_000)))
     await _degrade_links(
         context, await context.pick_leader(), impairment, context.hold_with_progress
@@ -184,7 +186,7 @@ async def stall_one_way(context: FaultContext) -> None:
 async def drop_large_packets(context: FaultContext) -> None:
     """Simulate an MTU black hole by dropping large packets.
 
-    The size limit is low, because the workload's writes are small.
+    The size threshold is only 400 bytes, because the workload's writes are small.
     """
     await _drop_one_way(context, "-m", "length", "--length", "400:65535")
 
@@ -221,7 +223,10 @@ async def _delay_disk(context: FaultContext, slot: int, delay_ms: int) -> None:
 
 
 async def slow_election(context: FaultContext) -> None:
-    """Kill the leader while the disks are so slow that persisting a vote takes longer than the election timeout."""
+    """Kill the leader while the disks are slow.
+
+    Persisting a vote then takes longer than the election timeout.
+    """
     ensemble = context.ensemble
     leader = ensemble.nodes[await context.pick_leader()]
     ensemble.testbed.delay_syncs(ensemble.members, 300)

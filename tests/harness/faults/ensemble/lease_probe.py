@@ -1,8 +1,8 @@
-"""Check from the client's side that no member responds to a session that has expired.
+"""Check that no member keeps serving a session after it has expired.
 
-One probe per member owns an ephemeral znode, and keeps listing the znodes of all probes. Unlike the
-workload's clients, a probe neither writes nor moves to another member, because either would hide a
-member that keeps serving an expired session.
+A probe client connects to each member, creates an ephemeral znode and repeatedly lists the znodes of all probes.
+After that first create, a probe never writes or switches members. Either action would reveal the expiry to the
+probe and mask the bug.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ RESPONSE_DEADLINE_S = 15.0
 
 
 class LeaseChecker:
-    """Checks that a session gets no more responses once any client has seen its ephemeral znode disappear."""
+    """Detects responses to expired sessions.
+
+    A session is known to have expired once any probe sees that its ephemeral znode is gone.
+    """
 
     def __init__(self) -> None:
         self.violations: dict[str, str] = {}

@@ -18,8 +18,8 @@ CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
 STOP_TIMEOUT_S = 20.0
 FAULT_TEST_SETTINGS: Mapping[str, object] = {
-    # Take snapshots often, so that members have to catch up from a snapshot after an outage, and so
-    # that some kills interrupt a snapshot.
+    # Take snapshots often. This forces members to catch up from a snapshot after an outage, and makes some kills
+    # land during a snapshot.
     "snapshot_every_entries": 3_000,
     # Segments are small, because a full disk is noticed only after the two preallocated segments are
     # used up.
@@ -67,7 +67,11 @@ class SlotNode(Node):
         }
 
     def boot(self, *, founders: tuple[int, ...] = ()) -> None:
-        """Launch the node. If its disk is empty, it bootstraps an ensemble with `founders`, or waits to be added."""
+        """Launch the node.
+
+        A node with an empty disk bootstraps an ensemble with `founders`. Without `founders`, it waits to be added
+        to an existing ensemble.
+        """
         self.settings = dict(self._common_settings)
         if founders:
             members = ",".join(f"{slot}={address_of(slot)}:{PEER_PORT}" for slot in founders)

@@ -1,7 +1,7 @@
 """Check the registers in a saved history with Porcupine. Needs Go.
 
-Porcupine searches for a valid linearization without using zxids, so it independently verifies what our checkers assume.
-The Go program is in `porcupine_checker/`.
+Porcupine searches for a valid linearization without using zxids. This cross-checks the built-in checkers, which
+trust the zxid order. The Go program is in `porcupine_checker/`.
 """
 
 from __future__ import annotations

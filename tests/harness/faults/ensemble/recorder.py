@@ -15,7 +15,8 @@ ROOT = "/faults"
 REGISTERS = 24
 """The number of register znodes.
 
-It is small enough to cause contention, but large enough that one batch writes to several registers.
+There are few enough registers that clients contend for them, but enough that a batch writes to several different
+ones.
 """
 LATCHES = 12
 PARENT = f"{ROOT}/latches"
@@ -77,7 +78,7 @@ class Recorder:
     last_write_us: int = 0
     """When the last write was acknowledged."""
     longest_gap_us: int = 0
-    """The longest interval between acknowledged writes since the measurement was last restarted by `mark_gap`."""
+    """The longest interval between acknowledged writes since the last call to `mark_gap`."""
     recent_ephemerals: deque[int] = field(
         default_factory=lambda: deque[int](maxlen=RECENT_EPHEMERALS)
     )

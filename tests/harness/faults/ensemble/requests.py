@@ -175,7 +175,7 @@ class Requests:
     def _sync(self, path: str) -> list[int]:
         """Send a sync request, and return a one-element list that holds its send time.
 
-        If the sync later fails, that element is replaced with NONE.
+        If the sync fails, the element is overwritten with NONE. The list lets the caller see that later update.
         """
         sent_us = [now_us()]
 

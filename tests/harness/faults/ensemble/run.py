@@ -162,10 +162,10 @@ class Run:
             return [], ""
 
     def _check_lost_sessions(self) -> None:
-        """Report sessions that expired less than half a session timeout after their last response.
+        """Report sessions that expired too early.
 
-        The other half is a margin for the delay with which a member reports session activity to the
-        leader.
+        An expiry is too early if it comes less than half a session timeout after the session's last response. The
+        check does not use the full timeout, because members report session activity to the leader with a delay.
         """
         for lost in self.recorder.lost_sessions:
             if not lost.closing and lost.silence_s < TIMEOUT_MS / 2000:

@@ -14,8 +14,7 @@ from .data_loss import DATA_LOSS
 from .faults import FAULTS, Fault
 from .run import Run
 
-# The request rate is high enough that requests are always in flight, and low enough for five nodes
-# on two CPUs.
+# Requests per second. This keeps requests in flight at all times, without overloading five nodes on two CPUs.
 RATE = 1_500.0
 
 

@@ -20,7 +20,7 @@ BRIDGE = "faults0"
 SUBNET = "10.93.7"
 RUNNER_ADDRESS = f"{SUBNET}.254"
 INSIDE = "RAFTKEEPER_FAULTS_INSIDE"
-"""The name of the environment variable that is set once the process runs inside the testbed's Linux namespaces."""
+"""The environment variable that tells the process it is already running inside the testbed's namespaces."""
 EXIT_UNSUPPORTED = 3
 """The exit code when this machine cannot run the testbed."""
 DISK_BYTES = 512 << 20
@@ -140,8 +140,8 @@ class Testbed:
     def delay_syncs(self, slots: Collection[int], delay_ms: int) -> None:
         """Delay every fsync of the testbed nodes with these numbers.
 
-        Freezing the file system instead would leave unkillable processes behind if the run were
-        interrupted.
+        An alternative would be to freeze the file system, but an interrupted run would then leave unkillable
+        processes behind.
         """
         for slot in slots:
             self._sync_delay(slot).set(delay_ms)

@@ -1,7 +1,7 @@
 """Check the ephemeral znodes of closed and abandoned sessions.
 
-They must disappear atomically and never reappear. Those of an abandoned session must not disappear
-before its timeout.
+A session's ephemeral znodes must disappear atomically and never reappear. If the session was abandoned, they must
+remain until its timeout has passed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The main loop of the kill test. Each round writes to the server, kills it and restarts it.
 
-After each restart, every acknowledged write must be present, and the only other writes present must
-be those that were in flight. Ephemeral znodes must live exactly as long as their sessions.
+After each restart, every acknowledged write must be present. Writes that were in flight may or may not be present,
+and no others may be. Ephemeral znodes must live exactly as long as their sessions.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ LONG_LOAD_S = (1.0, 3.0)
 LONG_LOAD_SHARE = 0.2
 """The fraction of rounds whose write load lasts long enough for the node to take a snapshot.
 
-The node checks once per second whether a snapshot is due.
+These rounds must be longer, because the node checks only once per second whether a snapshot is due.
 """
 START_KILL_SHARE = 0.1
 """The fraction of rounds in which the server is killed again during startup."""

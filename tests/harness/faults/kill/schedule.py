@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
-    """Run all rounds, and return a list that holds the first failure or is empty."""
+    """Run the kill test. Return a list with the first failure, or an empty list if it passed."""
     server = SERVERS[arguments.server](PROFILE, directory=directory)
     try:
         asyncio.run(check(server, arguments.rounds, seed))

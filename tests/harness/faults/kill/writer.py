@@ -1,8 +1,8 @@
 """A client that pipelines writes and tracks which were acknowledged.
 
-Each request is chosen to succeed if all earlier ones were applied, so any error response is a
-server bug. The writer keeps two models of its znodes: `acknowledged` reflects the acknowledged
-requests, and `_expected` also includes the requests in flight.
+The writer sends only requests that must succeed if all earlier ones were applied, so any error response is a server
+bug. It keeps two models of its znodes. `acknowledged` reflects the acknowledged requests, and `_expected` also
+includes the requests in flight.
 """
 
 from __future__ import annotations
@@ -127,8 +127,7 @@ class Writer:
             for path, response in zip((*paths, "seq"), responses, strict=True)
         ]
         sequential = found.pop()[1]
-        # The parent's cversion equals creates plus deletes, and its child count equals creates
-        # minus deletes.
+        # cversion = creates + deletes, and children = creates - deletes. Solve for creates.
         created = (sequential.cversion + sequential.children) // 2
         return Observed(dict(zip(paths, found, strict=True)), created)
 
@@ -198,7 +197,7 @@ class Writer:
         return {path for path, znode in self.acknowledged.by_path.items() if znode.owner}
 
     def _check_zxids(self, observed: Observed) -> None:
-        """Check that the writes in flight at the crash got higher zxids than the writer's acknowledged writes."""
+        """Check that writes in flight at the crash have higher zxids than the acknowledged writes."""
         for path, (_, stat) in observed.by_path.items():
             known = self.acknowledged.by_path.get(path)
             new = known is None or known.stat is None or known.stat.mzxid != stat.mzxid

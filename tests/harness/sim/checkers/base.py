@@ -77,10 +77,10 @@ class Checker:
         """Handle an event in a client session. Only simulations of full nodes have sessions."""
 
     def responded(self, session: int, zxid: int, sent_us: int) -> None:
-        """Handle a response to a client that competes for the simulated lock. The request was sent at `sent_us`.
+        """Handle a response to a client of the simulated lock workload.
 
-        `zxid` is the zxid at which the client acquired the lock, or 0 if the client does not hold
-        the lock.
+        `sent_us` is the time at which the request was sent. `zxid` is the zxid at which the client acquired the
+        lock, or 0 if it does not hold the lock.
         """
 
     def at_end(self) -> None:

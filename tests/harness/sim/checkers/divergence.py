@@ -1,4 +1,4 @@
-"""Checks that a member with diverged state serves no clients, even after a restart, until the state is replaced."""
+"""Checks that a diverged member serves no clients until its state is replaced, even across restarts."""
 
 from typing import TYPE_CHECKING
 

@@ -1,4 +1,4 @@
-"""Checks that members acknowledge only durable state, and that durable state survives or is reported as lost.
+"""Checks that members acknowledge only durable state, and never lose that state silently.
 
 The checker observes the bytes that reach the simulated disk, so it does not have to trust the node.
 """
@@ -63,7 +63,10 @@ class DiskState:
         return index <= self.base or term in (self.terms.get(index), self.lost.get(index))
 
     def may_be_found(self) -> Iterator[dict[int, int]]:
-        """Yield each log that a restart could find: the durable entries plus each prefix of the pending ones."""
+        """Yield every log that could be on disk after a crash.
+
+        Each consists of the durable entries plus a prefix of the pending writes.
+        """
         terms = dict(self.terms)
         yield terms
         last = self.last
@@ -88,7 +91,7 @@ class Durability(Checker):
         self._heartbeats: dict[int, tuple[int, int, int]] = {}
         """The (term, sequence number, commit index) of the latest heartbeat sent to each member.
 
-        If a sequence number is sent repeatedly, the first heartbeat is kept.
+        If several heartbeats have the same sequence number, only the first is recorded.
         """
 
     def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
@@ -162,7 +165,8 @@ class Durability(Checker):
         index, term = core.commit_index, core.term_at(core.commit_index)
         is_first = index > self._highest_commit
         self._highest_commit = max(self._highest_commit, index)
-        # A follower that commits an entry first has acted on a commit offer, and needs a quorum too.
+        # With a commit offer (ADR 0027), a follower can commit an entry before the leader does. In that case, check
+        # the quorum for the follower too.
         if core.role is not Role.LEADER and not is_first:
             return
         if term is None or index <= core.first_index - 1:
@@ -173,7 +177,8 @@ class Durability(Checker):
         newest = self._configs[machine.number][-1][1]
         memberships = [newest, previous]
         if core.role is not Role.LEADER:
-            # An offer remains valid if a membership change follows the offered entries.
+            # A commit offer stays valid across a later membership change, so also accept a quorum of the membership
+            # at the entry's index.
             memberships.append(core.membership_at(index))
         if not any(is_quorum(membership, holders) for membership in memberships):
             self.fail(
@@ -192,7 +197,8 @@ class Durability(Checker):
     def _check_claim(self, machine: "Machine", request: VoteRequest) -> None:
         """Check that a candidate's last log entry is durable before it requests votes.
 
-        The votes survive a crash of the candidate, so the log that earned them must survive too.
+        The votes remain on the voters' disks even if the candidate crashes. The log entry that the candidate
+        advertised must therefore survive the crash too.
         """
         disk = self._disks[machine.member]
         if not disk.holds(request.last_index, request.last_term):
@@ -219,8 +225,8 @@ class Durability(Checker):
     def _check_reply_term(self, machine: "Machine", reply: HeartbeatReply) -> None:
         """Check the term in a heartbeat reply against the term on the sender's disk.
 
-        A reply that confirms reads must not have an older term than the disk. Any other reply must
-        not have a newer term.
+        A reply with a sequence number confirms the leader for linearizable reads, so its term must not be older
+        than the term on disk. A reply without one must not report a term that is not yet on disk.
         """
         term = self._disks[machine.member].vote[0]
         if reply.sequence and term > reply.term:
@@ -231,7 +237,7 @@ class Durability(Checker):
             self.fail(f"{machine.name} reported term {reply.term}, but its disk has term {term}")
 
     def _check_loss(self, machine: "Machine", reply: HeartbeatReply) -> None:
-        """Check that a member stops replying once a heartbeat shows that it lost an acknowledged entry."""
+        """Check that a member does not answer a heartbeat that reveals it has lost acknowledged entries."""
         disk = self._disks[machine.member]
         term, sequence, commit = self._heartbeats.get(machine.member, (0, 0, 0))
         if (reply.term, reply.sequence) == (term, sequence) and commit > max(disk.base, disk.last):

@@ -10,9 +10,10 @@ if TYPE_CHECKING:
 
 
 class ElectionSafety(Checker):
-    """Checks that each term has at most one leader. A restarted member counts as a different leader.
+    """Checks that each term has at most one leader.
 
-    A restarted member may have lost part of its log, so it must not lead the same term again.
+    A member that restarts and leads the same term again counts as a second leader, because it may have lost part of
+    its log in the restart.
     """
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
 """Checks leader completeness (Raft, figure 3): a new leader has every entry committed in earlier terms.
 
-Also checks the rule that ensures it: a leader counts replicas only for entries from its own term
-(section 5.4.2).
+Also checks the commit rule behind this property: a leader commits by counting replicas only for entries from its
+own term (section 5.4.2).
 """
 
 from typing import TYPE_CHECKING, Any
@@ -42,7 +42,8 @@ class LeaderCompleteness(Checker):
     def sent(self, machine: "Machine", message: Any) -> None:
         if not isinstance(message, CommitOffer) or machine.node is None:
             return
-        # The follower may commit any prefix of the offer, which could end in an earlier term.
+        # A follower may commit any prefix of the offered entries, including one that ends with an entry from an
+        # earlier term. The leader must therefore commit an entry from its own term before it makes an offer.
         core = machine.node.core
         if message.up_to > core.commit_index and core.term_at(core.commit_index) != message.term:
             self.fail(

@@ -10,9 +10,10 @@ if TYPE_CHECKING:
 
 
 class LinearizableReads(Checker):
-    """Checks that no read is served at an index below any member's commit index at the time it was requested.
+    """Checks that linearizable reads are never stale.
 
-    It also checks that the granted index is committed. Otherwise the read could wait forever.
+    The read index must be at least the highest commit index that any member had when the read was requested. It
+    must also be committed itself, or the read could wait forever.
     """
 
     def __init__(self) -> None:
@@ -24,7 +25,8 @@ class LinearizableReads(Checker):
         self._last = max(self._last, core.commit_index)
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        # `committed` is called only after the step, but the same step may already grant a read.
+        # The core can advance its commit index and grant a read before the `committed` hook runs, so update the
+        # commit index here too.
         if machine.node is not None:
             self._last = max(self._last, machine.node.core.commit_index)
 

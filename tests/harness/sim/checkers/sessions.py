@@ -56,9 +56,9 @@ class LinearizableWrites(Checker):
 
 
 class SessionLife(Checker):
-    """Checks that a session does not expire soon after its client received a successful response.
+    """Checks that no session expires shortly after its client received a response.
 
-    A partitioned node may serve reads briefly, but must close its connections well before their
+    A partitioned node may keep serving reads for a short time. It must disconnect its clients well before their
     sessions can expire.
     """
 
@@ -82,8 +82,8 @@ class SessionLife(Checker):
 class SessionLease(Checker):
     """Checks that an expired session gets no more responses.
 
-    This applies to requests sent after the expiry became visible at any member, or after another
-    client acquired the lock znode that the session held.
+    A response is a violation if the request was sent after any member applied the expiry. It is also a violation if
+    another client had already taken over the session's lock.
     """
 
     def __init__(self) -> None:

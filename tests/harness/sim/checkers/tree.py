@@ -108,7 +108,7 @@ class StateAsOf(Checker):
         return frozenset({path}) if path.startswith("/e") else frozenset()
 
     def _check_versions(self, path: str, writes: list[Operation]) -> None:
-        """Check that writes with an unknown outcome explain every gap between acknowledged versions."""
+        """Check that the version skips numbers only where sets with an unknown outcome can account for them."""
         unknown = sum(operation.kind == "set" for operation in self._unknown.get(path, ()))
         for before, after in pairwise(writes):
             if before.stat is None or after.stat is None or after.kind != "set":
@@ -131,7 +131,7 @@ class Ephemerals(Checker):
         """The session and operation that last created each path."""
         self._expired: set[int] = set()
         self._seen: dict[str, tuple[Operation, bool]] = {}
-        """The last read of each path, and whether the znode's session had already expired at the time of that read."""
+        """The last read of each ephemeral znode, and whether its owning session had already expired by then."""
 
     def client(self, event: ClientEvent) -> None:
         operation = event.operation

@@ -1,8 +1,7 @@
 """Faults that fill a simulated disk or flip bits on it.
 
-A corrupt disk counts as lost, because it is discarded once the corruption is detected. Therefore
-only one disk per ensemble is corrupted at a time. Corruption of the last log block is injected by
-`log_truncation` instead.
+Only one disk in the ensemble is corrupted at a time, because a corrupt disk is discarded once the corruption is
+detected. The last log block is never corrupted here. The `log_truncation` module covers that case.
 """
 
 from pathlib import Path

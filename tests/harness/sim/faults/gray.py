@@ -22,7 +22,8 @@ It is long enough for lock clients' sessions to expire and for a node to detect 
 SIZE_LIMITS = (20, 100, 300)
 """The payload size thresholds, in bytes, for faults that block only large messages.
 
-A heartbeat has no payload, so it always passes. A session activity report has at least 24 bytes.
+Heartbeats have no payload and are never blocked. Session activity reports have at least 24 bytes, so the lowest
+threshold blocks them.
 """
 
 
@@ -34,7 +35,7 @@ class GrayFaults:
         self.rng = world.rng.stream("gray faults")
 
     def enabled(self) -> list[tuple[int, Callable[[], None]]]:
-        """Return the gray failures that this seed enables, each with the mean milliseconds between injections."""
+        """Return the gray failures enabled for this seed, as (mean interval in ms, injector) pairs."""
         intervals = self._world.options.intervals
         kinds: list[tuple[int, Callable[[], None]]] = [
             (intervals.one_way_stall, lambda: self._restrict_any(0)),

@@ -1,8 +1,10 @@
-"""Log truncation faults: on restart, the last block is corrupt, blocks are zeroed, or segments are missing.
+"""Faults that make a node lose the end of its log across a restart.
 
-Only data that the `LogMark` records as durable is removed, because a node cannot detect any other
-loss. A member of a larger ensemble keeps running and fetches the lost entries from its peers. A
-sole voter fails to start, and the simulator then restores its files, as the error message advises.
+The fault corrupts the last block, zeroes blocks or deletes segments. It removes only data that the `LogMark`
+records as durable, because a node cannot detect any other loss.
+
+A member that has peers keeps running and fetches the lost entries from them. A sole voter refuses to start. The
+simulator then restores its files, as the error message advises.
 """
 
 from pathlib import Path
@@ -51,8 +53,8 @@ class TruncationFaults:
         if machine.is_corrupt or machine.files_before_loss is not None or machine.node is None:
             return False
         core = machine.node.core
-        # Check the oldest membership in the log too. If truncation restored a membership with other voters,
-        # the member would wait for them instead of failing to start.
+        # The member must also be the sole voter in the oldest membership in its log. Truncation could otherwise
+        # revert it to a membership with other voters, and it would wait for them instead of refusing to start.
         oldest = core.membership_at(core.first_index - 1)
         is_sole_voter = all(
             known.is_sole_voter(machine.member) for known in (oldest, core.membership)
@@ -93,7 +95,7 @@ def find_durable_end(files: FaultyFiles) -> LogEnd:
 
 
 def clear_recovered(machines: "list[Machine]") -> None:
-    """Make a machine eligible for another log truncation once it has recovered the entries lost in the previous one."""
+    """Allow another log truncation on each machine that has recovered its lost entries."""
     for machine in machines:
         core = getattr(machine.node, "core", None)
         if machine.files_before_loss is not None and core is not None and not core.has_lost_entries:

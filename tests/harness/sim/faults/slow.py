@@ -1,8 +1,7 @@
 """Faults in which disks, links and CPUs keep working, but slowly.
 
-Ending every fault before checking for progress would hide a livelock caused by slowness. These
-faults therefore outlast all other kinds, and end only after the ensemble has committed a new entry
-despite them.
+Slowness can cause a livelock, which would go unnoticed if progress were checked only after all faults had ended. A
+slowdown therefore continues after the other faults stop, until the ensemble has committed a new entry.
 """
 
 from typing import TYPE_CHECKING
@@ -28,7 +27,7 @@ class SlowFaults:
         self._active = ""
         self._generation = 0
         self._goals: dict[int, int] = {}
-        """The log index that each term's leader must commit to prove that it makes progress, keyed by term."""
+        """For each term, the log index that its leader must commit to demonstrate progress."""
 
     def inject(self) -> None:
         """Replace the current slowdown with a random one: slow disks, CPU throttling or limited bandwidth."""

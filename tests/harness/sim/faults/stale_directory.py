@@ -1,10 +1,10 @@
 """Rollback of a member's data directory to an older copy, as when a volume snapshot is restored.
 
-The member silently forgets votes and acknowledged entries. Only the leader that received those
-acknowledgements can detect this: its heartbeats reveal the missing entries, and the member then
-discards its disk. The fault is therefore injected only when all members follow one leader and the
-other members still hold the forgotten entries. Otherwise it would be a data loss that no ensemble
-can survive.
+The member silently forgets votes and acknowledged entries. Only the leader that received those acknowledgements can
+expose the rollback. Its heartbeats tell the member that entries are missing, and the member then discards its disk.
+
+No ensemble could survive such a rollback in general. The fault is therefore injected only when all members follow
+one leader and the other members still hold the forgotten entries.
 """
 
 from typing import TYPE_CHECKING, NamedTuple
@@ -34,10 +34,10 @@ class RollbackFaults:
         """The latest copy of each disk, by incarnation."""
 
     def rollback(self) -> None:
-        """Possibly roll a data directory back to its saved copy, then take new copies.
+        """Roll back at most one data directory to its saved copy, then save new copies.
 
-        A rollback to a copy that ends in uncommitted entries is the hardest to detect, so such a
-        copy is kept and restored as soon as possible. Other copies are restored only occasionally.
+        A rollback is hardest to detect if the copy's last entry conflicts with the leader's log. Such a copy is
+        restored at the first opportunity. Other copies are restored only occasionally.
         """
         eligible = [machine for machine in self._world.running() if self._may_roll_back(machine)]
         conflicting = [machine for machine in eligible if self._has_conflicting_copy(machine)]

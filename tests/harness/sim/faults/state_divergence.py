@@ -1,7 +1,8 @@
-"""Silent state divergence, as from a memory fault, which the other members must detect.
+"""Silently makes one member's state diverge, as a memory error would. The others must detect it.
 
-The fault changes only the digest that the member reports, and lasts across restarts until its state is replaced. Client
-reads stay correct, so the other checkers remain valid. Only one member diverges at a time, so the rest form a majority.
+The fault changes only the digest that the member reports. Client reads stay correct, so the other checkers still
+apply. The wrong digest persists across restarts until the member's state is replaced. Only one member diverges at a
+time, so that the rest can outvote it.
 """
 
 from typing import TYPE_CHECKING

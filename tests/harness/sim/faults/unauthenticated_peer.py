@@ -95,7 +95,10 @@ class Attacker:
             self._forge_message(cast("FullNode", machine.node), name)
 
     def _dial(self, machine: "Machine", name: int) -> bool:
-        """Connect to a member with a missing, random or replayed proof of the secret. Return whether it is accepted."""
+        """Connect to a member without a valid proof of the secret, and return whether it accepts.
+
+        The proof is missing, random or replayed.
+        """
         hello = encode_hello(self._introduce(name, machine))
         recorded = Transcript(SECRETS)
         recorded.add(hello)

@@ -1,4 +1,4 @@
-"""Injected bugs in commit offers: at least one for each condition in ADR 27, in the same order."""
+"""Injected bugs in commit offers. Each violates one of the safety conditions in ADR 27."""
 
 from typing import Any
 

@@ -92,7 +92,10 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
         self.__dict__["_runs"] = set()
 
     def take(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
-        """Apply an entry, dropping the batches of senders whose sequence numbers the snapshot restore has lost."""
+        """Apply an entry as if the snapshot had omitted the batch sequence numbers.
+
+        After a restore, a sender's batches are dropped unless its first batch has been seen since.
+        """
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
         if runs is not None and payload:

@@ -6,8 +6,9 @@
 //!        └────────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The engine lock is never held during a system call. All output for this thread's clients, whichever thread caused
-//! it, arrives as one list of messages (`Mail`) in the order in which the engine produced it.
+//! The engine lock is never held during a system call. Output for this thread's clients arrives as `Mail` messages
+//! in a single queue, even if another thread triggered it. The queue preserves the order in which the engine
+//! produced the output.
 //!
 //! `input.rs` handles reading. `output.rs` handles writing, closing and timeouts.
 
@@ -35,7 +36,8 @@ use crate::routed::{Mail, Reason, Request, RoutedEngine};
 use crate::server::Common;
 use crate::shared_engine::{IoKey, SharedEngine};
 
-/// The poll token of the thread's waker. The tokens of the listening ports and then of the client sockets follow it.
+/// The poll token of the thread's waker. Higher tokens are assigned to the listening ports first, and then to
+/// client sockets.
 pub const WAKER_TOKEN: usize = 0;
 pub const FIRST_PORT: usize = 1;
 const FIRST_SOCKET: usize = 8;
@@ -49,7 +51,7 @@ pub struct IoThread {
     pub acceptor: Acceptor,
     events: Events,
     now_us: i64,
-    /// When the last poll returned, which approximates the arrival time of the requests that it reported.
+    /// When the last poll returned. Used as the approximate arrival time of the requests read after that poll.
     polled_us: i64,
     sockets: Vec<Option<Box<Connection>>>,
     free: Vec<u32>,
@@ -66,8 +68,8 @@ pub struct IoThread {
     sweep_at_us: i64,
     /// Requests for the engine, to run in this iteration of the poll loop or the next.
     requests: Vec<Request>,
-    /// Reports of socket memory usage that are waiting to be passed to the engine. They are passed before any
-    /// request, so that admission control sees the current usage.
+    /// Socket memory usage reports that have not yet been passed to the engine. Reports are passed ahead of
+    /// requests, so that admission control sees the current usage.
     reports: Vec<(u64, SocketReport)>,
     /// Whether to retry the connections that are waiting for memory. Set when a socket report may have freed
     /// part of the client memory budget.
@@ -78,8 +80,8 @@ pub struct IoThread {
     /// The bytes read in this iteration of the poll loop. Requests refer to ranges of this buffer.
     input: Box<[u8]>,
     encrypted: Box<[u8]>,
-    /// The number of poll loop iterations for which this thread has delayed waking the event loop, to let the write
-    /// batch grow.
+    /// How many poll loop iterations this thread has waited for more writes to join the batch before waking the
+    /// event loop.
     batch_turns: u32,
     commands: u32,
     /// Whether this thread reads client input. False once the node is shutting down.
@@ -268,7 +270,7 @@ impl IoThread {
         });
         requests.drain(..done);
         if has_emptied {
-            // Wake the event loop, which waits for the last client to disconnect during shutdown.
+            // During shutdown, the event loop waits for the last client to disconnect, so wake it.
             (self.common.notice_wakeup)();
         }
     }

@@ -74,7 +74,7 @@ impl IoThread {
         self.queue(socket, &stage, bytes);
     }
 
-    /// Protects a socket from being evicted as a connection without a session.
+    /// Marks a socket as having a session, so that it is not evicted for failing to open one.
     pub(super) fn establish(&mut self, socket: u32) {
         if let Some(connection) = self.sockets[socket as usize].as_deref_mut()
             && !mem::replace(&mut connection.has_session, true)
@@ -167,8 +167,8 @@ impl IoThread {
         }
     }
 
-    /// Resumes processing the input of a socket that was paused, either by the engine or because its client
-    /// was reading responses too slowly. Does nothing while the client still has too many unread responses.
+    /// Resumes processing the input of a paused socket. A socket is paused by the engine, or when its client reads
+    /// responses too slowly. Does nothing if the client still has too many unread responses.
     pub(super) fn read_again(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.is_paused && !connection.is_slow {
@@ -202,8 +202,8 @@ impl IoThread {
         }
     }
 
-    /// Closes a socket once its output is sent. If the client stops reading, the periodic timeout check closes it
-    /// instead.
+    /// Closes a socket once its output is sent. If the client stops reading, the socket is closed by the periodic
+    /// timeout check.
     pub(super) fn close(&mut self, socket: u32, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if !mem::replace(&mut connection.is_closing, true) {
@@ -259,7 +259,8 @@ impl IoThread {
             Stage::Client(conn) => {
                 self.requests.push(Request::Disconnect { conn });
                 connection.stream.send_close_notify();
-                // Report a client that the connection limit turned away as rejected, below.
+                // A connection that was over the limit and never resumed a session falls through, and is logged as
+                // rejected rather than closed.
                 if connection.has_session || !connection.must_reconnect {
                     if !reason.is_empty() {
                         let (peer, reason) = (peer.to_string(), reason.into_owned());
@@ -311,8 +312,8 @@ impl IoThread {
         watched.sort_unstable();
         watched.dedup();
         for &socket in &watched {
-            // Retry the write, because the kernel does not report a socket as writable when only a little buffer space
-            // is freed.
+            // Retry the write, because the client may have read a little. The kernel reports a socket as writable
+            // only after enough buffer space is freed.
             self.mark_dirty(socket);
         }
         self.write_to_sockets();
@@ -330,8 +331,8 @@ impl IoThread {
             if let Stage::Client(conn) = connection.stage
                 && mem::take(&mut connection.has_new_input)
             {
-                // Pings are not read while the connection is paused, but incoming data shows that the client is alive,
-                // so keep its session from expiring.
+                // Incoming data shows that the client is alive, even though its pings are not read while the
+                // connection is paused. Keep its session from expiring.
                 self.requests.push(Request::Touch { conn });
             }
             self.watch(socket);
@@ -354,8 +355,8 @@ fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// Without a bound, a thread that serves only four-letter commands would accumulate buffers, because it never
-    /// returns them to the engine.
+    /// The pool of spare output buffers must be bounded. A thread that serves only four-letter commands never
+    /// returns buffers to the engine, so its pool would otherwise grow forever.
     #[test]
     fn recycled_output_buffers_use_bounded_memory() {
         let mut spent = Vec::new();

@@ -1,8 +1,8 @@
-//! Bounds the work that an I/O thread does in one iteration of its poll loop (a *round*), regardless of how
-//! many connections have expensive requests.
+//! Bounds the work that an I/O thread does in a *round*, which is one iteration of its poll loop. The bound holds
+//! no matter how many connections have expensive requests.
 //!
-//! One engine call spends at most about a millisecond on one connection. Without a bound on the total of these calls, a
-//! thousand clients that list a large znode would delay every other request on their thread by a second.
+//! A single engine call works on one connection for up to about a millisecond. Without a per-round bound, a
+//! thousand clients listing a large znode would delay all other requests on their thread by a second.
 
 use crate::limits::{ROUND_FULL_TURNS, ROUND_STEPS_MAX};
 use crate::routed::Request;
@@ -17,11 +17,10 @@ pub struct Round {
 }
 
 impl Round {
-    /// Returns the divisor to apply to the work limit of the next engine call.
+    /// Returns the number by which the work limit of the next engine call is divided.
     ///
-    /// The divisor is 1 until this poll loop iteration has done `ROUND_STEPS_MAX` steps of work. After that,
-    /// it is chosen so that the `waiting` requests that remain do at most `ROUND_FULL_TURNS` engine calls'
-    /// worth of work in total.
+    /// The result is 1 until this poll loop iteration reaches `ROUND_STEPS_MAX`. After that, the `waiting` requests
+    /// share a fixed budget of `ROUND_FULL_TURNS` times the normal work limit.
     pub fn sharers(&mut self, waiting: usize) -> usize {
         if self.is_over() { self.left.get_or_insert(waiting).div_ceil(ROUND_FULL_TURNS) } else { 1 }
     }
@@ -29,8 +28,8 @@ impl Round {
     /// Defers partially served requests to the next poll loop iteration if this iteration has reached its
     /// work limit. They are moved from `requests` to the front of `next`.
     ///
-    /// Requests with new input are never deferred: they may be cheap, and the next iteration overwrites their
-    /// input buffer.
+    /// Requests with new input are never deferred, because the next iteration overwrites the input buffer. They may
+    /// also be cheap to serve.
     pub fn defer_continuations(&self, requests: &mut Vec<Request>, next: &mut Vec<Request>) {
         if self.is_over() {
             let is_continuation = |request: &mut Request| match request {
@@ -64,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_deferred_at_the_work_limit_run_first_in_the_next_poll_iteration() {
+    fn deferred_requests_run_first_in_the_next_poll_iteration() {
         let mut requests =
             vec![feed(2, 0), feed(3, 9), feed(4, 0), Request::Disconnect { conn: 5 }];
         let (mut round, mut next) = (Round::default(), vec![feed(1, 0)]);

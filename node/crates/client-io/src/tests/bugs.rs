@@ -5,11 +5,11 @@ use super::{IoKey, MutexGuard, Routing, SharedEngine, State, lock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Reorders responses by putting them into the mailboxes after the engine lock is released (violates rule
-    /// 1 of `shared_engine.rs`).
+    /// Puts responses into the mailboxes after the engine lock is released. This violates rule 1 of
+    /// `shared_engine.rs` and can reorder responses.
     LateDelivery,
-    /// Reorders responses by making an I/O thread empty its mailbox after using the engine instead of before
-    /// (violates rule 2 of `shared_engine.rs`).
+    /// Makes an I/O thread empty its mailbox after using the engine instead of before. This violates rule 2 of
+    /// `shared_engine.rs` and can reorder responses.
     LateMail,
 }
 

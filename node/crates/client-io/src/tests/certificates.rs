@@ -33,7 +33,7 @@ fn is_accepted(
     verifier.verify_client_cert(&own.read(), &chain, now).is_ok()
 }
 
-/// Covers both version 3 certificates and the version 1 certificates that `openssl x509 -req` issues.
+/// Both X.509 v3 and v1 client certificates should be accepted. `openssl x509 -req` issues v1 certificates.
 #[test]
 fn certificate_signed_by_a_trusted_ca_is_accepted() {
     let (root, other) = (TestCertificate::root("/CN=root"), TestCertificate::root("/CN=root"));
@@ -74,7 +74,8 @@ fn trusted_leaf_certificate_cannot_act_as_a_ca() {
     }
 }
 
-/// An empty subject must not match an unset superuser subject.
+/// A certificate with an empty subject must yield no identity. Otherwise it would match the superuser subject,
+/// which is empty when none is configured.
 #[test]
 fn certificate_without_a_subject_does_not_grant_an_identity() {
     let root = TestCertificate::root("/CN=root");
@@ -102,8 +103,8 @@ fn ca_constraints_are_enforced_for_every_x509_version() {
     }
 }
 
-/// A version 1 certificate is converted to version 3 for verification. The conversion must not let any
-/// modified byte escape the signature check.
+/// X.509 v1 certificates are converted to v3 for verification. Despite the conversion, changing any byte of the
+/// certificate must make verification fail.
 #[test]
 fn tampered_x509_v1_certificate_is_rejected() {
     let root = TestCertificate::root("/CN=root");

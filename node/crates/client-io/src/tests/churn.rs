@@ -115,7 +115,7 @@ fn write_until_closed(mut client: Client, path: &str, writing: &AtomicUsize) -> 
 }
 
 #[test]
-fn graceful_shutdown_acknowledges_exactly_the_writes_that_were_applied() {
+fn graceful_shutdown_acknowledges_all_applied_writes_and_no_others() {
     let node = Node::start(IO_THREADS, None, settings());
     let authority = TestCertificate::root("/CN=root");
     node.server.set_tls(certificate(&authority));
@@ -169,7 +169,7 @@ fn drain(node: &Node) {
     node.server.broadcast(Broadcast::StopAccepting);
     node.with(RoutedEngine::stop_reading);
     node.server.broadcast(Broadcast::StopReading);
-    // Taking the engine lock waits until all earlier writes are applied and their responses are delivered.
+    // Take the engine lock to wait until all earlier writes are applied and their responses are delivered.
     node.with(|_| ());
     node.server.broadcast(Broadcast::Close);
 }

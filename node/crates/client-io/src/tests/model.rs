@@ -125,7 +125,7 @@ fn check_response_order(bug: Option<Bug>) {
     });
 }
 
-/// Besides response order, the model check verifies that no response is lost and no thread deadlocks.
+/// No interleaving of the event loop and an I/O thread may reorder a response, lose a response or deadlock.
 #[test]
 fn responses_are_delivered_in_engine_order() {
     check_response_order(None);
@@ -139,7 +139,7 @@ fn model_check_detects_late_response_delivery() {
 
 #[test]
 #[should_panic(expected = "out of order")]
-fn model_check_detects_late_collection_of_queued_responses() {
+fn model_check_detects_reordering_when_the_mailbox_is_read_too_late() {
     check_response_order(Some(Bug::LateMail));
 }
 

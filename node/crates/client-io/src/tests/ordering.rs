@@ -1,7 +1,7 @@
 //! Checks response ordering with pipelined sessions on a real multi-threaded server.
 //!
-//! Each session writes and reads back its own znode, and also writes and watches shared znodes. The same workload must
-//! detect both bugs in `bugs.rs`.
+//! Each session writes and reads back its own znode, and also writes and watches shared znodes. To show that the
+//! checks are effective, the workload is also run with each bug from `bugs.rs` injected, and must then fail.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ struct Session {
     xid: i32,
     value: u64,
     zxid: i64,
-    /// The last mzxid read for each shared znode whose watch has not fired yet.
+    /// For each shared znode with a pending watch, the mzxid from the most recent read.
     watched: HashMap<&'static str, i64>,
 }
 
@@ -196,6 +196,6 @@ fn stress_test_detects_late_response_delivery() {
 }
 
 #[test]
-fn stress_test_detects_late_collection_of_queued_responses() {
+fn stress_test_detects_reordering_when_the_mailbox_is_read_too_late() {
     assert!(run(Some(Bug::LateMail), ROUNDS_MAX).is_err());
 }

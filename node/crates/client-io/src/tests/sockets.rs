@@ -33,7 +33,8 @@ fn event_loop_is_woken_once_per_write_batch() {
     }
 }
 
-/// Each pipeline needs several engine calls, so most connections are deferred to a later iteration of the poll loop.
+/// Twenty clients each pipeline 3,000 reads, which is more than one poll loop iteration can serve. Every client
+/// should still get all its responses in order.
 #[test]
 fn many_long_pipelines_get_all_responses_in_order() {
     let node = Node::start(1, None, settings());
@@ -80,7 +81,7 @@ fn eof_arriving_with_the_last_bytes_is_detected() {
 }
 
 #[test]
-fn new_clients_are_rejected_after_an_abort_until_the_node_serves_again() {
+fn new_clients_are_rejected_while_the_node_is_not_serving() {
     let node = Node::start(2, None, settings());
     let mut clients: Vec<Client> = (0..5).map(|_| client(&node)).collect();
     node.with(|routed| routed.is_admitting = false);
@@ -95,8 +96,8 @@ fn new_clients_are_rejected_after_an_abort_until_the_node_serves_again() {
     assert!(Client::connect(node.address).is_ok());
 }
 
-/// The client's unsent output consists only of watch events caused by another client, to check that events
-/// count toward the output buffer limit.
+/// Watch events count toward the output buffer limit. A client that sets a watch and then stops reading should be
+/// disconnected once another client's writes have triggered enough events.
 #[test]
 fn client_is_disconnected_at_the_output_buffer_limit() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 * 1024, ..settings() });
@@ -165,7 +166,8 @@ fn command(notice: &Notice) -> Option<(CommandId, [u8; 4])> {
     }
 }
 
-/// The client half-closes its socket after the command, as `nc` does.
+/// Send a four-letter command one byte at a time and then half-close the socket, as `nc` does. The client should
+/// still receive the full output.
 #[test]
 fn four_letter_command_can_arrive_byte_by_byte() {
     let node = Node::start(2, None, settings());
@@ -199,8 +201,8 @@ fn four_letter_command_output_waits_for_a_slow_reader() {
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
     node.server.send_command_output(id, vec![b'x'; length]);
-    // The unread half of the output does not fit in the kernel's socket buffers, so the server must not ask for more
-    // yet.
+    // The unread half of the output exceeds the kernel's socket buffers, so the server must not request the next
+    // chunk yet.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
     assert!(!node.server.take_notices().contains(&Notice::CommandContinue { id }));

@@ -1,7 +1,7 @@
 //! Verifies client certificates against a trust store.
 //!
-//! The rules are those of OpenSSL with partial chains. They are close to Java's, so that a ZooKeeper trust store can be
-//! reused:
+//! The rules match OpenSSL's with partial chains enabled. They are also close to Java's, so a ZooKeeper trust store
+//! can be reused:
 //!
 //! - A certificate that is itself in the trust store is accepted. Unless it is a CA, it cannot sign others.
 //! - A certificate is accepted if its chain leads to a CA in the trust store. That CA need not be a root.

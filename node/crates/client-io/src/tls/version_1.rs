@@ -1,10 +1,12 @@
-//! Lets `webpki` verify X.509 version 1 client certificates, which `openssl x509 -req` issues before OpenSSL 3.2.
+//! Lets `webpki` verify X.509 version 1 client certificates. Before OpenSSL 3.2, `openssl x509 -req` issues such
+//! certificates.
 //!
-//! `webpki` parses only version 3. A version 1 certificate is a version 3 certificate without extensions and without
-//! the version field, so `webpki` is given a copy with that field added. The issuer signed the original, so the
-//! signature algorithms are wrapped to check the original bytes in place of the copy's.
+//! `webpki` parses only version 3. A version 1 certificate differs only in that it has no extensions and no version
+//! field, so `webpki` is given a copy with the version field added. The issuer's signature covers the original, not
+//! the copy. Each signature algorithm is therefore wrapped so that it verifies the original bytes.
 //!
-//! This module makes no trust decision. Path building, validity and constraints are the same code for both versions.
+//! This module makes no trust decisions. For both versions, `webpki` builds the certification path and checks
+//! validity and constraints.
 
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
@@ -21,7 +23,7 @@ type Version1Fields<'a> = [AnyRef<'a>; 6];
 #[derive(Debug)]
 pub struct ClientCertificate<'a> {
     pub encoded: CertificateDer<'a>,
-    /// The change made to a version 1 certificate, or `None` if `encoded` is exactly what the client sent.
+    /// The original and converted bytes of a version 1 certificate. `None` if the certificate was not converted.
     conversion: Option<Conversion>,
 }
 
@@ -40,7 +42,8 @@ impl<'a> ClientCertificate<'a> {
             .unwrap_or_else(|_| Self { encoded: encoded.into(), conversion: None })
     }
 
-    /// Wraps a signature algorithm for verifying this certificate's chain.
+    /// Wraps a signature algorithm so that it checks signatures against this certificate's original, unconverted
+    /// bytes.
     pub fn adapt(&self, inner: &'static dyn SignatureVerificationAlgorithm) -> Algorithm<'_> {
         Algorithm { inner, conversion: self.conversion.as_ref() }
     }

@@ -1,8 +1,10 @@
-//! A queue that serves all flows equally and preserves the order within each flow.
+//! A fair queue. Items are grouped into flows, each flow gets an equal share of service, and items within a flow
+//! stay in order.
 //!
-//! Each item is tagged with the total service that its flow will have received once the item is dequeued, and items are
-//! dequeued in tag order. An idle flow starts at the tag of the last dequeued item, so it overtakes the backlog of
-//! other flows but cannot accumulate credit. Source: Golestani, self-clocked fair queueing (1994).
+//! This is self-clocked fair queueing (Golestani, 1994). Items are dequeued in the order of their finish tags. An
+//! item's tag is its cost plus the tag of the previous item in its flow. An idle flow restarts from the tag of the
+//! last dequeued item. It therefore does not wait behind the backlog of other flows, but earns no credit for being
+//! idle.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 

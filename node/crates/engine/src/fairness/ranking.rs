@@ -70,9 +70,8 @@ impl<A: Ord + Copy> Ranking<A> {
         Some(self.largest_of(self.largest_address()?.0)?.0)
     }
 
-    /// Returns whether an address uses at least half as much as the address with the highest usage. Treating
-    /// all such addresses as equally large keeps consumers of similar size from repeatedly evicting each
-    /// other.
+    /// Returns whether an address uses at least half as much as the top address. All such addresses are treated as
+    /// tied, so that consumers of similar size do not keep evicting each other.
     pub fn is_among_largest(&self, address: A) -> bool {
         self.largest_address().is_none_or(|(_, total)| 2 * self.total_of(address) >= total)
     }

@@ -10,7 +10,8 @@ impl Front {
     /// Queues a write that closes a session, regardless of which member serves it. Returns false if the
     /// session is unknown.
     ///
-    /// The write is an ordinary `closeSession` without a connection. It is forwarded and resent like a client's write.
+    /// The write is an ordinary `closeSession` request that is not tied to a connection. Like a client's write, it
+    /// is forwarded to the leader and resent if needed.
     ///
     /// # Errors
     ///
@@ -25,9 +26,8 @@ impl Front {
         if self.read_only() {
             return Err("this member has lost contact with the leader".into());
         }
-        // Client writes can keep the proposal queue full, and closing such a client's session may be the way to
-        // recover. So this write bypasses the queue limit, and is rejected only if queued writes have used up the
-        // entire memory budget.
+        // Bypass the proposal queue limit: the administrator may be closing this session because its writes keep
+        // the queue full. Reject the request only if queued writes have used up the entire memory budget.
         if self.proposals.bytes() >= self.config.memory_bytes_max {
             return Err(
                 "the writes waiting to be committed have used up client.memory_bytes_max".into()

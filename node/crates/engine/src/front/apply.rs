@@ -41,8 +41,8 @@ struct Progress {
     is_publishing: bool,
 }
 
-/// The number of bytes of applied log entries for which one step of memory compaction is done. Compaction is
-/// proportional to entry size so that it keeps up with the fragmentation caused by a fast writer or by log replay.
+/// One step of memory compaction runs for every `ENTRY_BYTES_PER_STEP` bytes of applied log entries. This lets
+/// compaction keep up with the fragmentation caused by heavy writes or log replay.
 const ENTRY_BYTES_PER_STEP: usize = 4;
 
 /// The work limit for one round of memory compaction, in steps of about 10 ns. This is about a millisecond.
@@ -52,14 +52,15 @@ const COMPACTION_STEPS_MAX: usize = 100_000;
 pub struct ApplyState {
     /// The position in a partially applied entry.
     progress: Option<Progress>,
-    /// The state's (index, zxid, digest) from before the partially applied entry. `Front::digest` returns it
-    /// until that entry is complete.
+    /// The (index, zxid, digest) of the state before the current entry. `Front::digest` returns this value while
+    /// the entry is only partially applied.
     digest_before: Option<(u64, i64, u64)>,
     /// The response and state changes produced by the request being applied. Its buffers are reused.
     effects: Effects,
     /// Connections to resume when the partially applied request is finished.
     postponed: BTreeSet<u64>,
-    /// How long writes have been blocked by long-running reads, measured in units of work. Reset when writes proceed.
+    /// The number of work steps spent on long-running reads while they were blocking writes. Reset when writes
+    /// resume.
     overdue_steps: u64,
     snapshot_backlog_bytes_max: usize,
 }
@@ -122,8 +123,8 @@ impl Front {
         let (count, turn) =
             (self.applying.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
         for id in core::mem::take(&mut self.applying.postponed) {
-            // Defer large responses once this loop has exceeded its total work limit. Per-connection limits
-            // are not enough, because a single read can copy a megabyte.
+            // Once this loop exceeds its total work limit, defer all large responses. The per-connection limit is
+            // not enough, because even a single read can copy a megabyte.
             self.budget.defer_large(self.machine.is_over(turn));
             self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
@@ -236,7 +237,7 @@ impl Front {
             self.record_session_changes(request, member, auth, &effects);
         }
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
-        // Do not count this write against the work limit, which applies only to reads.
+        // Exclude the cost of this write from the work limit for reads.
         let used = self.machine.steps() - before;
         self.turn.exclude(used);
         if !is_finished {
@@ -327,8 +328,8 @@ impl Front {
         sent
     }
 
-    /// Counts the current watch event toward `WRITE_EVENTS_MAX`, the limit on events per write. Once that limit is
-    /// exceeded, closes the connections that have received many events from this write.
+    /// Counts a watch event toward the per-write limit, `WRITE_EVENTS_MAX`. If the limit is exceeded, closes the
+    /// connections that have received many events from this write.
     fn limit_fan_out(&mut self, zxid: i64) {
         if !self.watches.count_events(zxid, self.watches.recipients().len()) {
             return;
@@ -454,9 +455,8 @@ impl Front {
     /// Enforces the memory limit on the old znode versions that are kept for long-running reads. Returns
     /// whether writes may proceed in this call.
     ///
-    /// At the limit, the engine works on the oldest read instead of applying writes, so that the read can
-    /// finish and free its versions. If a connection's reads delay writes for too long, the connection is
-    /// closed.
+    /// At the limit, writes are paused and the engine works on the oldest read instead. Finishing that read frees
+    /// the versions kept for it. If a connection's reads block writes for too long, the connection is closed.
     fn limit_history(&mut self) -> bool {
         let has_pruned = self.machine.prune_history();
         if self.machine.history_bytes() <= self.config.memory_bytes_max / HISTORY_SHARE {
@@ -467,9 +467,8 @@ impl Front {
         let Some((version, id)) = oldest else { return false };
         let Some(connection) = self.connections.get(id) else { return false };
 
-        // Bound the time for which unfinished reads can delay a write. All connections share a budget of
-        // `OVERDUE_STEPS_MAX`. Once that budget is spent, each connection gets only `STEPS_MAX`, which is
-        // enough for short reads.
+        // Limit how long unfinished reads can block a write. All connections together get `OVERDUE_STEPS_MAX`
+        // steps. After that, each connection gets only `STEPS_MAX`, which is enough to finish a short read.
         let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
             OVERDUE_STEPS_MAX
         } else {
@@ -493,8 +492,8 @@ impl Front {
         false
     }
 
-    /// Handles a batch of writes that the state machine did not apply. A duplicate needs no action. If a batch from
-    /// this node was out of sequence or superseded, the node abandons its pending batches.
+    /// Handles a batch of writes that the state machine skipped. Duplicates are ignored. If the batch came from
+    /// this node and was out of sequence or superseded, abandons all pending batches.
     fn skip(&mut self, id: BatchId, verdict: Verdict) {
         self.metrics.batches_skipped += 1;
         if !self.proposals.is_current(id, &self.config) {
@@ -524,8 +523,8 @@ impl Front {
         self.applying.snapshot_backlog_bytes_max = bytes_max;
     }
 
-    /// Returns whether `apply` is paused because the snapshot in progress holds too many copies of changed
-    /// znodes. It resumes once `snapshot_next` has written some of them.
+    /// Returns whether `apply` is paused because the snapshot in progress holds too many copies of changed znodes.
+    /// Applying resumes once `snapshot_next` has written out some of the copies.
     pub fn is_blocked_by_snapshot(&self) -> bool {
         self.machine.store().walk_backlog_bytes() > self.applying.snapshot_backlog_bytes_max
     }

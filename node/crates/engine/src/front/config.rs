@@ -31,8 +31,8 @@ pub struct Config {
     pub digest_algorithm: Option<DigestAlgorithm>,
     pub super_digest: String,
     pub superuser_token: Option<SuperuserToken>,
-    /// The auth schemes of which a client must use at least one before it is served. Empty if authentication is
-    /// optional.
+    /// A client must authenticate with at least one of these schemes before it is served. Empty if authentication
+    /// is optional.
     pub required_schemes: Vec<String>,
     /// The names accepted by the `ensemble` auth scheme. Empty to disable the scheme.
     pub ensemble_names: Vec<String>,

@@ -40,8 +40,8 @@ impl Front {
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
-        // Do not expire sessions while writes are rejected, because the clients could not have reconnected through
-        // another member. If the expired sessions do not all fit in the next log entry, a later tick expires the rest.
+        // Do not expire sessions while writes are rejected, because reconnecting is also a write and clients cannot
+        // move to another member. Expiries that do not fit in the next log entry are left for a later tick.
         if self.proposals.can_decide()
             && self.machine.bootstrapped()
             && let Some(body) =
@@ -130,7 +130,7 @@ impl Front {
         self.proposals.has_own_writes(&self.config, &self.machine)
     }
 
-    /// Stops resending the pending batches, and aborts the connections that wait for a write.
+    /// Stops resending the pending batches, and aborts every connection with a write in flight.
     pub fn discard_batches(&mut self) {
         self.begin_turn();
         self.abandon_batches("writes could not be delivered to the leader");
@@ -174,7 +174,7 @@ impl Front {
     /// On the leader: builds the next log entry from internal requests, such as session expiries, and the
     /// queued batches.
     ///
-    /// The writes of this node's own clients are queued first, unless `pending_bytes_max` bytes of them are
+    /// First queues the writes of the leader's own clients, unless `pending_bytes_max` bytes of such writes are
     /// already in flight.
     pub fn next_entry(&mut self, wall_ms: i64, pending_bytes_max: usize) -> Option<Proposal> {
         if let Some((_, bytes)) = self.next_batch(pending_bytes_max) {
@@ -196,8 +196,8 @@ impl Front {
         if reason.is_empty() {
             return self.proposals.accept_writes();
         }
-        // Responses stay in request order: each error is sent after the connection's writes in flight and before its
-        // later requests.
+        // Replace each rejected write with an error at the same position in its connection's queue, so that
+        // responses stay in request order.
         for (id, count) in self.proposals.reject_writes(reason, self.auth.sets_mut()) {
             match self.connections.get_mut(id) {
                 Some(connection) if connection.state == State::Opening => {
@@ -266,9 +266,8 @@ impl Front {
         self.auth.wants_sasl_events()
     }
 
-    /// Returns the SASL events since the last call, as (connection ID, remote address). An event with an
-    /// address means that the client has sent a new token. An event without one means that the connection
-    /// closed during its exchange.
+    /// Returns the SASL events since the last call, as (connection ID, remote address). The address is `Some` if
+    /// the client has sent a new token, and `None` if the connection closed during the exchange.
     pub fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
         self.auth.take_sasl_events(&self.connections)
     }
@@ -312,8 +311,8 @@ impl Front {
     /// On the leader: extends the sessions in a member's activity report. Returns a grant, which is the acknowledgement
     /// that renews the member's session leases.
     ///
-    /// The grant is valid only under two conditions: all entries of earlier terms were applied before this
-    /// call, and a quorum confirms this node's leadership after the call.
+    /// The grant is valid only if two conditions hold. All entries of earlier terms must be applied before this
+    /// call, and a quorum must confirm this node's leadership after it.
     ///
     /// # Errors
     ///
@@ -323,8 +322,8 @@ impl Front {
         self.sessions.merge_touches(report, &self.machine)
     }
 
-    /// Renews session leases with a grant, the leader's acknowledgement of an activity report. Returns false if the
-    /// grant matches no report in flight.
+    /// Renews session leases from `grant`, which is the leader's acknowledgement of an activity report. Returns
+    /// false if no matching report is in flight.
     ///
     /// # Errors
     ///
@@ -371,8 +370,8 @@ impl Front {
 
     /// Starts the lease of a session that was just created or attached.
     ///
-    /// The lease counts from `requested_us`, the time of the handshake. This is safe because a leader counts
-    /// the session's timeout from when it applies the session's log entry, which is always later.
+    /// The lease starts at `requested_us`, the time of the handshake. It cannot outlast the session, because the
+    /// leader starts the session timeout later, when it applies the log entry.
     pub(super) fn begin_lease(&mut self, id: u64, requested_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.session != 0 {
@@ -424,8 +423,8 @@ impl Front {
         remaining
     }
 
-    /// Closes up to `count` connections once their requests are complete, so that their clients resume their sessions
-    /// on another member. New clients are still accepted. Returns the number of connections that were chosen.
+    /// Closes up to `count` connections to move their clients to other members. Each connection closes once its
+    /// requests are complete, and new clients are still accepted. Returns the number of connections selected.
     pub fn shed(&mut self, count: usize) -> usize {
         let chosen = self.connections.oldest_movable(count);
         for &id in &chosen {

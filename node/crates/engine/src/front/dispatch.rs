@@ -27,8 +27,8 @@ impl Front {
     /// Handles the handshake: proposes to create or attach a session, or rejects the client.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         if is_unsupported_protocol(frame) {
-            // Reject with protocol version 0. A ClickHouse client that asked for compression then reconnects without
-            // compression, and other clients report a version mismatch.
+            // The rejection carries protocol version 0. A ClickHouse client that asked for compression reacts by
+            // reconnecting without it. Other clients report a version mismatch.
             return self.reject_session(
                 id,
                 "ClickHouse protocol versions 10, 11 and 12 are not supported",
@@ -42,7 +42,8 @@ impl Front {
                 "the client's first frame is not a valid ConnectRequest",
             );
         };
-        // Extend the session before anything can delay or reject the reconnect. The client may succeed elsewhere.
+        // Extend the session first. Even if this member delays or rejects the reconnect, the client then has time
+        // to try another member.
         let is_owner = self.is_owner(&request);
         if is_owner {
             self.sessions.touch_reconnecting(request.session, now_us, self.proposals.is_leading());
@@ -108,8 +109,8 @@ impl Front {
     /// Resumes a handshake that was delayed because the client had seen a later zxid than this node. Called
     /// once a read barrier has confirmed that the node is up to date.
     ///
-    /// If the client is still ahead, the ensemble was restored to an older state. Writes that the client saw may be
-    /// lost, so its session is reported as expired.
+    /// If the client's zxid is still ahead of this node's, the ensemble must have been restored to an older state.
+    /// The client may have seen writes that are now lost, so it is told that its session has expired.
     pub(super) fn resolve_client_ahead(&mut self, id: u64, frame: &[u8], now_us: i64) {
         let Ok(request) = ConnectRequest::decode(frame) else { return };
         if request.last_zxid_seen > self.machine.last_zxid() {
@@ -134,7 +135,7 @@ impl Front {
         }
     }
 
-    /// Proposes waiting requests for new sessions, as far as earlier ones have completed.
+    /// Proposes queued session creation requests, up to the limit on such requests in flight.
     pub(super) fn admit_new_sessions(&mut self) {
         for (id, timeout_ms) in self.new_sessions.take_admitted(&self.connections) {
             if self.proposals.rejects_writes() {
@@ -145,16 +146,18 @@ impl Front {
         }
     }
 
-    /// Returns whether a connection has presented a valid session password and waits for its session to be attached.
+    /// Returns whether a connection has presented a valid session password and is waiting for its session to be
+    /// attached.
     pub fn is_reconnecting(&self, id: u64) -> bool {
         let opening = self.connections.get(id).filter(|c| c.state == State::Opening);
         opening.and_then(|c| c.queue.front()).is_some_and(|first| first.op == ops::ATTACH_SESSION)
     }
 
-    /// Returns whether the password matches the session. This node may be lagging, so the session's existence is
-    /// checked only when the request is applied.
+    /// Returns whether the request has the correct password for its session. Does not check that the session
+    /// exists, because this node may be lagging. That is checked when the request is applied.
     fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
-        // Before the bootstrap entry is applied there is no secret, so anyone could compute the password.
+        // The secret from which passwords are derived is set by the bootstrap entry. Until that entry is applied,
+        // anyone could compute a password, so accept none.
         if request.session == 0 || !self.machine.bootstrapped() {
             return false;
         }
@@ -314,8 +317,8 @@ impl Front {
         self.connections.enqueue(id, PendingRequest { xid, op, start_us: now_us, kind });
     }
 
-    /// Rejects a write on a read-only connection. The one exception is `closeSession` for a read-only
-    /// session, which exists only on this node.
+    /// Rejects a write on a read-only connection. `closeSession` is allowed for a read-only session, because such a
+    /// session exists only on this node.
     fn on_read_only_write(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
         let mut response = StatusResponse::error(ErrorCode::NOT_READ_ONLY);
         if let Some(connection) = self.connections.get_mut(id)
@@ -440,8 +443,7 @@ impl Front {
         self.auth.submit_sasl_token(id, token);
     }
 
-    /// Completes a step of a connection's SASL exchange with the result of verifying its latest token, and responds to
-    /// the client.
+    /// Applies the result of verifying a connection's latest SASL token, and sends the response to the client.
     pub fn send_sasl_response(&mut self, id: u64, step: SaslStep, now_us: i64) {
         let response = self.auth.complete_sasl_step(id, step, &mut self.connections, &self.config);
         self.metrics.auth_failed += u64::from(response.error != ErrorCode::OK);

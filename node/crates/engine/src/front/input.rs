@@ -44,7 +44,7 @@ impl Front {
         }
     }
 
-    /// Allows a connection to resume a session but not to open a new one. Call it right after `connect`.
+    /// Restricts a connection to resuming an existing session. Call it right after `connect`.
     pub fn require_reconnect(&mut self, id: u64) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.must_reconnect = true;
@@ -53,9 +53,9 @@ impl Front {
 
     /// Processes bytes read from a socket. Any immediate responses are then available from `take_output`.
     ///
-    /// If the responses are large or took long to produce, the remaining input is deferred to the next call, which may
-    /// pass no data. Each call that defers input emits one `Action::StopReading`. Input that is blocked by too many
-    /// outstanding requests resumes automatically when those complete.
+    /// If the responses are large or slow to produce, the remaining input is deferred and one `Action::StopReading`
+    /// is emitted. The caller must then call `feed` again, with or without new data. Input that is blocked by too
+    /// many outstanding requests needs no such call, and resumes when those requests complete.
     pub fn feed(&mut self, id: u64, data: &[u8], now_us: i64) {
         self.feed_shared(id, data, now_us, 1);
     }
@@ -65,8 +65,8 @@ impl Front {
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
-        // Keep the session alive even if `data` is empty, because an empty call means that the client has read its
-        // responses.
+        // Keep the session alive even if `data` is empty. An empty call means that the client has read its
+        // responses, so it is still active.
         self.touch(id);
         self.enforce_lease(id);
         let must_wait = self.machine.is_unfinished();
@@ -82,8 +82,8 @@ impl Front {
             }
             return self.postpone_input(id, data);
         }
-        // Set the dirty flag in advance, so that a response does not add this connection to the pending
-        // output list. The caller collects the output directly.
+        // Mark the connection as already dirty, so that writing a response does not add it to the pending output
+        // list. The caller of `feed` collects the output directly.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::None {
             self.resume(id, now_us);
@@ -105,9 +105,8 @@ impl Front {
         self.resume_memory_waiters();
     }
 
-    /// Responds to a ping directly, if `data` holds exactly one ping and no earlier request is pending.
-    /// Returns whether it responded. A ping reads no state, so this is safe while a write is partially
-    /// applied.
+    /// Responds immediately if `data` is exactly one ping and no earlier request is pending. Returns whether a
+    /// response was written. A ping reads no state, so this is safe even while a write is partially applied.
     fn respond_to_ping(&mut self, id: u64, data: &[u8], now_us: i64) -> bool {
         let Some(frame) = data.strip_prefix(&PING_LENGTH) else { return false };
         let is_next = frame.get(4..) == Some(&ops::PING.to_be_bytes())
@@ -170,8 +169,8 @@ impl Front {
                 }
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
-                // Keep the memory of a waiting frame reserved. Otherwise the budget would admit an unbounded
-                // number of further frames.
+                // While a complete frame waits, keep its memory reserved. Otherwise the budget would keep admitting
+                // more frames.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }
@@ -306,7 +305,8 @@ impl Front {
         }
     }
 
-    /// Resumes connections that wait for memory, as far as free memory and the work limit of this call allow.
+    /// Resumes connections that are waiting for memory, until free memory runs out or this call reaches its work
+    /// limit.
     pub fn resume_memory_waiters(&mut self) {
         for _ in 0..self.budget.waiter_count() {
             let Some(id) = self.admission().next_due_waiter() else { return };

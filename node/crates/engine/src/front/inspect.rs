@@ -114,8 +114,8 @@ impl Front {
         (self.describe_watches(watches(), limit), watches().count())
     }
 
-    /// Returns a page of sessions in ID order. At most `INSPECTED_SESSIONS_MAX` sessions are examined, so a
-    /// filtered page can be short even if more sessions match.
+    /// Returns a page of sessions in ID order. At most `INSPECTED_SESSIONS_MAX` sessions are examined per call, so
+    /// a filtered page may be short even if later sessions match.
     pub fn session_page(&self, query: SessionQuery<'_>) -> SessionPage {
         let mut page =
             SessionPage { sessions: Vec::new(), total: self.sessions.len(), cursor: None };

@@ -8,9 +8,9 @@ pub const AUTH_IDS_MAX: usize = 64;
 pub const AUTH_BYTES_MAX: usize = 4096;
 /// Maximum size of a SASL token. Kerberos tickets from Active Directory can reach 65,535 bytes.
 pub const SASL_TOKEN_BYTES_MAX: usize = 64 * 1024;
-/// Maximum total size of a connection's identities, including a certificate subject. This allows about a
-/// hundred typical identities. The limit is needed because they are replicated with the connection's writes
-/// and copied into every ACL that uses the `auth` scheme.
+/// Maximum total size of a connection's identities, including a certificate subject. This fits about a hundred
+/// typical identities. Identities must stay small, because they are replicated with the connection's writes and
+/// copied into every ACL that uses the `auth` scheme.
 pub const AUTH_IDS_BYTES_MAX: usize = 4096;
 /// Maximum number of full batches waiting for the log. At this limit, the node stops reading from clients that write.
 /// Two batches keep the disk busy, and two more absorb a slow fsync.
@@ -45,41 +45,41 @@ pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
 /// Maximum work per call into the engine, in steps of about 10 ns. This is about 1 ms, during which no other client is
 /// served. Size limits are not enough, since a small request with a small response can scan every znode.
 pub const STEPS_MAX: u64 = 100_000;
-/// The total size of a connection's queued read requests at which the node stops reading from its socket. A
-/// thousand typical read requests take a tenth of this size.
+/// The node stops reading from a connection once its queued read requests reach this size. A thousand typical read
+/// requests take about a tenth of it.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of flow-controlled connections that are checked for resumption after each disconnect. If
-/// there are more, the check is left to the next log entry or tick, so that a mass disconnect does not take
-/// quadratic time.
+/// After a disconnect, the node checks whether any flow-controlled connection can resume, but only if there are at
+/// most this many. Otherwise the check waits for the next log entry or tick, so that a mass disconnect does not
+/// take quadratic time.
 pub const STOPPED_CHECKED_MAX: usize = 256;
 /// Maximum capacity retained by an empty request queue. A larger allocation is left over from a burst and is freed.
 pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
 /// The amount of work that a read may do even after the engine call has reached `STEPS_MAX`. Suspending a small read
 /// costs more than finishing it.
 pub const STEPS_MIN: u64 = 500;
-/// The work limit for each resumption of a suspended read, in steps of about 10 ns. It is small because
-/// another client's request can be delayed by this much several times before it completes.
+/// The work limit each time a suspended read is resumed, in steps of about 10 ns. It is kept small because another
+/// client's request may have to wait for several resumptions.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
-/// The divisor of `memory_bytes_max` that gives the memory limit for old znode values kept for long-running
-/// reads.
+/// Old znode values kept for long-running reads may use at most `memory_bytes_max / HISTORY_SHARE` bytes.
 pub const HISTORY_SHARE: usize = 8;
-/// The divisor of `memory_bytes_max` that gives the response size above which a response is streamed instead
-/// of buffered. Streaming takes twice the CPU time.
+/// Responses larger than `memory_bytes_max / BUFFERED_SHARE` are streamed instead of buffered. Streaming takes
+/// twice the CPU time.
 pub const BUFFERED_SHARE: usize = 16;
-/// How long writes may be blocked by long-running reads that have used up the memory for old znode values
-/// (`HISTORY_SHARE`). Measured in steps of about 10 ns. This is about 0.2 s, enough to list a million znodes.
+/// Maximum time for which long-running reads may block writes, in steps of about 10 ns. This is about 0.2 s, enough
+/// to list a million znodes. Writes are blocked when old znode values reach their memory limit (see
+/// `HISTORY_SHARE`).
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
 /// The work limit of one call to `apply`, in steps of about 10 ns: about 4 ms. A typical batch needs only one call.
 pub const APPLY_STEPS_MAX: usize = 400_000;
-/// The divisor of the session timeout that determines how long an isolated member keeps serving a connection.
+/// An isolated member keeps serving a connection for the lease grace period plus `session timeout /
+/// UNRENEWED_PARTS`.
 ///
-/// If the leader stops renewing leases, the connection is closed after the grace period plus a third of the
-/// session timeout. The client may already have been idle for another third, which leaves it one third to
-/// move to a healthy member.
+/// This wait uses a third of the session timeout, and the client may already have been idle for another third. That
+/// leaves the client one third to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;
-/// The divisor of the session timeout that gives the safety margin by which a session lease ends early. Half of the
-/// margin covers clock rates that differ by 1% (NTP slews by 0.05%). The other half gives the disconnect time to reach
-/// the client.
+/// A session lease ends early by `session timeout / LEASE_MARGIN_PARTS`, as a safety margin. Half of the margin
+/// covers a 1% difference in clock rates (NTP slews by 0.05%). The other half allows time for the disconnect to
+/// reach the client.
 pub const LEASE_MARGIN_PARTS: i64 = 50;
 /// Maximum number of connections examined by one call to `check_leases`: about 2 ms of work.
 pub const LEASE_CHECKS_MAX: usize = 8192;
@@ -88,23 +88,24 @@ pub const REPORT_SESSIONS_MAX: usize = 8192;
 /// Maximum number of unacknowledged activity reports. Beyond this, the oldest is considered lost. At one
 /// report per default tick, this covers six seconds.
 pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
-/// Maximum total number of connections listed in unacknowledged activity reports, which take 8 MiB at this
-/// limit. Further connections stay queued until the leader acknowledges a report.
+/// Maximum total number of connections in unacknowledged activity reports (8 MiB of memory). Further connections
+/// stay queued until the leader acknowledges a report.
 pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
-/// Maximum number of reconnecting or just disconnected sessions that wait for an activity report, which take about
-/// 10 MiB at this limit. The timeouts of sessions beyond this number are not extended.
+/// Maximum number of reconnecting or recently disconnected sessions that are queued for the next activity report
+/// (about 10 MiB of memory). When the queue is full, further sessions do not have their timeouts extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 1 << 18;
-/// Maximum number of proposed requests for new sessions per member. A reconnect waits for at most this many, which are
-/// applied in a few milliseconds. With a round trip of 200 ms, a member still opens 2,500 sessions per second.
+/// Maximum number of session creation requests that a member has in flight. This bounds how long a reconnect waits
+/// behind them, since this many are applied in a few milliseconds. Even with a 200 ms round trip, a member can
+/// still open 2,500 sessions per second.
 pub const NEW_SESSIONS_IN_FLIGHT_MAX: usize = 1024;
-/// The size of internal requests, such as session expiries, at which the leader stops adding more to its next
-/// entry. This is a soft limit: one tick's expiries, or one request with a long path, may exceed it.
+/// The leader stops adding internal requests, such as session expiries, to its next entry once they reach this
+/// size. This is a soft limit: the expiries of one tick, or one request with a long path, may exceed it.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of watches that one cleanup pass removes for closed connections. This is about 2 ms of
 /// work. Cleanup is incremental because a single client can leave 100,000 watches behind.
 pub const WATCHES_SWEPT_MAX: usize = 2000;
-/// Number of watches of closed connections that are removed whenever a watch is added. Removing two per
-/// addition keeps cleanup ahead of a client that repeatedly adds watches and disconnects.
+/// Each time a watch is added, this many leftover watches of closed connections are removed. Cleanup therefore
+/// outpaces a client that repeatedly adds watches and disconnects.
 pub const WATCHES_SWEPT_PER_ADD: usize = 2;
 /// Maximum number of watch events that one write sends on a member. Sending this many takes about a second, during
 /// which reads wait.
@@ -118,30 +119,28 @@ pub const LISTED_PER_ROW: usize = 100;
 /// Maximum total size of the paths in one row of an administrative listing. The row ends once it reaches this
 /// size. A count limit alone is not enough, because a single path can be 1 MB.
 pub const LISTED_BYTES_PER_ROW: usize = 64 * 1024;
-/// The divisor of `memory_bytes_max` that gives the memory limit for watches. Watches get the largest share
-/// because they are long-lived, and thousands of clients can have a million of them.
+/// Watches may use at most `memory_bytes_max / WATCH_SHARE` bytes. They get the largest share because they are
+/// long-lived, and thousands of clients together can hold a million watches.
 pub const WATCH_SHARE: usize = 2;
-/// The divisor of `memory_bytes_max` that gives the memory limit for requests that are waiting to be
-/// committed.
+/// Uncommitted requests may use at most `memory_bytes_max / REQUEST_SHARE` bytes.
 pub const REQUEST_SHARE: usize = 8;
-/// The divisor that gives the part of the watch memory that is reserved for clients with few watches. Because of this
-/// reserve, a client that leaks watches gets errors before any other connection has to be closed.
+/// `1 / WATCH_RESERVE_PARTS` of the watch memory is reserved for clients with few watches. A client that leaks
+/// watches therefore gets errors before any other connection has to be closed.
 pub const WATCH_RESERVE_PARTS: usize = 8;
-/// The divisor that gives the part of the ensemble's session limit that is reserved for client addresses with few
-/// sessions. An address has few sessions if it holds less than the limit divided by `SESSION_HOG_PARTS`.
+/// `1 / SESSION_RESERVE_PARTS` of the ensemble's session limit is reserved for client addresses with few sessions.
+/// An address qualifies if it has fewer than `limit / SESSION_HOG_PARTS` sessions.
 pub const SESSION_RESERVE_PARTS: u64 = 8;
 pub const SESSION_HOG_PARTS: u64 = 64;
 /// The minimum size of the client memory budget, as a multiple of the maximum request size. Only a quarter of
 /// the budget is guaranteed to be free, and the largest request must fit into that quarter.
 pub const BUDGET_FRAMES_MIN: usize = 4;
-/// The size up to which requests and responses never wait for memory. Most of them are far smaller.
+/// Requests and responses up to this size never wait for memory. Most are far smaller.
 pub const SMALL_BYTES: usize = 4096;
-/// How long connections wait for memory while no large request or response makes progress. After this time,
-/// the node stops applying backpressure and evicts the largest consumers instead. Healthy clients make
-/// progress sooner, even after a TCP retransmission.
+/// If no large request or response makes progress for this long, the node stops applying backpressure and evicts
+/// the largest consumers instead. Healthy clients make progress within this time, even after a TCP retransmission.
 pub const MEMORY_PROGRESS_US_MAX: i64 = 1_000_000;
-/// The divisor of the session timeout that gives the longest time that a request waits for memory. The wait must be
-/// short, because clients may time out after a third of the session timeout.
+/// A request waits for memory for at most `session timeout / MEMORY_WAIT_PARTS`. The wait must be short, because
+/// clients may time out after a third of the session timeout.
 pub const MEMORY_WAIT_PARTS: i64 = 4;
 /// The unit for measuring how long a client's transfer has been stalled. It is about the time needed to transfer the
 /// largest znode.
@@ -160,16 +159,16 @@ pub const CONTENTION_US: i64 = 10_000_000;
 /// The number of znodes that a connection's in-flight writes may scan before its next write has to wait.
 /// Scanning this many takes a few milliseconds.
 pub const SCANNED_ZNODES_MAX: u64 = 100_000;
-/// The divisor that gives the part of each batch that is filled from the fair queue rather than in arrival order. This
-/// reserve lets a small write that arrives late still join the batch.
+/// `1 / BATCH_RESERVE_PARTS` of each batch is filled from the fair queue instead of in arrival order. This lets a
+/// small write that arrives late still join the batch.
 pub const BATCH_RESERVE_PARTS: usize = 8;
 /// Memory overhead of a watched path: its table entry, its link in the index, and allocator overhead.
 pub const WATCHED_PATH_BYTES: usize = 120;
 /// Memory used per connection that watches a path.
 pub const WATCHER_BYTES: usize = 24;
-/// The minimum session timeout that a connection must have to be closed for load balancing. With a shorter
-/// timeout, the session could expire: an idle client may already have used a third of it, and the Java client
-/// waits up to two seconds before it reconnects.
+/// Connections with a shorter session timeout than this are never closed for load balancing, because their sessions
+/// could expire. An idle client may already have used a third of its timeout, and the Java client waits up to two
+/// seconds before reconnecting.
 pub const MOVABLE_SESSION_TIMEOUT_MS_MIN: i32 = 6_000;
 
 /// The maximum number of sessions and addresses that can be throttled at the same time.

@@ -25,7 +25,7 @@ impl Summary {
         self.last = value;
     }
 
-    /// Changes `count` values that were added as 0 to `value`. The minimum stays 0.
+    /// Changes `count` measurements from the placeholder 0 to `value`. The minimum stays 0.
     pub fn replace_zeros(&mut self, count: u32, value: i64) {
         if count > 0 {
             self.sum += i64::from(count) * value;
@@ -44,7 +44,7 @@ impl Summary {
 pub struct Latencies {
     pub summary: Summary,
     pub counts: [u64; LATENCY_BOUNDS_US.len() + 1],
-    /// The number of latencies that were added as 0 since the last call to `replace_zeros`.
+    /// The number of latencies recorded with the placeholder 0 since the last call to `replace_zeros`.
     zeros: u32,
 }
 
@@ -55,7 +55,8 @@ impl Latencies {
         self.zeros = self.zeros.saturating_add(u32::from(latency_us == 0));
     }
 
-    /// Changes the latencies that were added as 0 since the previous call to `latency_us`, and returns their number.
+    /// Replaces the placeholder latencies of 0 with the measured `latency_us`, and returns how many were replaced.
+    /// A request that completes within one engine call is first recorded as 0, because the engine has no clock.
     pub fn replace_zeros(&mut self, latency_us: i64) -> u32 {
         let zeros = core::mem::take(&mut self.zeros);
         self.summary.replace_zeros(zeros, latency_us);

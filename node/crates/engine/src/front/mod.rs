@@ -7,15 +7,16 @@
 //! the log ─► apply ─► machine ─► watch events, the response, then the reads queued behind the write
 //! ```
 //!
-//! Each directory is a component that owns its state, and borrows other components as arguments. [`Front`] holds the
-//! components and coordinates them in `input`, `dispatch`, `respond` and `apply`. `control` has the remaining calls
-//! from the driver, and `status` the read-only views for monitoring. `inspect` and `administer` serve the admin API, and
-//! `record` collects its statistics.
+//! Each subdirectory is a component that owns its state and receives other components as arguments. [`Front`] holds
+//! the components and coordinates them in `input`, `dispatch`, `respond` and `apply`. The Python server's other
+//! entry points are in `control`, and read-only views for monitoring are in `status`. `inspect` and `administer`
+//! serve the admin API, and `record` collects statistics for it.
 //!
-//! A connection receives its responses strictly in request order. A read with nothing queued before it is served in
-//! `feed`. A read behind a write of the same connection is served in `apply`, after that write and before the next. A
-//! watch event is written before any response that shows the change. This module changes replicated state only by
-//! proposing batches.
+//! A connection receives its responses strictly in request order. If its queue is empty, a read is served
+//! immediately in `feed`. If a read is queued behind a write, it is served in `apply`, right after that write. A
+//! watch event is sent before any response that reflects the change.
+//!
+//! This module changes replicated state only by proposing batches.
 
 mod activity;
 mod administer;

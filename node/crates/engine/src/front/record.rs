@@ -59,9 +59,8 @@ impl Front {
             Some(connection) => Some(connection.lease.active_us),
             None => disconnect.map(|disconnect| disconnect.active_us),
         };
-        // If the client was connected to another member, the session's idle time comes from the activity reports,
-        // which only the leader receives. Only the leader proposes expiries, so this member has the reports if it
-        // proposed this expiry.
+        // The idle time of another member's client is known only from activity reports, which go to the leader. If
+        // this member proposed the expiry, it was the leader and has those reports.
         let has_reports = cause == EndCause::Expired && request.origin == self.config.origin;
         let idle_us = match active_us {
             Some(active_us) => Some(self.turn.now_us() - active_us),

@@ -70,11 +70,11 @@ impl Front {
         self.connections.take_actions()
     }
 
-    /// Serves a connection's queued requests until one is blocked: a write, a request that waits for a read
-    /// barrier, or a request that the Python server is processing.
+    /// Serves a connection's queued requests in order. Stops at the first request that is waiting for a commit, a
+    /// read barrier or the Python server.
     ///
-    /// Also stops if the responses are large or the work limit is reached. That does not apply if a write is
-    /// queued, because the requests ahead of a write must be served before it is applied.
+    /// Also stops when the output buffer is full or the work limit is reached, unless a write is queued. The
+    /// requests ahead of a write must be served before that write is applied.
     pub(super) fn serve_queued(&mut self, id: u64, now_us: i64) {
         if self.machine.is_unfinished() {
             return self.postpone(id);
@@ -185,8 +185,8 @@ impl Front {
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
         if is_output_full(connection) || !connection.suspended.is_empty() {
-            // Start the read with a work budget of zero. This pins the current version of the tree, so that
-            // the read cannot see a later write from the same connection.
+            // The read has to wait for earlier output, so start it without doing any work. Starting it pins the
+            // current version of the tree, which hides later writes from the read.
             turn = self.machine.turn(0);
         }
         let at = begin_reply(&mut connection.out, header.xid, self.machine.visible_zxid());
@@ -340,9 +340,8 @@ impl Front {
         }
     }
 
-    /// Keeps `bytes` of output counted against the memory budget while they are in transit to the I/O thread.
-    /// Call it after `take_output` or `take_reply`. The bytes stay counted until `report_socket` reports
-    /// their arrival.
+    /// Counts `bytes` of output against the memory budget until `report_socket` confirms that the I/O thread has
+    /// received them. Call this after `take_output` or `take_reply`.
     pub fn charge_in_transit(&mut self, id: u64, bytes: usize) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.charge.add_in_transit(bytes);

@@ -1,7 +1,8 @@
 //! Read-only views for monitoring: metrics, and lists of connections, sessions, ephemeral znodes and watches.
 //!
-//! A list can have a million entries, so it is produced one bounded row at a time, and clients are served in between.
-//! An entry that exists throughout is listed exactly once. One that is added or removed meanwhile may be missing.
+//! A list can have a million entries, so it is produced in rows of bounded size, and clients are served between
+//! rows. An entry that exists during the whole listing appears exactly once. Entries added or removed during the
+//! listing may be missed.
 
 use super::Front;
 use super::connection::Connection;
@@ -191,8 +192,8 @@ impl Front {
         self.config.memory_bytes_max
     }
 
-    /// Returns one connection's fair share of the memory budget: a quarter of the free budget, divided by the number of
-    /// connections and clamped between `SMALL_BYTES` and `OUTPUT_BYTES_MAX`.
+    /// Returns one connection's fair share of the memory budget. A quarter of the free budget is split evenly among
+    /// the connections. The result is clamped between `SMALL_BYTES` and `OUTPUT_BYTES_MAX`.
     pub fn fair_share_bytes(&self) -> usize {
         self.admission().fair_share_bytes()
     }
@@ -227,8 +228,7 @@ impl Front {
         Some((session, paths))
     }
 
-    /// Returns the next row of the listing of data watches by session: a session ID and a bounded number of
-    /// its watched paths. The list of paths may be empty.
+    /// Returns the next session and a bounded, possibly empty, batch of the paths on which it has data watches.
     pub fn next_watches(&self, cursor: &mut Cursor) -> Option<(i64, Vec<&str>)> {
         let connection = self.connections.next(cursor.number())?;
         let slot = slot_of(connection);

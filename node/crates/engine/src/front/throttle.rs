@@ -1,12 +1,12 @@
 //! Temporary limits on the request rate of a session or a client address, set by an administrator.
 //!
-//! A request over the limit is not rejected, because many clients treat an unexpected error as fatal. It waits in the
-//! input buffer and is retried at each tick. The socket is not read meanwhile, and `Front::tick` keeps the session alive
-//! as it does for any other backpressure.
+//! A request over the limit is delayed rather than rejected, because many clients treat an unexpected error as
+//! fatal. The request stays in the input buffer and is retried at each tick. The node stops reading the socket in
+//! the meantime, and `Front::tick` keeps the session alive.
 //!
-//! A client also disconnects if it receives nothing for two thirds of its session timeout, and its pings wait
-//! behind the delayed requests. To prevent this, every connection may send an occasional request, even if
-//! other connections from its address have used up the limit.
+//! A client disconnects if it receives nothing for two thirds of its session timeout, and its pings are stuck
+//! behind the delayed requests. Each connection may therefore send at least one request per second, even if other
+//! connections from the same address have used up the limit.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,8 @@ use super::limits::THROTTLES_MAX;
 use crate::ops;
 
 const SECOND_US: i64 = 1_000_000;
-/// The cost of one request in token bucket credit. The scale is chosen so that a bucket limited to N requests
-/// per second gains N credits per microsecond.
+/// The number of token bucket credits that one request costs. With this value, a limit of N requests per second
+/// refills exactly N credits per microsecond.
 const REQUEST_CREDIT: i64 = SECOND_US;
 
 /// The clients that a throttle applies to.

@@ -8,7 +8,7 @@ use crate::machine::{Machine, Turn};
 pub struct CurrentTurn {
     /// The latest reading of the monotonic clock.
     now_us: i64,
-    /// The state machine's total work counter when the current engine call began.
+    /// The value of the state machine's work counter at the start of the current engine call.
     steps_before: u64,
 }
 
@@ -25,7 +25,7 @@ impl CurrentTurn {
         self.steps_before = machine.steps();
     }
 
-    /// Starts a new engine call, whose work limit is the usual limit divided by `count`, but at least `STEPS_MIN`.
+    /// Starts an engine call that gets `1 / count` of the usual work limit, but at least `STEPS_MIN`.
     pub fn begin_shared(&mut self, machine: &Machine, count: usize) {
         let share = (STEPS_MAX / count as u64).max(STEPS_MIN);
         self.steps_before = machine.steps().wrapping_sub(STEPS_MAX - share);

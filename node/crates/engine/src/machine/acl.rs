@@ -1,8 +1,9 @@
 //! The table of interned, reference-counted ACLs.
 //!
-//! A znode stores only the ID of its ACL. ACLs are kept in wire format, so `getACL` is a plain copy. When an
-//! ACL becomes unused, `sweep` removes it only after the current request, because the watch events of a
-//! deleted znode must still be checked against its ACL.
+//! A znode stores only the ID of its ACL. ACLs are kept in wire format, so `getACL` is a plain copy.
+//!
+//! An unused ACL stays in the table until `sweep` runs after the current request. The ACL of a deleted znode is
+//! still needed to decide which watchers may see the deletion.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::Range;
@@ -34,8 +35,8 @@ pub const READ_ONLY_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x
 
 /// Maximum number of distinct ACLs. ACL IDs stay below this value, so a higher ID in a snapshot indicates corruption.
 const LISTS_MAX: usize = 1 << 24;
-/// Memory overhead per ACL, in addition to its encoded bytes: the `Arc` reference counts, and its entries in
-/// the table's two B-trees including their unused capacity.
+/// The fixed memory overhead of one ACL: the `Arc` reference counts plus an entry in each of the table's two
+/// B-trees, including spare capacity.
 const LIST_OVERHEAD_BYTES: usize = 16 + 36 + 84;
 /// The encoded size above which an ACL gets an index for permission checks. For shorter ACLs, a linear scan
 /// is just as fast.
@@ -53,8 +54,8 @@ struct List {
 }
 
 impl List {
-    /// Returns this ACL's contribution to the size of the replicated state. It counts the encoded ACL, its
-    /// index, the copy made during a snapshot, and its entries in the ACL table.
+    /// Returns the number of bytes that this ACL adds to the replicated state size. The estimate covers the encoded
+    /// ACL, its index, a copy made during snapshots, and its entries in the ACL table.
     fn state_bytes(&self) -> u64 {
         3 * self.encoded.len() as u64 + 128
     }
@@ -71,7 +72,8 @@ pub struct AclTable {
     /// IDs, which would make a vector huge.
     lists: BTreeMap<u32, List>,
     ids: BTreeMap<Arc<[u8]>, u32>,
-    /// The unused ACL IDs that lie between the IDs in `lists`, as non-empty ranges.
+    /// The ACL IDs that are available for reuse, as non-empty ranges. These are the gaps between the IDs in
+    /// `lists`.
     free: Vec<Range<u32>>,
     /// ACLs whose use count reached zero. `sweep` removes those that are still unused.
     unused: Vec<u32>,
@@ -79,9 +81,9 @@ pub struct AclTable {
     lists_bytes: usize,
     /// The contribution of all ACLs in use to the state size.
     pub(super) used_bytes: u64,
-    /// The number of bytes of state size held by the ACLs that became unused during the current request.
+    /// The total size of the ACLs that became unused during the current request, in the same units as `used_bytes`.
     pub(super) released_bytes: u64,
-    /// Removed ACLs that are kept because reads in progress may still see them in an older version of the store.
+    /// ACLs that were removed from the table but may still be needed by a read in progress.
     retired: Versions<u32, List>,
     pub(super) meter: Meter,
     /// The maximum number of ACLs: `LISTS_MAX`, or less in a test.
@@ -153,8 +155,8 @@ impl AclTable {
     /// Returns the ID of an encoded ACL, adding it to the table if necessary. If no znode starts using a new
     /// ACL, the next `sweep` removes it.
     ///
-    /// Fails if the table is full. The limit applies to the number of ACLs rather than to the highest ID,
-    /// because IDs differ between members and every member must reach the same result.
+    /// Fails if the table already holds the maximum number of ACLs. The check uses the count because it is the same
+    /// on all members, whereas the IDs are not.
     pub fn intern(&mut self, encoded: &[u8]) -> Result<u32, ErrorCode> {
         if let Some(&id) = self.ids.get(encoded) {
             return Ok(id);
@@ -207,7 +209,10 @@ impl AclTable {
         self.sweep();
     }
 
-    /// Returns an ACL's contribution to the state size if exactly `uses` znodes use it, and 0 otherwise.
+    /// Returns the size of ACL `id` if it is used by exactly `uses` znodes, and 0 otherwise.
+    ///
+    /// Pass 0 to learn how much the state grows if a znode starts using the ACL. Pass 1 to learn how much the state
+    /// shrinks if a znode stops using it.
     pub fn bytes_if_uses(&self, id: u32, uses: u64) -> u64 {
         let list = self.lists.get(&id);
         list.filter(|list| id != OPEN && list.uses == uses).map_or(0, List::state_bytes)
@@ -289,8 +294,8 @@ impl AclTable {
         self.granted_at(None, id, auth)
     }
 
-    /// Returns the permissions granted to `auth` by the ACL that had this ID at the given version of the
-    /// store.
+    /// Returns the permissions that ACL `id` grants to `auth` at the given `version` of the store. The version
+    /// matters because ACL IDs are reused.
     pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
         if id == OPEN || has_superuser(auth) {
             return ALL;
@@ -376,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_acls_are_rejected_and_auth_entries_expand_to_client_identities() {
+    fn acl_normalization_rejects_invalid_entries_and_expands_auth() {
         let auth =
             [identity("ip", "127.0.0.1"), identity("digest", "u:h"), identity("digest", "v:h")];
         let invalid = Err(ErrorCode::INVALID_ACL);
@@ -453,8 +458,8 @@ mod tests {
         assert_eq!(table.intern(&encode(&[(2, "world", "anyone")])), Ok(id), "the ID is reused");
     }
 
-    /// Each `auth` entry with different permissions expands to all of the client's identities, so a small ACL could
-    /// otherwise become very large.
+    /// Each `auth` entry expands to all of the client's identities. The size limit must apply after this expansion,
+    /// or a small request could store a huge ACL.
     #[test]
     fn acl_is_rejected_if_its_auth_entries_expand_beyond_the_size_limit() {
         let auth = [identity("digest", &"u".repeat(4_000))];
@@ -499,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    fn acl_table_counts_the_memory_of_an_acl_once_until_it_is_removed() {
+    fn acl_memory_is_counted_until_the_acl_is_removed() {
         let mut table = AclTable::new();
         let (before, long) = (table.memory_bytes(), encode(&[(1, "digest", &"x".repeat(50_000))]));
         assert_eq!(table.intern(&long), Ok(1));

@@ -26,8 +26,8 @@ struct Network {
 pub struct AclIndex {
     /// Permissions granted to `world:anyone`.
     world: i32,
-    /// The ACL entries that must equal a client's identity exactly, as (hash of scheme and ID, offset in the
-    /// ACL). They are sorted by hash first, so that most comparisons need not decode an entry.
+    /// The ACL entries that match an identity by exact comparison, as (hash of scheme and ID, offset in the encoded
+    /// ACL). Sorting by hash lets a lookup skip most entries without decoding them.
     named: Box<[(u32, u32)]>,
     /// The `ip` entries, sorted by address length, prefix length and prefix, without duplicates.
     networks: Box<[Network]>,

@@ -20,8 +20,9 @@
 //! One number per member is enough, because a batch is applied only after its predecessor. The table is part of the
 //! replicated state and of snapshots, so all members make the same decision.
 //!
-//! A restarted process numbers its batches from 1 again, under a higher *run*, which supersedes the earlier runs. If
-//! two processes of one member pick the same run, their random `origin` breaks the tie.
+//! A restarted member numbers its batches from 1 again. It also increases its *run* number, and batches from
+//! earlier runs are then skipped. If two processes of the same member choose the same run number, their random
+//! `origin` IDs break the tie.
 //!
 //! See section 6.3 of the Raft thesis, and ADR 7. Batches are numbered in the `front` module.
 
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_of_an_old_process_are_skipped_once_its_successor_applies_one() {
+    fn batches_from_before_a_restart_are_skipped_after_the_first_new_batch() {
         let mut members = AppliedBatches::default();
         assert_eq!(members.admit(id(1, 9, 1)), Verdict::Apply);
         assert_eq!(members.admit(id(2, 4, 2)), Verdict::Gap, "a run must start with batch 1");

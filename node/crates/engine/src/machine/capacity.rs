@@ -1,10 +1,13 @@
 //! The replicated limit on the size of the state, and the memory alarm (ADR 15).
 //!
-//! The *state size* estimates the tree's memory from its content alone, so every member computes the same number.
-//! The leader replicates each member's *capacity*. The alarm is active while the state size has reached the smallest
-//! capacity, or a member reports memory pressure. During the alarm no request may increase the state size.
+//! The *state size* is an estimate of the tree's memory use. It depends only on the tree's content, so all members
+//! compute the same value. A member's *capacity* is the largest state size that fits in its memory, and is
+//! replicated by the leader.
 //!
-//! The check is in the tree's mutators, so it covers every operation without listing opcodes.
+//! The alarm is raised when the state size reaches the smallest capacity, or when a member reports memory pressure.
+//! While the alarm is active, requests that would grow the state are rejected.
+//!
+//! The limit is enforced by the methods that modify the tree, so it applies to every operation automatically.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader, Writer};
@@ -19,16 +22,17 @@ pub(super) const ZNODE_BYTES: u64 = 80;
 const LISTED_BYTES: u64 = 16;
 /// The number of bytes by which a single request may push the state past its size limit.
 ///
-/// Without this margin, writes would fail just below the limit and the alarm would never be raised. The
-/// margin covers any request of the default maximum size, unless its `auth` ACL entries expand.
+/// Without this allowance, writes would start failing just below the limit, and the alarm would never be raised.
+/// The value is enough for any request of the default maximum size, unless the request has `auth` ACL entries that
+/// expand.
 const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
-/// The session limit is the state size limit divided by this value. A session actually uses about a tenth
-/// of this many bytes.
+/// The ensemble allows one session per this many bytes of the state size limit. A session actually uses about a
+/// tenth of this amount.
 ///
 /// Sessions are limited separately from znodes, so that a client can still connect to a full ensemble and
 /// delete data.
 const LIMIT_BYTES_PER_SESSION: u64 = 2048;
-/// The lowest value that the session limit can have, regardless of the state size limit.
+/// The minimum session limit, which applies even if the state size limit is very small.
 pub(super) const SESSIONS_MIN: u64 = 20_000;
 /// The error for a write that is rejected for lack of memory. A full disk causes the same error. QUOTAEXCEEDED is not
 /// used because ClickHouse and Java clients before 3.7 do not recognize it.
@@ -134,7 +138,7 @@ impl Tree {
             + self.quotas.state_bytes
     }
 
-    /// Fails if adding this znode would exceed the state size that the current request may reach.
+    /// Fails if adding this znode would grow the state beyond the limit for the current request.
     pub(super) fn admit_znode(
         &mut self,
         path: &str,
@@ -148,7 +152,8 @@ impl Tree {
         self.admit(ZNODE_BYTES + content + listed + quota + self.acls.bytes_if_uses(meta.acl, 0))
     }
 
-    /// Fails if replacing a znode's data, type and ACL would exceed the state size that the current request may reach.
+    /// Fails if replacing a znode's data, type and ACL would grow the state beyond the limit for the current
+    /// request.
     pub(super) fn admit_replacement(
         &mut self,
         id: NodeId,
@@ -167,7 +172,8 @@ impl Tree {
         self.admit(added)
     }
 
-    /// Fails if adding `bytes` would exceed the state size that the current request may reach.
+    /// Fails if adding `bytes` would grow the state beyond the limit for the current request (see
+    /// `set_growth_ceiling`).
     pub(super) fn admit(&mut self, bytes: u64) -> Result<(), ErrorCode> {
         // An unreferenced ACL is freed only when the request ends, so count such ACLs toward the state size.
         let after = || self.state_bytes() + self.acls.released_bytes + bytes;

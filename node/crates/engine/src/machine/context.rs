@@ -22,8 +22,8 @@ pub struct Context<'a> {
     pub enforces_quotas: bool,
     /// Whether TTL znodes are disabled on the member that received the request.
     pub rejects_ttl: bool,
-    /// Cache of the permissions granted to the client, by ACL ID. It is needed because one multi can check
-    /// the same ACL 45,000 times, and it stays valid because ACL IDs are not reused within a request.
+    /// Caches the client's permissions by ACL ID, because one multi can check the same ACL 45,000 times. The cache
+    /// never needs invalidation: ACL IDs are not reused within a request.
     pub granted: RefCell<BTreeMap<u32, i32>>,
 }
 
@@ -42,8 +42,8 @@ impl Context<'_> {
         has_superuser(self.auth)
     }
 
-    /// Returns whether creating or deleting `path` is forbidden regardless of ACLs, which is the case for the import
-    /// record unless the client is a superuser.
+    /// Returns whether the client is forbidden to create or delete `path`, regardless of ACLs. This applies only to
+    /// `IMPORT_RECORD`, which requires a superuser.
     pub fn is_barred_from(&self, path: &str) -> bool {
         path == IMPORT_RECORD && !self.is_superuser()
     }

@@ -170,8 +170,8 @@ impl<'a> Create<'a> {
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
         if self.returns_stat() {
-            // Return the Stat as it was at creation. Reading it from the store would be wrong for a quota statistics
-            // znode, whose data may already have been rewritten.
+            // Build the Stat from the request instead of reading it from the store. If this is a quota statistics
+            // znode, `create` may already have rewritten its data.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }
         effects.add_detailed_event(EventKind::Created, at, acl, self.flags.into());

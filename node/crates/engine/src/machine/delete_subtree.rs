@@ -26,8 +26,8 @@ pub struct DeleteSubtree<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
     scan: Scan,
-    /// Whether the client lacks a permission that the delete requires. The scan continues anyway, because the
-    /// subtree may also exceed a size limit, and that error takes precedence.
+    /// Whether the scan has found a znode whose children the client may not delete. The scan still continues,
+    /// because a size limit error would take precedence over `NO_AUTH`.
     is_denied: bool,
 }
 
@@ -55,8 +55,8 @@ impl<'a> DeleteSubtree<'a> {
             if let Some(parent) = scan.step(&tree.store).filter(|znode| znode.num_children > 0) {
                 is_denied |= !context.allows(&tree.acls, parent.meta.acl, acl::DELETE);
             }
-            // Return NOT_EMPTY whether the subtree exceeds the server's size limit or the limit in the request, so that
-            // the client falls back to smaller deletions.
+            // Return NOT_EMPTY if the subtree exceeds either the server's size limit or the request's own limit.
+            // This error makes the client fall back to smaller deletions.
             effects.too_large = tree.write_size.with_removal(scan.size).check().is_err();
             if effects.too_large || scan.size.znodes > u64::from(self.znodes_max) {
                 return Err(ErrorCode::NOT_EMPTY);

@@ -1,7 +1,7 @@
 //! The outcome of applying one request: its response, watch events and session changes.
 //!
-//! One `Effects` value is reused for all requests, to avoid allocations. Consume it before the next `apply`, which may
-//! remove the ACLs that its events refer to.
+//! One `Effects` value is reused for all requests, to avoid allocations. Process its events before the next
+//! `apply`, because that call may remove the ACLs that the events refer to.
 
 use core::fmt::Write as _;
 
@@ -55,8 +55,8 @@ pub struct Attached {
     pub session: i64,
     pub timeout_ms: i32,
     pub password: [u8; 16],
-    /// The connection that previously owned the session, as (random ID of the member's process, connection
-    /// ID). `None` if the owner did not change.
+    /// The session's previous connection, as (origin, connection ID), where the origin is a random ID of the
+    /// member's process. `None` if the connection did not change.
     pub previous_owner: Option<(u64, u64)>,
 }
 
@@ -70,8 +70,8 @@ pub struct Effects {
     /// deleted subtrees and ephemeral znodes.
     pub(super) events: Vec<Event>,
     pub(super) paths: String,
-    /// The deleted subtrees that must still be freed, as (index in `events` of the root's `Deleted` event,
-    /// root znode).
+    /// Subtrees that were detached from the tree but are not freed yet. Each is stored as (event index, root
+    /// znode), where the index locates the root's `Deleted` event in `events`.
     pub(super) detached: Vec<(usize, NodeId)>,
     /// Whether the request exceeded the size limit of an atomic write.
     pub too_large: bool,
@@ -168,8 +168,8 @@ impl Effects {
         self.events.push(Event { kind, start, end, acl, detail });
     }
 
-    /// Adds a `ChildrenChanged` event for the parent of a znode, given the range of the znode's path in
-    /// `paths`. The parent's path is a prefix of that range, so nothing is copied.
+    /// Adds a `ChildrenChanged` event for a znode's parent. `(start, end)` locates the znode's path in `paths`. The
+    /// event reuses a prefix of that path instead of copying it.
     pub(super) fn add_parent_event(&mut self, (start, end): (u32, u32), acl: u32) {
         let path = self.paths.get(start as usize..end as usize).unwrap_or_default();
         let parent_length = path.rfind('/').unwrap_or(0).max(1) as u32;

@@ -1,8 +1,7 @@
 //! Estimates the size of a response and the work of a write in advance, in bounded time.
 //!
-//! An estimate only decides whether a request has to wait. Estimates can be wrong, because the tree may change, so
-//! memory accounting always uses the actual size. An operation that this module does not know is assumed to return the
-//! whole tree.
+//! Estimates are used only to decide whether a request has to wait. They can be wrong if the tree changes, so
+//! memory accounting always uses actual sizes. An unknown operation is assumed to return the whole tree.
 
 use super::multi::{Operation, next_operation};
 use super::{Listing, Machine, path, quota, read_header};
@@ -20,13 +19,13 @@ const PARENT_PATH_BYTES: usize = 100;
 /// The size of the largest `multiRead` request that is parsed to estimate its response size. This covers a
 /// few hundred sub-requests.
 const INSPECTED_BYTES_MAX: usize = 16 * 1024;
-/// The size estimate used for a response that is assumed to be large. It exceeds every threshold that
-/// estimates are compared with, but many such estimates can still be added without overflow.
+/// The estimate for a response that is assumed to be large. The value exceeds all admission thresholds, but is
+/// small enough to be summed without overflow.
 const LARGE_BYTES: usize = 16 << 20;
 
 impl Machine {
-    /// Estimates the size of the response to a read, in bytes. `written_bytes` is the size of the same client's largest
-    /// write in flight, since the read may return the data of that write.
+    /// Estimates the size of a read's response, in bytes. The read may return data that the same client is still
+    /// writing, so `written_bytes` gives the size of that client's largest pending write.
     pub fn estimate_response(
         &self,
         session: i64,
@@ -57,8 +56,8 @@ impl Machine {
     /// Estimates the maximum number of znodes that a write will scan. A write scans a subtree when it removes
     /// the subtree or creates a quota on it.
     ///
-    /// The request size is no guide to this cost: a small request can cause a long scan, and a client can
-    /// repeat it indefinitely if the write fails.
+    /// The cost cannot be inferred from the request size. A small request can cause a long scan, and if the write
+    /// fails, the client can repeat that scan indefinitely.
     pub fn estimate_scan(&self, op: i32, body: &[u8]) -> u64 {
         let znodes = |operation: Operation<'_>| match operation {
             Operation::DeleteSubtree(delete) => self.node_count().min(delete.znodes_max.into()),
@@ -98,9 +97,9 @@ impl Machine {
             return Ok(self.tree.find(path).map_or(0, acl_bytes));
         }
         if op == ops::GET_ALL_CHILDREN_NUMBER {
-            // Estimate one byte per znode that the count may scan, although the response is tiny. A large
-            // estimate makes later writes wait for this read, which avoids copying the tree. The count for
-            // the root needs no scan.
+            // The response is tiny, but counting descendants may scan the whole tree (except at the root, whose
+            // count is known). Return the number of znodes as the estimate, so that later writes wait for the scan
+            // instead of forcing copy-on-write.
             let scans =
                 self.tree.find(path).is_ok_and(|id| id != ROOT && store.num_children(id) > 0);
             return Ok(if scans { store.node_count() as usize } else { 0 });

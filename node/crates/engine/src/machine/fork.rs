@@ -13,9 +13,11 @@
 //! - It could start a new cluster that continues from zxid 700. But 701 to 900 would then be reused for different
 //!   writes, and a client that saw the originals could not tell them apart.
 //!
-//! **The solution** is a new cluster whose zxids start far higher. The zxid epoch and the session IDs are derived from
-//! the clock, so they are unique even if the same data is restored twice. Session passwords are derived from a new
-//! secret, so every old client finds its session expired and knows that its view and its locks may be lost.
+//! **The solution** is a new cluster whose zxids start far higher. The zxid epoch and the session IDs are derived
+//! from the clock, so they are unique even if the same data is restored twice.
+//!
+//! The new cluster also has a new secret, which invalidates all session passwords. Old clients are told that their
+//! sessions have expired, so they know that their cached data and locks may be lost.
 //!
 //! See ADR 9. The other steps are in `server/state/forced_recovery.py`, and `storage/directory_swap.py` replaces the
 //! data directory.
@@ -39,15 +41,16 @@ const COUNT_BITS: u32 = 32;
 /// 2026-01-01 in Unix milliseconds. The zxid epoch of a forked cluster is the number of seconds since this date, which
 /// fits in 31 bits until 2094.
 const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;
-/// The number of session IDs that a recovered cluster skips if the clock is too far behind to derive a higher
-/// starting ID. This is more than the old cluster could have assigned since its state was saved.
+/// How far a recovered cluster advances its session IDs if the clock is behind and cannot provide a higher starting
+/// ID. The gap exceeds the number of IDs that the old cluster could have assigned after its state was saved.
 const SESSIONS_SKIPPED: i64 = 1 << 32;
 
 impl Machine {
     /// Starts a new zxid epoch under a new cluster identity, keeping the tree.
     ///
-    /// Sessions cannot be resumed, but they and their ephemeral znodes remain until they time out, so that lock holders
-    /// have time to notice. The old members' batch numbers and capacities are cleared.
+    /// Existing sessions cannot be resumed. They keep their ephemeral znodes until they time out, which gives lock
+    /// holders time to notice that their session is lost. The old members' batch numbers and capacities are
+    /// cleared.
     ///
     /// # Errors
     /// Fails if the cluster is not bootstrapped or the epochs are exhausted.

@@ -8,9 +8,9 @@
 //! response = for each record: error i32, change u8, children u32, stamp u32, checksum u32
 //! ```
 //!
-//! The stamp is the CRC-32 of path and versions, with its lowest bit set, or 0 if there is no znode. The checksum is
-//! the CRC-32 of path, versions and rest. Both are computed from the store after the write, so the sender can verify
-//! it without reading the znode again.
+//! The *stamp* is the CRC-32 of `path` and `versions` with its lowest bit set, or 0 if the znode does not exist.
+//! The *checksum* is the CRC-32 of `path`, `versions` and `rest`. Both are computed from the stored znode, so the
+//! sender can verify the write without reading the znode back.
 //!
 //! Records are idempotent, and succeed or fail independently. Readers see all of a request or none of it.
 
@@ -28,8 +28,8 @@ use super::{delete, path, quota};
 
 /// Import record flag: delete the znode, which must have no children.
 pub const DELETE: u8 = 1;
-/// Import record flag: fail with `BAD_VERSION` unless the checksum of the znode's path and versions matches the one in
-/// the record.
+/// Import record flag: fail with `BAD_VERSION` unless the record's stamp matches the existing znode. The stamp is a
+/// CRC-32 of the znode's path and versions.
 pub const CONDITIONAL: u8 = 2;
 /// Import record flag: append to the znode's data. This is needed because a znode of the maximum size may not
 /// fit into a single import request together with its metadata.
@@ -40,8 +40,8 @@ pub const UPDATE_PARENT: u8 = 8;
 /// Import record flag: never lower the znode's sequence counter or pzxid. Used when the target ensemble already has
 /// running clients.
 pub const KEEP_COUNTER: u8 = 16;
-/// Import record flag: keep the data of the existing znode, and ignore the data in the record. This updates the
-/// metadata of a znode of the maximum size in one request, so that an interruption cannot truncate its data.
+/// Import record flag: update only the metadata, and keep the znode's existing data. Resending the data of a very
+/// large znode would take several requests, and an interruption would leave it truncated.
 pub const KEEP_DATA: u8 = 32;
 const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COUNTER | KEEP_DATA;
 
@@ -49,8 +49,8 @@ const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COU
 const COUNTER_BITS: u32 = 32;
 /// The highest zxid epoch that an import may start. It leaves 16 million epochs for later restores and recoveries.
 const EPOCH_MAX: u32 = 0x7f00_0000;
-/// The maximum size of existing znode data that an `APPEND` import record may extend. This keeps znodes from
-/// growing far beyond the maximum request size.
+/// An `APPEND` import record is rejected if the znode already holds more than this many bytes. This prevents
+/// repeated appends from growing a znode far beyond the maximum request size.
 const APPEND_TO_BYTES_MAX: usize = 2 * LIST_BYTES_MAX;
 
 /// The effect of an import record on its znode.
@@ -287,8 +287,8 @@ impl Write<'_> {
         }
         let (kept, joined);
         if flags & KEEP_DATA != 0 {
-            // Charge separately for copying and checksumming the existing data, because the record's size does not
-            // include that data.
+            // Count the copying and checksumming of the existing data toward the work limit. The usual cost of a
+            // record depends only on its own size.
             tree.store.meter().charge_processing(2 * old_data.map_or(0, <[u8]>::len));
             kept = old_data.map(<[u8]>::to_vec);
             data = kept.as_deref();
@@ -360,8 +360,8 @@ fn put_result(
         return out.extend_from_slice(&[0; 12]);
     };
     let mut meta = znode.meta;
-    // With `KEEP_COUNTER`, the target may keep a higher cversion and pzxid than the source sent, which is not a
-    // mismatch.
+    // With `KEEP_COUNTER`, the znode may have a higher cversion and pzxid than the record. Cap both at the record's
+    // values, so that the sender's checksum still matches.
     if let Some(sent) = record.znode.filter(|_| record.flags & KEEP_COUNTER != 0) {
         meta.creates = meta.creates.min(sent.meta.creates);
         meta.pzxid = meta.pzxid.min(sent.meta.pzxid);

@@ -20,8 +20,8 @@ pub struct Listing {
     kinds: Kinds,
     pub stats: bool,
     pub data: bool,
-    /// Whether the response includes the vectors of child stats and child data. If so, both are present even
-    /// when they are empty.
+    /// Whether the response has two extra vectors after the names: the children's stats and their data. A vector
+    /// that was not requested is written as empty.
     pub has_details: bool,
 }
 
@@ -258,8 +258,8 @@ impl Ephemerals {
             out.put_i32(0);
         }
         machine.meter().charge(work::PATH);
-        // Search both the session's ephemeral znodes and the znodes that changed since the read began,
-        // because an ephemeral znode may have been deleted in the meantime.
+        // The read sees an older version of the tree, but `tree.ephemerals` is current. Also check the znodes that
+        // changed since the read began, to find ephemeral znodes that have since been deleted.
         let owned = machine.tree.ephemerals.get(&viewer.session);
         let owned = owned.and_then(|owned| owned.range(self.from..).next().copied());
         let Some(id) = owned.into_iter().chain(store.next_changed(self.from)).min() else {

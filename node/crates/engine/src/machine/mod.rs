@@ -103,11 +103,11 @@ pub use work::{
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
-/// How far an entry's timestamp may lag behind the state machine's clock without setting that clock back.
+/// The largest backward jump in entry timestamps that the state machine's clock ignores.
 ///
-/// Synchronized clocks differ by much less, so a larger lag means that one clock is wrong. Setting the clock
-/// back then ensures that a timestamp from far in the future does not persist for days. For a smaller lag,
-/// the leader instead advances entry timestamps slowly until its own clock catches up.
+/// A larger jump means that some member's clock is or was wrong, so the state machine sets its clock back.
+/// Otherwise a single timestamp from the far future could freeze the clock for days. After a smaller jump, the
+/// leader advances entry timestamps slowly until its wall clock catches up.
 pub const BEHIND_MS_MAX: i64 = 60 * 60 * 1000;
 
 /// A fatal error in applying an entry. The node must stop.
@@ -167,8 +167,8 @@ pub struct Machine {
     subtree: Option<delete_subtree::Progress>,
     /// Progress of an import that spans several calls to `apply`.
     import: Option<import::Import>,
-    /// Sessions that have sent an import request. While any is alive, this node does not propose deleting empty
-    /// containers or expired TTL znodes. Not replicated.
+    /// The sessions that have sent an import request. While any of them is alive, this node suspends the cleanup of
+    /// empty containers and expired TTL znodes. This set is not replicated.
     importers: BTreeSet<i64>,
     /// The data that this node serves for /zookeeper/config. If empty, the data in the tree is served.
     config: Vec<u8>,
@@ -270,9 +270,9 @@ impl Machine {
 
     /// Applies one request. A client write consumes a zxid even if it fails.
     ///
-    /// Returns false if the work limit `turn` was reached first. In that case, call again with the same
-    /// request. Returns true once the result is known. The caller must then call `next_event` until the
-    /// request is finished.
+    /// Returns false if the work limit `turn` is reached, in which case the caller must call `apply` again with the
+    /// same request. Returns true once the result is known. The caller must then call `next_event` until it returns
+    /// `Finished`.
     pub fn apply(
         &mut self,
         request: &Request<'_>,
@@ -362,8 +362,8 @@ impl Machine {
             ops::IMPORT => {
                 return self.resume_import(request, context, effects, turn);
             }
-            // Return the error code stored in the entry. A member that rejects a request because of its local
-            // configuration proposes this opcode in place of the request.
+            // `ERROR` stands in for a request that the receiving member rejected because of its local
+            // configuration. The body holds the error code to return.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
             ops::CREATE_SESSION => {
                 self.admit_session()?;
@@ -469,11 +469,14 @@ impl Machine {
 
     /// Returns (path, czxid) of the next container or TTL znode that may be deleted at `now_ms`.
     ///
-    /// Successive calls scan all such znodes repeatedly. A container that never had a child qualifies after
-    /// `unused_ms`, unless that is 0. Each znode examined decrements `budget`. If the result is `None` and `budget` is
-    /// not exhausted, the scan is complete.
+    /// Each call continues the scan where the previous call stopped, and decrements `budget` for every znode that
+    /// it examines. A result of `None` with budget left means that the scan is complete, and the next call starts a
+    /// new one.
     ///
-    /// Nothing is collected while an importing session is alive, because a container is imported before its children.
+    /// A container that never had a child may be deleted after `unused_ms`, or never if `unused_ms` is 0.
+    ///
+    /// Returns `None` while an import session is alive. A container is imported before its children, so it may be
+    /// empty only temporarily.
     pub fn next_collectable(
         &mut self,
         now_ms: i64,
@@ -517,11 +520,11 @@ impl Machine {
         self.tree.ephemerals.get(&session).map_or(0, BTreeSet::len)
     }
 
-    /// Returns one page of a session's ephemeral paths, as (session ID, paths, znode at which the next page
-    /// starts).
+    /// Returns the next page of ephemeral znode paths, all owned by one session. The result is (session ID, paths,
+    /// first znode of the next page).
     ///
-    /// `from` is the (session ID, znode) at which to start. `limits` bounds the page, as (number of paths,
-    /// total bytes).
+    /// The page starts at `from`, given as (session ID, znode). `limits` holds the maximum number of paths and
+    /// their maximum total size in bytes.
     pub fn next_ephemerals(
         &self,
         from: (i64, u32),

@@ -31,8 +31,8 @@ pub enum Operation<'a> {
 
 impl<'a> Operation<'a> {
     pub fn read(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
-        // Check the path that every operation starts with, because ZooKeeper rejects a multi with a null path
-        // as malformed.
+        // Every operation starts with a path. Peek at it here, because ZooKeeper rejects the whole multi as
+        // malformed if any path is null.
         let mut ahead = *body;
         ahead.path()?;
         Ok(match op {

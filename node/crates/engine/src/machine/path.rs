@@ -1,6 +1,7 @@
 //! Validation and splitting of znode paths.
 //!
-//! The rules are ZooKeeper's. It validates UTF-16 code units, so characters that need a surrogate pair are rejected.
+//! The rules match ZooKeeper's. ZooKeeper validates paths as UTF-16, and rejects characters that need a surrogate
+//! pair.
 
 use crate::error::ErrorCode;
 

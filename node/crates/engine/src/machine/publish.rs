@@ -1,8 +1,8 @@
 //! The second phase of a write: produces its watch events one at a time, and frees the znodes that it deleted.
 //!
-//! A request of a few bytes can delete millions of znodes, whose paths together may be far larger than the tree. So
-//! their events are never held in memory together. Each event is generated when its znode is freed, using one shared
-//! path buffer.
+//! A small request can delete millions of znodes, and their full paths may need far more memory than the tree
+//! itself. The events are therefore not collected up front. Each one is generated when its znode is freed, using a
+//! shared path buffer.
 
 use crate::store::NodeId;
 
@@ -29,9 +29,8 @@ pub(super) struct Publisher {
     subtree: Option<Position>,
     /// The pending `ChildrenChanged` event for the parent of the most recently freed znode.
     parent_event: Option<Event>,
-    /// The current position in `Effects::sessions_closed` while ephemeral znodes are deleted.
-    /// `delete_next_ephemeral` makes two passes over that list, so the position counts up to twice its
-    /// length.
+    /// The progress of deleting ephemeral znodes, as a position in `Effects::sessions_closed`. The list is
+    /// traversed twice, and positions past its end refer to the second pass.
     sessions: usize,
     next_ephemeral: u32,
 }
@@ -121,12 +120,11 @@ impl Machine {
         event(EventKind::Deleted, end, meta.acl, meta.owner)
     }
 
-    /// Deletes one ephemeral znode of a closed session, and replaces the already published watch events in
-    /// `effects` with those of this deletion.
+    /// Deletes one ephemeral znode of a closed session. The resulting watch events replace those in `effects`,
+    /// which have already been published.
     ///
-    /// The order of deletion depends on memory layout, which differs between members, so it must not affect
-    /// the resulting state. Only znodes that define a quota can affect other deletions. They are therefore
-    /// deleted in a second pass, with quota accounting paused.
+    /// Members delete these znodes in different orders, but must reach the same state. The order matters only for
+    /// znodes that define a quota, so those are deleted in a second pass with quota accounting paused.
     fn delete_next_ephemeral(&mut self, effects: &mut Effects) {
         let Self { tree, publisher, zxid, .. } = self;
         let count = effects.sessions_closed.len();

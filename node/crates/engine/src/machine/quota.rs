@@ -1,9 +1,10 @@
 //! Quotas on the number of znodes and bytes in a subtree.
 //!
-//! A subtree has a quota while `/zookeeper/quota/<path>/zookeeper_limits` exists. Soft limits reject nothing. Hard
-//! limits reject writes if the log entry enforces quotas. Usage is stored in the sibling `zookeeper_stats`, without
-//! changing its version or timestamps, as in ZooKeeper. Unlike ZooKeeper, a quota also counts znodes that are below a
-//! nested quota.
+//! A subtree has a quota while `/zookeeper/quota/<path>/zookeeper_limits` exists. Soft limits never reject a write.
+//! Hard limits do, if the leader has enabled quota enforcement.
+//!
+//! As in ZooKeeper, usage is stored in the sibling znode `zookeeper_stats`, and updates do not change that znode's
+//! version or timestamps. Unlike in ZooKeeper, a znode below nested quotas also counts toward the outer ones.
 
 use core::ops::Bound;
 use std::collections::BTreeMap;
@@ -21,9 +22,9 @@ const UNLIMITED: i64 = -1;
 /// Maximum data size of a quota's limits or statistics znode. The data is parsed on every write in the subtree, so
 /// larger data is treated as unparsable. Valid data is under 100 bytes.
 const DATA_BYTES_MAX: usize = 1024;
-/// Maximum number of nested quotas that count one znode. If more quotas enclose a znode, only the innermost
-/// ones apply. The limit is needed because each quota adds a few microseconds to every write in its subtree,
-/// and a client can create any number of quotas.
+/// The maximum number of nested quotas that apply to one znode. Beyond this, the outermost quotas are ignored. Each
+/// quota adds a few microseconds to every write in its subtree, so unlimited nesting would let a client slow down
+/// the ensemble.
 const NESTING_MAX: usize = 16;
 
 /// Returns the contribution of one quota path to the state size.
@@ -34,8 +35,8 @@ pub(super) const fn state_bytes(path: &str) -> u64 {
 /// The paths that have a quota.
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    /// The paths that have a quota, each with its number of `zookeeper_limits` znodes. The number is 2 while
-    /// a limits znode has been deleted and recreated, but the deleted one is not yet freed.
+    /// Maps each path that has a quota to its number of `zookeeper_limits` znodes. The number is normally 1. It is
+    /// 2 if the limits znode was recreated before its deleted predecessor was freed.
     paths: BTreeMap<Box<str>, u32>,
     /// The contribution of `paths` to the state size.
     pub state_bytes: u64,
@@ -49,8 +50,8 @@ pub(super) struct Quotas {
 enum Pending {
     /// Measure the subtree of a new quota.
     Count { subject: Box<str>, scan: Scan },
-    /// Reset the statistics of the quotas within a removed subtree. The quotas that still need a reset are
-    /// those whose paths start with `prefix` and sort after `after`.
+    /// Reset the statistics of all quotas in a removed subtree, in path order. `prefix` identifies the subtree, and
+    /// `after` is the last path that was reset.
     Reset { prefix: Box<str>, after: Box<str> },
 }
 
@@ -86,8 +87,8 @@ impl Quotas {
     fn enclosing<'a>(&self, path: &'a str) -> Vec<&'a str> {
         let (mut enclosing, mut at) = (Vec::new(), path);
         while !at.is_empty() && enclosing.len() < NESTING_MAX {
-            // Skip ahead to the common prefix of `at` and the closest preceding quota path, because only that
-            // prefix and its ancestors can have a quota. This avoids one lookup per ancestor of a deep path.
+            // Avoid one lookup per ancestor of a deep path: find the last quota path that sorts at or before `at`.
+            // Any quota that encloses `at` must be a prefix of both paths, so longer ancestors can be skipped.
             let mut before = self.paths.range::<str, _>((Bound::Unbounded, Bound::Included(at)));
             let Some((closest, _)) = before.next_back() else { break };
             if **closest == *at {
@@ -101,8 +102,8 @@ impl Quotas {
     }
 }
 
-/// Returns the path that a quota znode called `name` applies to. For example, returns `/a/b` for
-/// `/zookeeper/quota/a/b/<name>`.
+/// Returns the path that a quota applies to, given the path of one of its znodes. For example,
+/// `/zookeeper/quota/a/b/<name>` yields `/a/b`.
 fn subject_of<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     subject_path(path.strip_suffix(name)?.strip_suffix('/')?)
 }
@@ -117,9 +118,8 @@ fn subject_path(quota_path: &str) -> Option<&str> {
     quota_path.strip_prefix(path::QUOTA).filter(|rest| rest.starts_with('/'))
 }
 
-/// Returns whether creating a znode with this name triggers a recount of the quota's usage. Creating the
-/// statistics znode does. So does creating the limits znode, because the statistics are not kept up to date
-/// while it is missing.
+/// Returns whether creating a znode with this name triggers a recount of a quota's usage. Besides the statistics
+/// znode, this includes the limits znode, because usage is not tracked while the limits znode is missing.
 fn begins_count(name: &str) -> bool {
     name == STATS || name == LIMITS
 }
@@ -211,8 +211,8 @@ pub(super) fn add(tree: &mut Tree, path: &str, count: i64, bytes: i64) {
     }
 }
 
-/// Fails if adding `count` znodes and `bytes` bytes at `path` would exceed a hard limit of an enclosing
-/// quota. A quantity that does not change is not checked, even if it is already over its limit.
+/// Fails if adding `count` znodes and `bytes` bytes at `path` would exceed a hard limit of an enclosing quota. If
+/// `count` or `bytes` is 0, the corresponding limit is not checked, even if it is already exceeded.
 pub(super) fn check(tree: &Tree, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
     let exceeds = |more: i64, now: i64, max: i64| {
         more != 0 && max > UNLIMITED && now.saturating_add(more) > max

@@ -80,8 +80,8 @@ pub struct Read {
     cursor: Cursor,
     /// The ID of the `/zookeeper/config` znode, if the result may include that znode's data or `Stat`.
     config: Option<NodeId>,
-    /// The number of result bytes written so far that the read may still revisit. Reset to 0 once the read
-    /// only appends to its output.
+    /// The number of bytes at the end of the output that the read may still need to read or modify. Drops to 0 once
+    /// the read will only append.
     written: usize,
 }
 
@@ -254,9 +254,8 @@ impl Machine {
     /// Appends more of a read's result to `out`, until the work limit `turn` is reached. Returns whether the
     /// read is finished.
     ///
-    /// The caller must leave the last `Read::revisable_bytes` bytes of the result at the end of `out`. If the
-    /// state has changed since the read began, the viewer must hold a version that was pinned before the
-    /// change.
+    /// Between calls, the caller must keep the last `Read::revisable_bytes` bytes in `out`. If writes are applied
+    /// between calls, `viewer` must refer to a version that was pinned before those writes.
     ///
     /// # Errors
     /// Fails if the viewer may not read a listed child. The caller must discard the partial result.
@@ -332,8 +331,8 @@ impl Machine {
     /// Returns the zxids of a znode, or `None` if it does not exist.
     pub fn zxids(&self, path: &str) -> Option<Zxids> {
         let meta = self.tree.store.meta(self.tree.find(path).ok()?);
-        // Membership changes have no zxid, and members learn of them at different times, so always report
-        // /zookeeper/config as modified.
+        // Always report /zookeeper/config as modified. Membership changes have no zxid, so there is no way to tell
+        // whether the client has missed one.
         let mzxid = if self.own_config(path).is_some() { i64::MAX } else { meta.mzxid };
         Some(Zxids { czxid: meta.czxid, mzxid, pzxid: meta.pzxid, acl: meta.acl })
     }

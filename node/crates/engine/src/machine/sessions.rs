@@ -228,8 +228,8 @@ impl Sessions {
     }
 }
 
-/// The process ID recorded as the owner of imported sessions that have not reconnected yet. No real process has this
-/// ID.
+/// A placeholder for the owning process of an imported session, used until its client reconnects. No real process
+/// has this ID.
 pub(super) const IMPORTED_ORIGIN: u64 = 0;
 /// The `superSecret` constant from which ZooKeeper derives session passwords.
 const PASSWORD_SEED: i64 = 0xB341_5C00;
@@ -246,8 +246,7 @@ fn java_random(seed: i64) -> [u8; 16] {
     out
 }
 
-/// The lowest session ID that ZooKeeper assigns on the server with ID 1. The top byte of a session ID holds
-/// the server ID.
+/// The lowest session ID of a ZooKeeper server with ID 1. ZooKeeper stores the server ID in the top byte.
 const FIRST_ID: i64 = 1 << 56;
 
 /// Returns a starting session ID that is derived from the time, so that earlier IDs are not reused.

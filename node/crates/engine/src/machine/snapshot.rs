@@ -12,8 +12,9 @@
 //! 7 capacities  as in `capacity.rs`; omitted if there are none
 //! ```
 //!
-//! Sessions and members are small, and are encoded when the snapshot begins. ACLs are immutable, so the snapshot keeps
-//! references to them. Znodes are written as they were at that moment, using copy-on-write (`store/walk.rs`).
+//! A snapshot captures the state at the moment when it begins. Sessions and member records are small, so they are
+//! encoded immediately. ACLs are immutable, so the snapshot only keeps references to them. Znodes are written
+//! incrementally, and copy-on-write preserves their original contents (`store/walk.rs`).
 //!
 //! Checksums are added by `storage/snapshot_file.py`. A restore verifies that the content is complete and consistent.
 
@@ -35,7 +36,7 @@ const ZNODES: u8 = 4;
 const TRAILER: u8 = 5;
 const MEMBER: u8 = 6;
 const CAPACITIES: u8 = 7;
-/// Bytes of a frame before its payload.
+/// The size of a snapshot frame's header: a one-byte tag and a four-byte payload length.
 const FRAME_HEADER_BYTES: usize = 5;
 /// Maximum size of a snapshot frame. A valid frame holds at most about one snapshot chunk or one large znode,
 /// so a larger length indicates corruption.
@@ -77,8 +78,8 @@ pub(super) struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Encodes more of the snapshot frames that precede the znodes. Stops when the `head` buffer holds
-    /// `bytes` bytes or no such frames remain.
+    /// Encodes the next ACL, session and member frames into the `head` buffer. Stops when the buffer holds `bytes`
+    /// bytes, or when all frames before the znodes have been encoded.
     fn fill_head(&mut self, bytes: usize) {
         if self.acls.len() > 0 {
             self.head.drain(..core::mem::take(&mut self.head_at));
@@ -100,7 +101,7 @@ impl SnapshotWriter {
 /// The state of a restore in progress.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotReader {
-    /// The bytes received so far of an incomplete frame.
+    /// Buffers a partially received snapshot frame until the rest arrives.
     pending: Vec<u8>,
     /// Where `pending` starts in the snapshot.
     offset: u64,
@@ -154,7 +155,8 @@ impl Machine {
         (self.index, self.zxid)
     }
 
-    /// Appends the next chunk of about `bytes_max` bytes. Appends nothing once the snapshot is complete.
+    /// Appends the next chunk of the snapshot, about `bytes_max` bytes, to `out`. Appends nothing once the snapshot
+    /// is complete.
     pub fn snapshot_next(&mut self, bytes_max: usize, out: &mut Vec<u8>) {
         let Some(writing) = &mut self.writing else { return };
         writing.fill_head(bytes_max.max(1));

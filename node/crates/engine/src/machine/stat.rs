@@ -1,4 +1,5 @@
-//! Encoding of the client-visible `Stat`, and of a znode's type in its ephemeral owner field.
+//! Encodes the `Stat` that is sent to clients. Also converts between znode types and values of the ephemeral owner
+//! field.
 
 use crate::jute::Writer;
 use crate::store::{Meta, NodeId, Store, Znode};

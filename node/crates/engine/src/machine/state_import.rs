@@ -31,7 +31,7 @@ pub const fn no_hash(_: &[u8], _: Option<&[u8]>, _: &Meta) -> u64 {
     0
 }
 
-/// The progress of comparing the imported tree's digest with the digests that the source server recorded.
+/// Tracks whether the imported tree matches the digests that the source server recorded.
 ///
 /// Mismatches are expected while the log is replayed over a fuzzy snapshot. After the first match, every
 /// later digest must match too.
@@ -51,7 +51,8 @@ pub struct StateImport {
     hash: ZnodeHash,
     digest: u64,
     check: DigestCheck,
-    /// Znodes that were created as parents before their own record was read.
+    /// Placeholder parents. If a child precedes its parent in the source snapshot, a placeholder stands in for the
+    /// parent until the parent is read.
     placeholders: BTreeSet<NodeId>,
     /// Znodes whose ACL is missing from the source snapshot, and must therefore be set by a later log
     /// transaction.
@@ -108,7 +109,7 @@ impl StateImport {
         self.machine.tree.acls.intern(encoded).map_err(|_| "too many distinct ACLs")
     }
 
-    /// Adds a znode from a snapshot. Its parent may be added later.
+    /// Adds a znode from the source snapshot. If the parent has not been read yet, a placeholder is created for it.
     ///
     /// # Errors
     /// Fails if the path is invalid or a duplicate, or the store is full.
@@ -203,7 +204,7 @@ impl StateImport {
         self.digest = self.digest.wrapping_sub(old).wrapping_add(self.hash_of(id));
     }
 
-    /// Sets a znode's ACL. If `await_acl` had marked the ACL as missing, clears that mark.
+    /// Sets a znode's ACL and ACL version, and removes the znode from the set of znodes with a missing ACL.
     pub fn set_acl(&mut self, id: NodeId, acl: u32, aversion: i32) {
         self.without_acl.remove(&id);
         let meta = self.read(id).meta;
@@ -274,8 +275,8 @@ impl StateImport {
         self.required_zxid = self.required_zxid.max(zxid);
     }
 
-    /// Records the tree digest that the source snapshot stores for transaction `zxid`, to be checked when the
-    /// import reaches that transaction.
+    /// Records the tree digest found in the source snapshot. The digest is checked when the import reaches
+    /// transaction `zxid`.
     ///
     /// # Errors
     /// Same as [`Self::check_digest`].
@@ -288,7 +289,8 @@ impl StateImport {
     /// Compares the tree with the digest that the source recorded for the current transaction, if any.
     ///
     /// # Errors
-    /// Fails on a mismatch, once an earlier digest has matched.
+    /// Fails if the digest does not match. Mismatches before the first match are tolerated, because the source
+    /// snapshot is fuzzy.
     pub fn check_digest(&mut self, recorded: Option<u64>) -> Result<(), ImportError> {
         let check = &mut self.check;
         let from_snapshot = check.expected.filter(|(zxid, _)| *zxid == self.zxid);
@@ -358,8 +360,10 @@ impl StateImport {
         Ok(())
     }
 
-    /// Lets clients resume their imported sessions, unless they have seen a later zxid than the import includes. Call
-    /// after `Machine::fork_cluster`, which makes all sessions unresumable.
+    /// Allows clients to resume their imported sessions. A client is still refused if it has seen a zxid beyond the
+    /// last imported transaction.
+    ///
+    /// Call this after `Machine::fork_cluster`, which prevents clients from resuming existing sessions.
     pub fn keep_sessions(&mut self) {
         self.machine.sessions.allow_imported_resume(self.zxid);
     }

@@ -21,10 +21,10 @@ use super::quota::{self, Quotas};
 use super::stat::Kind;
 use super::work::{Turn, WriteSize};
 
-/// The fixed cost of one undo record for overwritten znode data, counted toward the size limit of a write.
+/// The number of bytes that an undo record for a data change adds to the size of a write.
 ///
-/// The length of the old data is counted too, but only up to `UNDO_DATA_BYTES_MAX`. Longer data has its own
-/// allocation that the overwrite frees, so the copy in the undo log does not increase memory use.
+/// The old data is charged in addition, up to `UNDO_DATA_BYTES_MAX` bytes. Larger data needs no further charge: the
+/// store frees the original on overwrite, which offsets the copy in the undo log.
 const UNDO_RECORD_BYTES: usize = 128;
 const UNDO_DATA_BYTES_MAX: usize = 4096;
 
@@ -71,7 +71,7 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Creates a tree with only the root, for a restore.
+    /// Creates a tree that contains only the root znode, as the starting point for restoring a snapshot.
     pub fn bare(seed: u64) -> Self {
         Self {
             store: Store::new(seed),
@@ -145,8 +145,8 @@ impl Tree {
         String::from_utf8(path).unwrap_or_default()
     }
 
-    /// Validates and expands the ACL of a request, and returns its ID. A new ACL counts toward the size limit of the
-    /// write.
+    /// Validates and expands the ACL of a request, and returns its ID in the ACL table. An ACL that is not yet in
+    /// the table counts toward the size limit of the write.
     pub fn intern_acl(&mut self, raw: RawAcl<'_>, auth: &[AuthId]) -> Result<u32, ErrorCode> {
         let count = self.acls.count();
         let id = self.acls.validate_and_intern(raw, auth)?;
@@ -182,8 +182,8 @@ impl Tree {
         Ok(id)
     }
 
-    /// Removes a subtree of the given size from the tree. Unless the request is rolled back, each of its znodes must
-    /// then be passed to `free_detached`.
+    /// Unlinks the subtree rooted at `top` without freeing its znodes. If the request commits, the caller must free
+    /// each znode with `free_detached`.
     pub fn detach(
         &mut self,
         top: NodeId,
@@ -255,8 +255,8 @@ impl Tree {
         self.admit_replacement(id, data, meta)?;
         let (before, growth) = (self.store.meta(id), self.data_growth(id, data));
         self.write(id, path, data, meta)?;
-        // Hold an extra reference, so that the ACL is not freed in between if the old and the new ACL are the
-        // same.
+        // Hold a temporary reference to the new ACL. If the ACL is unchanged, `unregister` could otherwise free it
+        // before `register` runs.
         self.acls.add_use(meta.acl);
         self.unregister(id, &before);
         self.register(id, meta, "");
@@ -286,8 +286,8 @@ impl Tree {
         self.digest_child_changes(child_path, &before, &after);
     }
 
-    /// Replaces a znode's data and metadata like `set_data`, but without checking the state size limit or
-    /// updating quotas. This makes it suitable for writing the quota statistics themselves.
+    /// Like `set_data`, but does not check the state size limit or update quotas. Used to write the quota
+    /// statistics znodes.
     pub(super) fn write(
         &mut self,
         id: NodeId,
@@ -482,8 +482,8 @@ impl Tree {
         reset(&mut self.undo);
     }
 
-    /// Undoes the changes since `begin`, newest first, until the work limit `turn` is reached. Returns whether all are
-    /// undone.
+    /// Undoes the changes made since `begin`, newest first. Stops early at the work limit `turn`. Returns whether
+    /// the rollback is complete.
     pub fn roll_back(&mut self, turn: Turn) -> Result<bool, ErrorCode> {
         self.digest = self.digest_before;
         while let Some(undo) = self.undo.pop() {

@@ -14,8 +14,8 @@ use super::multi;
 use super::stat::Kind;
 use super::tree::Tree;
 
-/// The position of the scan for znodes to delete, which visits all containers first and then all TTL znodes.
-/// It is local to the member and is not replicated.
+/// The progress of the scan for empty containers and expired TTL znodes. The scan visits all containers first, then
+/// all TTL znodes. This state is not replicated.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Round {
     #[default]
@@ -74,8 +74,8 @@ pub fn search(
 
 /// Returns whether a znode is a container or TTL znode that may be deleted. It must have no children.
 ///
-/// A container qualifies if it once had a child. One that never had a child qualifies after `unused_ms`,
-/// unless `unused_ms` is 0. A TTL znode qualifies if it was last modified more than its TTL ago.
+/// A container may be deleted once its last child is gone. A container that never had children may be deleted after
+/// `unused_ms` (0 disables this). A TTL znode may be deleted when it has not been modified for longer than its TTL.
 fn is_collectable(tree: &Tree, id: NodeId, meta: &Meta, now_ms: i64, unused_ms: i64) -> bool {
     if tree.store.num_children(id) > 0 {
         return false;

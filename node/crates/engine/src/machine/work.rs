@@ -1,8 +1,8 @@
 //! Limits on the work that the state machine does before it yields, and on the size of an atomic write (ADR 16).
 //!
-//! The two are measured separately. Work (`meter.rs`) is counted locally by each member, and only decides
-//! when to yield. The size of a write decides whether it succeeds, so every member must compute the same
-//! size, from the replicated state alone.
+//! These limits are independent. Work (`meter.rs`) only decides when to yield, so the count may differ between
+//! members. The size of a write decides whether the write succeeds, so it must be computed from replicated state
+//! alone.
 
 use super::Machine;
 use super::tree::Tree;
@@ -25,15 +25,15 @@ pub const EVENT_SENT: usize = 20;
 /// Changing this limit, `BYTES_PER_ZNODE` or `WRITE_BYTES_MAX` changes the outcome of applying existing log
 /// entries.
 pub const WRITE_ZNODES_MAX: u64 = 2_000_000;
-/// The number of path and data bytes in a removed subtree that count as one extra znode toward
+/// In a recursive delete, every `BYTES_PER_ZNODE` bytes of paths and data count as one extra znode toward
 /// `WRITE_ZNODES_MAX`. Hashing this many bytes takes about as long as removing a znode.
 const BYTES_PER_ZNODE: u64 = 4096;
 /// The most memory that one write may allocate for overwritten values and new ACLs. A separate limit is needed because
 /// a small request can overwrite many large values.
 pub const WRITE_BYTES_MAX: usize = 32 << 20;
 
-/// The resources that the current write has used toward the size limits of a write. For a multi, this is the
-/// sum over its operations.
+/// The size of the current write so far, checked against `WRITE_ZNODES_MAX` and `WRITE_BYTES_MAX`. All operations
+/// in a multi share one total.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct WriteSize {
     pub znodes: u64,

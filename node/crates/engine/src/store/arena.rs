@@ -3,9 +3,11 @@
 //! An empty page is reused for any class or returned to the system allocator. A block moves only when its znode is
 //! rewritten or compaction drains its page.
 //!
-//! A handle is a u32: either a page number and an 8-byte unit within it or, with the top bit set, an index into the
-//! table of large blocks. When page numbers run out, small blocks also go into that table. Allocation must never fail
-//! because of one member's history, or the members' states would diverge.
+//! Blocks are addressed by u32 handles. A handle holds a page number and an offset in 8-byte units. If its top bit
+//! is set, it holds an index into the table of large blocks instead.
+//!
+//! When page numbers run out, small blocks are stored in the large block table too. Fragmentation differs between
+//! members, so failing the allocation would make their states diverge.
 
 use core::hint::black_box;
 
@@ -29,8 +31,8 @@ const CLASSES: usize = class_of(SMALL_BYTES_MAX) + 1;
 const SPARE_PAGES_MAX: usize = 16;
 /// The sizes of large blocks are rounded up to a multiple of this value, so that they can grow a little in place.
 const LARGE_STEP_BYTES: usize = 512;
-/// The minimum total size of free cells that justifies compaction. Below this size compaction is pointless,
-/// because one partly used page per size class always remains.
+/// Compaction starts only if free cells total more than this many bytes. Less is not worth reclaiming, because each
+/// size class keeps one partly used page even after compaction.
 const FRAGMENTED_BYTES_MIN: usize = CLASSES * PAGE_BYTES;
 const NO_CELL: u16 = u16::MAX;
 
@@ -132,8 +134,8 @@ pub(super) struct Arena {
     partial: [u32; CLASSES],
     /// For each size class, the total size of free cells, excluding pages that compaction is emptying.
     free_bytes: [usize; CLASSES],
-    /// For each size class, the total size of the blocks in pages that compaction is emptying. These blocks will need
-    /// free cells in other pages.
+    /// For each size class, the number of bytes that compaction still has to move. This much free space is reserved
+    /// in the pages that remain.
     reserved_bytes: [usize; CLASSES],
     spare: Vec<Box<[u8]>>,
     held: usize,
@@ -201,9 +203,9 @@ impl Arena {
 
     /// Stores an encoded znode (a block) and returns its handle.
     ///
-    /// `old` is the handle of the block being replaced, or `NIL`. Its memory is reused if the new block fits,
-    /// and is freed otherwise. A new allocation gets `slack` extra bytes, so that the znode's first update
-    /// does not move it to the next size class and leave a hole.
+    /// `old` is the handle of the block to replace, or `NIL`. If the new block fits, it overwrites the old one.
+    /// Otherwise the old block is freed and a new one is allocated with `slack` spare bytes. The spare bytes let
+    /// the znode's first update happen in place.
     pub(super) fn store(&mut self, old: u32, block: &[u8], slack: usize) -> u32 {
         let handle = if old != NIL && self.fits(old, block.len()) {
             old

@@ -31,9 +31,8 @@ const CHILD_CHANGES_AT: usize = 1;
 const LINKS_AT: usize = CHILD_CHANGES_AT + CHILD_CHANGES_BYTES;
 const DIR_BYTES: usize = CHILD_CHANGES_BYTES + LINKS_BYTES;
 
-/// The typical number of bytes that a znode's first update adds to its encoding, for the mzxid, mtime and
-/// version. This assumes that the update happens within two million zxids, three days and 127 versions of the
-/// znode's creation.
+/// The typical growth of an encoded znode on its first update: 3 bytes for the mzxid, 4 for the mtime and 1 for the
+/// version. These fields are varints, so an update long after the znode's creation needs more.
 const CHANGE_BYTES: usize = 3 + 4 + 1;
 
 /// A znode's first child and its number of children.
@@ -144,7 +143,8 @@ pub(super) fn name(block: &[u8]) -> &[u8] {
     varint(&mut reader).and_then(|length| reader.take(length as usize)).unwrap_or_default()
 }
 
-/// Returns the child links of an encoded znode, or `None` if its encoding omits the optional child metadata.
+/// Returns the first child and the child count of an encoded znode, or `None` if the block has no `DIR` section for
+/// child metadata.
 #[inline]
 pub(super) fn links(block: &[u8]) -> Option<Links> {
     let flags = block.first()?;

@@ -33,7 +33,7 @@ impl Iterator for Children<'_> {
 
 impl ExactSizeIterator for Children<'_> {}
 
-/// A step of a depth-first traversal.
+/// An event in a depth-first traversal: entering a znode before its children, or leaving it after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Enter(u32),
@@ -126,8 +126,8 @@ impl Store {
         self.set_links(slot.parent, links);
     }
 
-    /// Sets a znode's child links. If the znode's encoding does not yet include the optional child metadata,
-    /// re-encodes it first.
+    /// Sets a znode's first child and child count. Re-encodes the znode if its block has no room for these fields
+    /// yet.
     pub(super) fn set_links(&mut self, id: u32, links: Links) {
         let handle = self.slots.get(id).block;
         if handle == NIL {

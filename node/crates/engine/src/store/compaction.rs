@@ -1,9 +1,9 @@
 //! Frees the memory that scattered deletes leave behind, in bounded steps.
 //!
-//! A single surviving znode keeps a whole arena page allocated. A compaction pass selects pages whose blocks fit into
-//! the free cells of other pages, so it needs no extra memory. It then scans the slot table, which holds the only
-//! references to blocks, and moves the blocks out of the selected pages. It also frees empty chunks of the slot table
-//! and shrinks the hash index.
+//! A single surviving znode keeps a whole arena page allocated. Compaction therefore selects pages whose blocks fit
+//! into the free cells of other pages. It then scans the slot table, which holds the only references to blocks, and
+//! moves the blocks out of the selected pages. This needs no extra memory. Compaction also frees empty chunks of
+//! the slot table and shrinks the hash index.
 //!
 //! Compaction is local to a member and must not change a `NodeId`, the order of children, or the result of any request.
 //! Writes and a snapshot may proceed between any two steps.
@@ -27,7 +27,7 @@ pub(super) struct Compaction {
 
 #[derive(Clone, Copy)]
 enum Phase {
-    /// Select the arena pages to empty, scanning downwards from this page number (exclusive). Scanning
+    /// Selects the arena pages to empty. The value is the page number below which the scan continues. Scanning
     /// downwards tends to free adjacent pages.
     SelectPages(u32),
     /// Move blocks out of the selected pages, continuing at this slot number.

@@ -17,14 +17,14 @@ const SEARCH_STEPS: usize = 10;
 
 #[derive(Default)]
 pub(super) struct History {
-    /// The versions of the store that are retained for reads in progress, and the owner of each.
+    /// The store versions that reads in progress have pinned, each mapped to the ID of its reader.
     pins: BTreeMap<Version, u64>,
     last_version: u64,
     /// Copies of znodes from before they changed, by slot number. A `None` copy means that the slot held no
     /// znode at that version.
     znodes: Versions<u32, Option<Saved>>,
-    /// The slot numbers of znodes that have been removed from the name index but are still visible in older
-    /// versions, keyed by (parent, name).
+    /// Maps the (parent, name) of a deleted znode to its slot number, so that readers of older versions can still
+    /// look it up.
     names: Versions<(u32, Box<[u8]>), u32>,
 }
 
@@ -192,8 +192,8 @@ impl<'a> StoreView<'a> {
         self.version.is_none_or(|version| self.store.history.znodes.get(id.0, version).is_none())
     }
 
-    /// Returns the first znode ID at or after `from` that may have changed since the version that this view
-    /// shows.
+    /// Finds znodes that may have changed since this view's version. Returns the lowest such ID that is at least
+    /// `from`.
     pub fn next_changed(self, from: NodeId) -> Option<NodeId> {
         self.version?;
         self.store.history.znodes.next_key(from.0).map(|&id| NodeId(id))

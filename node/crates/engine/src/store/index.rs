@@ -1,4 +1,5 @@
-//! A hash index from (parent, name) to slot. It uses linear hashing, with chains threaded through the slots.
+//! A hash index from (parent, name) to a znode's slot number. It uses linear hashing. Each slot stores the link to
+//! the next slot in its bucket.
 //!
 //! The table grows by a few buckets at a time, so it never rehashes all at once. A bucket is one u32 and holds about
 //! one znode. Compaction shrinks the table one bucket at a time.

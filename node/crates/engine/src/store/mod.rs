@@ -80,8 +80,8 @@ pub struct Meta {
     pub acl: u32,
 }
 
-/// The error returned when the store has reached its maximum number of znodes. Also returned when the given
-/// znode does not exist.
+/// The error returned when a write to the store fails, either because the store is full or because the target znode
+/// does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
@@ -370,8 +370,8 @@ impl Store {
         self.slots.edit(id, |slot| slot.block = handle);
     }
 
-    /// Stores the encoded znode that is in the `scratch` buffer, and returns its handle. Reuses the memory of
-    /// the handle `old` if the znode fits there.
+    /// Copies the encoded znode from the `scratch` buffer into the arena, and returns its handle. Overwrites the
+    /// block `old` if the znode fits in it.
     fn store_scratch(&mut self, old: u32) -> u32 {
         self.meter.charge(CHANGE_STEPS);
         self.meter.charge_copy(2 * self.scratch.len());

@@ -99,8 +99,8 @@ impl Store {
         Ok(())
     }
 
-    /// Verifies and indexes the next batch of restored znodes, about `znodes` of them. Returns true while
-    /// work remains, and false once the store is ready for use.
+    /// Verifies and indexes about `znodes` more restored znodes. Returns true while work remains, and false once
+    /// the store is ready for use.
     ///
     /// Across all calls, `visit` receives each znode once, with its path. The znode's `num_children` is not known
     /// yet, and is 0.

@@ -1,6 +1,7 @@
 //! Keyed SipHash-1-3 for znode names, so that clients cannot provoke hash collisions.
 //!
-//! Multiplicative hashes are a few nanoseconds faster, but have collisions that do not depend on the key.
+//! Multiplicative hashes are a few nanoseconds faster, but an attacker can construct names that collide under any
+//! key.
 
 use core::hash::Hasher;
 

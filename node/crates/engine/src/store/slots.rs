@@ -26,8 +26,8 @@ pub(super) struct Slot {
     pub prev: u32,
     /// The next slot in the same bucket of the index.
     pub chain: u32,
-    /// The hash of (parent, name). Because it is stored here, bucket splits and most failed lookups do not
-    /// need to read the znode's name.
+    /// The cached hash of the znode's (parent, name). It lets bucket splits and most failed lookups avoid reading
+    /// the name.
     pub tag: u32,
 }
 
@@ -86,8 +86,10 @@ impl Slots {
         self.end
     }
 
-    /// Stores `slot` under a free slot number, and returns that number. Returns `None` only if `NODES_MAX`
-    /// slots are in use, so every member fails at the same log position.
+    /// Stores `slot` under a free slot number, and returns that number.
+    ///
+    /// Returns `None` only if `NODES_MAX` slots are in use. This condition does not depend on memory layout, so all
+    /// members reject the same request.
     pub(super) fn add(&mut self, slot: Slot) -> Option<u32> {
         if self.free == NIL {
             self.open_absent_chunk();
@@ -121,7 +123,8 @@ impl Slots {
         }
     }
 
-    /// Makes `id` the head of the free list. The head's `prev` is never read, so `add` need not update it.
+    /// Pushes slot `id` onto the free list. The first free slot's `prev` link is never read, so `add` can pop a
+    /// slot without updating the new first slot.
     pub(super) fn push_free(&mut self, id: u32) {
         let next = std::mem::replace(&mut self.free, id);
         self.edit(id, |slot| *slot = Slot { next, ..FREE });

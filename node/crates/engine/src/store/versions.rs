@@ -1,9 +1,11 @@
 //! Keeps overwritten values for readers of earlier versions.
 //!
-//! A reader pins the version that it reads. The first change to a value after the newest pin saves the old
-//! value under that pinned version. A reader of version `v` uses the first value saved under `v` or later. If
-//! there is none, the value has not changed, and the reader uses the current value. A write therefore saves
-//! at most one copy, however many readers there are.
+//! A reader pins the version that it reads. When a value changes for the first time since the latest pin, the old
+//! value is saved and tagged with the latest pinned version. A write therefore saves at most one copy, however many
+//! readers there are.
+//!
+//! A reader of version `v` uses the oldest copy tagged `v` or later. If there is none, the value has not changed,
+//! and the reader uses the current value.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -43,8 +45,8 @@ impl<K: Ord + Clone, V> Versions<K, V> {
         self.values.range((from, Version(0))..).next().map(|((key, _), _)| key)
     }
 
-    /// Saves the old value of `key` before it changes, unless a value is already saved for the newest pinned
-    /// version, `newest`. `bytes` is the heap memory that the value owns.
+    /// Saves the old value of `key` before it changes. Does nothing if a copy already exists for `newest`, the most
+    /// recently pinned version. `bytes` is the heap memory that the value owns.
     pub fn save(&mut self, key: K, newest: Version, bytes: usize, value: impl FnOnce() -> V) {
         if self.get(key.clone(), newest).is_none() {
             self.values.insert((key.clone(), newest), value());

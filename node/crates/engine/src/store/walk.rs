@@ -41,8 +41,8 @@ pub(super) struct Walk {
     at: u32,
     /// One past the highest slot number that was in use when the snapshot began.
     end: u32,
-    /// One bit per slot. A set bit means that the snapshot must skip the slot, because its original znode is
-    /// already copied or the slot was empty when the snapshot began.
+    /// A bitmap of the slots that the snapshot must skip. A slot is skipped if its original znode has already been
+    /// copied, or if it was empty when the snapshot began.
     done: Vec<u64>,
     backlog: VecDeque<Vec<u8>>,
     backlog_bytes: usize,
@@ -122,8 +122,7 @@ impl Store {
         more
     }
 
-    /// Returns the total size of the znode copies that were made for the snapshot in progress and that
-    /// `walk_next` has not returned yet.
+    /// Returns the total size of the copy-on-write records that are waiting to be written to the snapshot.
     pub fn walk_backlog_bytes(&self) -> usize {
         self.walk.as_ref().map_or(0, |walk| walk.backlog_bytes)
     }

@@ -85,14 +85,14 @@ mod tests {
     const MARK: Mark = Mark { end: (2, 4096), last: (3, 7), lost_tail: (3, 9), closed: true };
 
     #[test]
-    fn end_of_log_marker_round_trips() {
+    fn durability_mark_round_trips() {
         for mark in [MARK, Mark::default()] {
             assert_eq!(Mark::decode(&mark.encode()), Some(mark));
         }
     }
 
     #[test]
-    fn end_of_log_marker_is_encoded_in_the_documented_layout() {
+    fn durability_mark_is_encoded_in_the_documented_layout() {
         let data = MARK.encode();
         assert_eq!(&data[..8], b"RKLM\x01\0\0\0");
         let numbers: Vec<u8> = data[8..60].iter().copied().filter(|byte| *byte != 0).collect();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_or_truncated_end_of_log_marker_is_rejected() {
+    fn corrupt_or_truncated_durability_mark_is_rejected() {
         let encoded = MARK.encode();
         for bit in 0..encoded.len() * 8 {
             let mut data = encoded.clone();

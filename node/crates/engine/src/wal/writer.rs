@@ -1,8 +1,8 @@
 //! Groups log writes into blocks, assigns their positions, and produces jobs for the disk thread.
 //!
-//! One group of writes is in flight at a time, with each hard state update written before the records that follow it.
-//! Writes that arrive meanwhile are queued and form the next group. With this group commit, a slower disk gets larger
-//! blocks rather than more of them.
+//! Log writes use group commit. Only one group is in flight at a time, and writes that arrive meanwhile form the
+//! next group. A slower disk therefore gets larger blocks rather than more of them. A hard state update is always
+//! written before any records that were queued after it.
 
 use std::collections::VecDeque;
 
@@ -30,7 +30,7 @@ pub struct Job {
     pub write: Write,
     /// Optional data to write once `write` is durable. This second write is not synced.
     pub note: Option<Write>,
-    /// Whether the current group of log writes must wait for this job before it counts as durable.
+    /// Whether this job must finish before the current group commit is reported as durable.
     pub is_awaited: bool,
 }
 
@@ -70,7 +70,7 @@ pub struct Limits {
 
 /// A unit of queued log output: an optional hard state update, followed by an optional block of records.
 struct QueuedBlock<P> {
-    /// The sequence number of the latest log write that becomes durable with this block.
+    /// The sequence number of the last `add` call that is complete once this block is durable.
     number: u64,
     hard_state: Vec<Write>,
     records: Vec<Entry<P>>,
@@ -212,9 +212,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     /// Starts the next group commit with the queued records that fit in the log. Returns no jobs while another group
     /// commit is in flight.
     ///
-    /// The log's durable position (`Mark`) is written after each block, normally without an fsync. It is
-    /// synced only after the first block of a segment, so that the loss of a whole segment is always
-    /// detected.
+    /// The log's durable position (`Mark`) is written after each block, normally without an fsync. After the first
+    /// block of a segment the mark is synced too, so that recovery can detect a missing segment.
     ///
     /// # Errors
     /// Fails if a block cannot be encoded; see [`frame::frame`].
@@ -341,8 +340,8 @@ mod tests {
         assert!(log.add(1, Vec::new(), vec![entry(1, 1, 9)]).is_ok());
         let jobs = log.take_jobs()?;
         assert_eq!(blocks(&jobs, 1), [[1]]);
-        // Writing the first block of a segment queues a second job, which records the new end of the log. The caller
-        // does not wait for the second job.
+        // The first block of a segment needs a second job, which syncs the log's durable position. Only the first
+        // job must finish before the write is acknowledged.
         assert_eq!(jobs.iter().map(|job| job.is_awaited).collect::<Vec<_>>(), [true, false]);
         for number in 2..5 {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 9)]).is_ok());

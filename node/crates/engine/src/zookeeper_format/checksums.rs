@@ -11,7 +11,7 @@ pub struct Adler32 {
 }
 
 const MODULUS: u32 = 65521;
-/// The most bytes that can be added before the Adler-32 sums must be reduced to avoid overflowing 32 bits.
+/// The Adler-32 sums must be reduced modulo 65521 after at most this many bytes, or they could overflow 32 bits.
 const RUN_BYTES: usize = 5552;
 
 impl Default for Adler32 {

@@ -126,8 +126,8 @@ impl LogFormat {
     }
 }
 
-/// Replays a transaction. Returns true if transactions may be missing before it without being detected. This
-/// is the case when it starts a new epoch and carries no digest.
+/// Replays one transaction. Returns true if a gap before it would go undetected, because it starts a new epoch and
+/// carries no digest.
 fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, ParseError> {
     let mut reader = Reader::new(entry);
     let header = Header::read(&mut reader)?;
@@ -156,8 +156,8 @@ fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| *byte == 0)
 }
 
-/// Returns whether a valid log entry can be found in `bytes`, which starts with an invalid entry. The match
-/// can be a later entry, or the first entry itself if only its length field is corrupt.
+/// Distinguishes corruption from a torn write. `bytes` starts with an invalid log entry. Returns true (corruption)
+/// if a valid entry follows, or if only the first entry's length field is wrong.
 fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
     let mut left = SEARCH_BYTES_MAX;
     is_valid_except_for_length(bytes)

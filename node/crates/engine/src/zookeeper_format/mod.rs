@@ -104,7 +104,7 @@ pub fn hash_of_server(name: &str) -> ZnodeHash {
 /// A reader that parses one source file, chunk by chunk, and adds its content to an import.
 pub struct FileReader {
     format: Box<dyn Format>,
-    /// The bytes received so far of an incomplete record.
+    /// Buffers a partially received record until the rest arrives.
     pending: Vec<u8>,
     /// Where `pending` starts in the file.
     offset: u64,

@@ -189,9 +189,9 @@ impl SnapshotFormat {
         Ok(())
     }
 
-    /// Verifies the checksum that follows one part of the snapshot's trailer. The part consists of the bytes
-    /// between the reader positions `before` and `reader`. Both the part and its stored checksum are added to
-    /// the running checksum.
+    /// Verifies the checksum that follows one section of the snapshot's trailer. The section starts at `before` and
+    /// ends at the current position of `reader`. The section and its checksum are both added to the running
+    /// checksum.
     fn verify_trailer_part(
         &mut self,
         before: Reader<'_>,

@@ -20,7 +20,8 @@ pub trait Workload {
     /// Queues the first request of an operation that was scheduled for the given time.
     fn start(&mut self, outbox: &mut Outbox, scheduled: Instant);
 
-    /// Handles a response. The request's operation ends, unless this method queues another request for it.
+    /// Handles the response to a request. The operation counts as finished unless this method queues a follow-up
+    /// request for it.
     fn on_response(&mut self, _: &mut Outbox, _: &Pending, _: &Reply<'_>) -> io::Result<()> {
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! Creates the dataset's znodes, each with a different value. The connections take turns in batches.
+//! Creates the dataset's znodes, each with a different value. Batches of znodes are assigned to the connections
+//! round-robin.
 
 use std::time::Instant;
 

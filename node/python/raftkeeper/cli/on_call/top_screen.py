@@ -43,9 +43,8 @@ def draw(dashboard: Dashboard, view: View, width: int, height: int, now_ms: int)
         lines += [Line(""), *_draw_members(dashboard.overview, dashboard.load, now_ms)]
     lines += [Line(error, "bad") for error in dashboard.errors]
     tables = _select_tables(dashboard, view)
-    # Divide the remaining height among the tables, after reserving a blank line and a header for
-    # each. Start with the shortest table, so that the longer ones get the rows that it does not
-    # need.
+    # Reserve a blank line and a header for each table, and divide the remaining height among the tables. Process
+    # the shortest table first, so that its unused rows go to the longer tables.
     free = height - len(lines) - 2 * len(tables)
     shares = {}
     for done, position in enumerate(sorted(range(len(tables)), key=lambda at: len(tables[at]))):

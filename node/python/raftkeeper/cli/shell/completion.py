@@ -60,7 +60,8 @@ class ShellCompleter(Completer):
         parent = context.resolve_or_current(head + slash or None)
         count = context.client.stat(parent).children
         if count > CHILDREN_MAX:
-            # prompt-toolkit discards a single completion that changes nothing, so send two.
+            # Split the notice into two entries, because prompt_toolkit hides a lone completion that inserts no
+            # text.
             for notice in (f"{count:,} children", "too many to complete"):
                 yield Completion("", display=notice)
         elif count:
@@ -71,7 +72,7 @@ class ShellCompleter(Completer):
 
 
 def _expects_first_argument(words: list[str], takes_value: set[str]) -> bool:
-    """Return whether the next word is the first positional argument, because `words` has only a command and options."""
+    """Return whether the next word to be typed is the command's first positional argument."""
     return words[-1] not in takes_value and all(
         word.startswith("-") or previous in takes_value for previous, word in pairwise(words)
     )

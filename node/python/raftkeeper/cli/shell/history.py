@@ -3,8 +3,8 @@
 import re
 
 _CREDENTIAL = re.compile(
-    # The first alternative matches `addauth`, and the second matches a mistyped `addauth` by its
-    # scheme argument. The third matches ACL entries that contain a password or a password digest.
+    # The pattern matches three cases: an `addauth` command, a misspelled `addauth` (recognized by its `digest` or
+    # `sasl` argument), and an ACL entry that contains a password or a password digest.
     r"addauth|^\s*\S+\s+(?:digest|sasl)\s|\b(?:digest|auth):[^:\s]+:",
     re.IGNORECASE,
 )

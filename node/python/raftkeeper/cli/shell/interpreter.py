@@ -161,7 +161,10 @@ class Interpreter:
 
 @functools.cache
 def _build_parser(function: Callable[..., None]) -> Any:
-    """Build a Click command that parses the arguments of `function` and appends them to the Click context's `obj`."""
+    """Build a Click command from the signature of `function`.
+
+    The command does not call `function`. It only appends the parsed arguments to the Click context's `obj`.
+    """
 
     def collect(click_context: typer.Context, **values: Any) -> None:
         click_context.obj.append(values)

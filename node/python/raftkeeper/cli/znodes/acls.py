@@ -68,7 +68,7 @@ def set_acl(
     path, entries = context.resolve(path), parse_acl(acl)
     changed = 1
     if recursive:
-        # List everything first, because the new ACL may not allow reading.
+        # List the whole subtree before changing any ACL, because the new ACL may deny read access.
         paths = list_subtree(context.client, path)
         set_all_acls(context.client, paths, entries, version)
         changed = len(paths)

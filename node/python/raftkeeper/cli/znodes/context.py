@@ -168,8 +168,8 @@ class Context:
         A subcommand also ends normally on SIGTERM. In a script, Ctrl-C still stops the whole script.
         """
         if self.in_shell:
-            # Suppress Ctrl-C only at the prompt, because it must stop a whole script, not just the current
-            # command.
+            # At the prompt, Ctrl-C ends only the current command. Elsewhere, let it propagate so that a script
+            # stops.
             with suppress(*([KeyboardInterrupt] if self.front_end is FrontEnd.PROMPT else [])):
                 yield
             return

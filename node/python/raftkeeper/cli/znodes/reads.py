@@ -62,7 +62,8 @@ def _list_descendants(context: Context, path: str, *, watch: bool, as_json: bool
             if znode.depth:
                 context.print_line(znode.path)
             continue
-        # ZooKeeper's shell starts with the root, and lists all children before any grandchild.
+        # Match the output order of ZooKeeper's shell: the root first, and a znode's children before its
+        # grandchildren.
         if not znode.depth:
             context.print_line(path)
         for name in znode.children:

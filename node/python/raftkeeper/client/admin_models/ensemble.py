@@ -249,7 +249,7 @@ class PeerError(TypedDict):
     """`dns` if the member's host name does not resolve."""
 
 
-# `import` is a keyword, so this field needs the functional syntax.
+# `import` is a Python keyword, so this field must be declared with TypedDict's functional syntax.
 _ImportField = TypedDict("_ImportField", {"import": NotRequired[dict[str, Any] | None]})
 
 

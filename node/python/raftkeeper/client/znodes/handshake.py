@@ -91,7 +91,7 @@ def open_session(
     previous: wire.ConnectResponse = NO_SESSION,
     last_zxid: int = 0,
 ) -> wire.ConnectResponse:
-    """Create or resume a session on an open connection, and authenticate. Fails like `connect`."""
+    """Create or resume a session on an open connection, and authenticate. Raise the same errors as `connect`."""
     request = wire.connect_frame(
         options.session_timeout_ms,
         previous.session,

@@ -24,7 +24,10 @@ def limits_path(path: str) -> str:
 
 
 def format_amounts(amounts: Mapping[str, int]) -> str:
-    """Encode quota limits or usage in ZooKeeper's format, which has an extra `=` for older servers."""
+    """Encode quota limits or usage in ZooKeeper's format.
+
+    Any fields other than `count` and `bytes` follow an extra `=`, for compatibility with older servers.
+    """
     text = f"{COUNT}={amounts.get(COUNT, UNLIMITED)},{BYTES}={amounts.get(BYTES, UNLIMITED)}"
     others = "".join(f";{key}={amounts[key]}" for key in sorted(amounts.keys() - {COUNT, BYTES}))
     return f"{text}={others}" if others else text
@@ -64,7 +67,7 @@ def change_limits(client: Client, path: str, limits: Mapping[str, int]) -> None:
 
 
 def delete_quota(client: Client, path: str) -> None:
-    """Delete a quota, together with the znodes under /zookeeper/quota that no other quota needs."""
+    """Delete a quota, and remove its parent znodes under /zookeeper/quota unless another quota uses them."""
     directory = QUOTA_ROOT + path
     for name in client.children(directory)[0]:
         client.delete(f"{directory}/{name}")

@@ -1,7 +1,7 @@
 """A ZooKeeper session that pipelines requests and reconnects automatically.
 
-One thread owns the socket. It sends pings and delivers watch events while the caller is idle, and
-Ctrl-C in the caller cannot leave a frame half sent or half read.
+A dedicated I/O thread owns the socket, so pings and watch events are handled even while the caller is idle. This
+also prevents Ctrl-C in the calling thread from leaving a frame half sent or half read.
 """
 
 import itertools
@@ -45,7 +45,7 @@ class State(Enum):
 class _Batch:
     requests: Sequence[bytes]
     fixed_xid: int = 0
-    """The xid that the protocol prescribes for these requests, or 0 if they get sequential xids."""
+    """The reserved xid to send these requests with, or 0 to assign sequential xids."""
     responses: list[wire.Response] = field(default_factory=list)
     done: threading.Event = field(default_factory=threading.Event)
 
@@ -80,7 +80,7 @@ class Session:
         self._unsent_lock = threading.Lock()
         self._in_flight: deque[tuple[int, _Batch]] = deque()
         self._progress = 0
-        """Incremented whenever response data arrives. `_send` extends its timeout while this keeps changing."""
+        """A counter incremented whenever response data arrives. `_send` does not time out while it keeps increasing."""
         self._last_error: Exception = TimeoutError("no response")
         self._is_connected = False
         self._first_outcome = threading.Event()

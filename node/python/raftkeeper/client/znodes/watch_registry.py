@@ -47,7 +47,7 @@ class WatchRegistry:
         self._recursive: set[str] = set()
 
     def on_response(self, request: bytes, error: int) -> list[tuple[EventType, str]]:
-        """Record the effect of a completed request, and return an event for each removed watch."""
+        """Update the registry after a request completes. Return an event for each watch that the request removed."""
         operation = int.from_bytes(request[:4], "big")
         if operation in _READS and request[-1]:
             if error == wire.OK:

@@ -68,6 +68,6 @@ async def change_identities(request: web.Request) -> web.Response:
 
 
 def _describe(scheme: str, credential: str) -> str:
-    """Return an identity without its secret."""
+    """Format an identity for display, omitting its secret."""
     user, colon, _ = credential.partition(":")
     return f"digest:{user}" if scheme == "digest" and colon else scheme

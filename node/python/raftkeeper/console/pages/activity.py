@@ -1,4 +1,4 @@
-"""Pages that show the current load and the event timeline, and that set the members' log level."""
+"""Pages for viewing the current load and the event timeline, and for changing the members' log level."""
 
 import asyncio
 from typing import Final, get_args

@@ -32,7 +32,10 @@ routes = web.RouteTableDef()
 
 @routes.get("/history")
 async def show_history(request: web.Request) -> web.Response:
-    """Render the history page without its content. A second request loads that, because a log replay takes seconds."""
+    """Render the history page with a placeholder for the list of changes.
+
+    The browser loads the list in a second request, because replaying the log takes seconds.
+    """
     return render(request, "history.html", path=read_path(request))
 
 
@@ -54,7 +57,7 @@ async def preview_restore(request: web.Request) -> web.Response:
 
 @routes.post("/restore")
 async def restore(request: web.Request) -> web.Response:
-    """Restore a subtree, unless it would now overwrite or delete more znodes than the preview showed."""
+    """Restore a subtree. Refuse if more znodes would be overwritten or deleted than were shown in the preview."""
     form = await read_form(request, "point")
     overwritten, deleted = read_integer(form, "overwritten"), read_integer(form, "deleted")
     replaces = "replace" in form

@@ -23,7 +23,7 @@ FILTER_DURATION_S_MAX: Final = 1.0
 READ_BYTES_MAX: Final = 16 << 20
 USAGE_ROWS: Final = 12
 USAGE_AGE_S_MAX: Final = 30.0
-"""How long the result of a usage scan is cached. A scan is expensive, because it visits every znode."""
+"""How long the result of a subtree size scan is cached. Scans are expensive because they visit every znode."""
 
 _SEQUENTIAL_NAME: Final = re.compile(r"\d{10}$")
 
@@ -121,7 +121,7 @@ async def show_largest(request: web.Request) -> web.Response:
 def _list_children(
     diagnostics: Diagnostics, path: str, cursor: str | None, contains: str
 ) -> ChildrenReport:
-    """Return one page of children. They are sorted by name only if all of them fit on this page."""
+    """Return one page of a znode's children. The children are sorted by name only if they all fit on one page."""
     deadline = time.monotonic() + FILTER_DURATION_S_MAX
     page = diagnostics.children(path, cursor=cursor, contains=contains, limit=PAGE_SIZE)
     found = page.children

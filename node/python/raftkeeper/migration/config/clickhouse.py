@@ -20,8 +20,8 @@ SETTINGS = f"{KEEPER}.coordination_settings"
 FRAME_BYTES_MAX = 16 * MIB
 """The request size limit to use when ClickHouse Keeper had none.
 
-ClickHouse writes thousands of parts in one multi, but a log segment must hold four maximum-size
-requests, so a higher limit would cost disk space.
+The limit must be high, because ClickHouse writes thousands of parts in one multi. A still higher limit would cost
+disk space, because each log segment must hold four maximum-size requests.
 """
 
 FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if needed"

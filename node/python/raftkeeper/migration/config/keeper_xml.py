@@ -1,9 +1,10 @@
 """Read the XML configuration of ClickHouse Keeper or RaftKeeper 2.x (C++) into a flat mapping.
 
-Like both servers, the reader merges the files in conf.d and <name>.d, honors the `replace` and
-`remove` attributes, and resolves `incl`, `from_env` and <include>. It reports what it cannot
-resolve: values stored in znodes, YAML files and encrypted values. Document type declarations are
-rejected, to prevent entity expansion attacks.
+The reader follows the rules of those servers. It merges the files in conf.d and <name>.d, honors the `replace` and
+`remove` attributes, and resolves `incl`, `from_env` and <include>.
+
+Values stored in znodes, YAML files and encrypted values cannot be read, and are reported instead. Document type
+declarations are rejected to prevent entity expansion attacks.
 """
 
 import copy
@@ -17,7 +18,7 @@ from raftkeeper.server.settings.section import MIB
 from raftkeeper.server.settings.sources import ConfigError
 
 FILE_BYTES_MAX = 4 * MIB
-"""The maximum file size, which avoids loading a large file that was passed by mistake."""
+"""Maximum size of a configuration file. This guards against loading a large file that was passed by mistake."""
 
 INCLUDES_MAX = 100
 """The maximum number of XML substitutions. The limit stops circular includes."""
@@ -98,7 +99,7 @@ def _read(file: Path) -> bytes:
 
 
 def _identity(element: Element) -> tuple[str, tuple[tuple[str, str], ...]]:
-    """Return the key that identifies an element when merging: its tag and its non-merge attributes."""
+    """Return the key used to match elements when merging: the tag and all attributes except MERGE_ATTRIBUTES."""
     own = sorted((key, value) for key, value in element.items() if key not in MERGE_ATTRIBUTES)
     return element.tag, tuple(own)
 

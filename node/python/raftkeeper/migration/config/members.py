@@ -39,8 +39,8 @@ def put_members(
 ) -> None:
     """Write the [ensemble] and [peer] sections, unless the source server was standalone.
 
-    `authenticates` means that the source members authenticated each other. In that case a peer
-    secret is configured even if all members are on loopback.
+    Set `authenticates` if the source members authenticated each other. A peer secret is then configured even if all
+    members use loopback addresses.
     """
     if len(members) < 2:
         return

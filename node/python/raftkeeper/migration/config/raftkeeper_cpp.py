@@ -1,7 +1,7 @@
 """Translate the config.xml of RaftKeeper 2.x (C++).
 
-The 2.x defaults are written explicitly where this server's defaults are stricter: session timeouts,
-the listen address and four-letter commands.
+This server has stricter defaults than 2.x for session timeouts, the listen address and four-letter commands. The
+translation therefore writes out the 2.x defaults for those settings.
 """
 
 from pathlib import Path, PurePosixPath

@@ -1,9 +1,8 @@
-"""The parts of a configuration translation that all source servers share: reading settings and rendering the TOML.
+"""Code shared by all configuration translators: reading the source settings and rendering the TOML.
 
-The output contains the source server's explicit settings. It also contains the source's defaults
-where RaftKeeper's
-would restrict existing clients. Comments list the required manual steps and the settings that have
-no equivalent.
+The output contains the settings that were set explicitly on the source server. Where a RaftKeeper default would
+restrict existing clients, the source's default is written as well. Comments in the output list the required manual
+steps and the settings that have no equivalent.
 """
 
 import json
@@ -25,7 +24,7 @@ SECRET = re.compile("password|digest|secret|token", re.IGNORECASE)
 
 
 DATA_DIR = "/var/lib/raftkeeper"
-"""The state directory of examples/raftkeeper.service, the only place where that service may write data."""
+"""The state directory of the systemd unit in examples/raftkeeper.service. The unit may store data only here."""
 
 FILE_KEYS = {"tls_certificate", "tls_key", "tls_ca", "kerberos_keytab"}
 """Settings whose value is a path taken from the old configuration."""
@@ -220,7 +219,7 @@ class Translation:
         return int(nearest)
 
     def _fit_segments(self) -> dict[str, dict[str, object]]:
-        """Raise the log segment size if it cannot hold four maximum-size entries, and return all settings."""
+        """Return all settings, after raising the log segment size if needed to fit four maximum-size entries."""
         frame, batch = self.get("client.frame_bytes_max"), self.get("storage.batch_bytes_max")
         assert isinstance(frame, int)
         assert isinstance(batch, int)

@@ -46,13 +46,13 @@ AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
 WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp wchs".split()
 """The four-letter commands that both ZooKeeper and RaftKeeper support.
 
-A `*` in ZooKeeper's whitelist is translated to this list, so that it does not enable RaftKeeper's
-commands that transfer leadership.
+A `*` in ZooKeeper's whitelist is expanded to this list. Keeping the `*` would also enable RaftKeeper's additional
+commands, some of which transfer leadership.
 """
 
 
 def translate_zookeeper(file: Path, text: str) -> Translation:
-    """Translate the text of a zoo.cfg, together with the Java properties that the scripts in its directory set."""
+    """Translate a zoo.cfg, including the Java properties set by the environment scripts in the same directory."""
     translation = Translation(f"{file}, a ZooKeeper configuration")
     properties = read_java_properties(file, translation)
     settings = select_effective_settings(file, text, properties, translation)
@@ -165,7 +165,8 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     for name, setting in numbers.items():
         if name in reader:
             value = reader.number(name, 0)
-            # ZooKeeper has no connection limit for 0 or less. The node then accepts as many as its resources allow.
+            # ZooKeeper treats a connection limit of 0 or less as unlimited. RaftKeeper uses 0 for this, and then
+            # accepts as many connections as its resources allow.
             is_limit = name in {"maxCnxns", "maxClientCnxns"}
             translation.put(setting, max(value, 0) if is_limit else value, name)
 
@@ -255,8 +256,8 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
     algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
     if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
         translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
-        # Read the superDigest setting only to keep it from being reported as unknown. The setting
-        # has no effect while digest authentication is disabled.
+        # superDigest has no effect while digest authentication is disabled. Consume it anyway, so that it is not
+        # reported as an unknown setting.
         reader.text(f"{DIGEST}.superDigest")
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")

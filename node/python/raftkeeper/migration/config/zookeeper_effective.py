@@ -1,10 +1,8 @@
 """Determines which settings a ZooKeeper server actually used, and with which values.
 
-ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property
-`zookeeper.KEY`. It
-silently ignores a setting given in the wrong place (zoo.cfg or a Java property), and its boolean
-settings differ in
-which values they accept as true.
+ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property `zookeeper.KEY`. Some
+settings work only in zoo.cfg and others only as Java properties. A setting in the wrong place is silently ignored.
+Boolean settings also differ in which values they accept as true.
 """
 
 import re
@@ -30,7 +28,7 @@ PROPERTY_ONLY = (
     "jute.maxbuffer readonlymode.enabled znode.container.* "
     "java.* javax.* jdk.* sun.* com.sun.* log4j* logback*"
 )
-"""Java properties without the `zookeeper.` prefix, which zoo.cfg therefore cannot set."""
+"""Settings that work only as Java properties. They have no `zookeeper.` prefix, so zoo.cfg cannot set them."""
 
 BOOLEANS = {
     "skipACL": "yes",
@@ -42,7 +40,7 @@ BOOLEANS = {
         "admin.forceHttps admin.needClientAuth ssl.*crl ssl.*ocsp ssl.*ostnameVerification"
     ): "(?i)true",
 }
-"""A regular expression for the values that ZooKeeper reads as true, keyed by setting name pattern.
+"""Maps each boolean setting (by name pattern) to a regular expression for the values that mean true.
 
 ZooKeeper reads any other value as false.
 """
@@ -51,7 +49,10 @@ INTEGERS = (
     "jute.maxbuffer maxCnxns globalOutstandingLimit snapCount snapSizeLimitInKb admin.serverPort "
     "znode.container.*"
 )
-"""Settings parsed with Integer.getInteger or Long.getLong, which fall back to the default for a value such as `4M`."""
+"""Settings that ZooKeeper parses with Integer.getInteger or Long.getLong.
+
+For these settings, an invalid number such as `4M` is ignored and the default applies.
+"""
 
 _INTEGER = re.compile(r"([+-]?)(?:(?:0[xX]|#)([0-9a-fA-F]+)|(0[0-7]*)|([1-9][0-9]*))")
 
@@ -59,7 +60,7 @@ _SECURITY = re.compile(
     r"java\.security\.auth\..*|zookeeper\..*(acl|auth|sasl|ssl|super|kerberos|audit|4lw|admin\.).*",
     re.IGNORECASE,
 )
-"""Matches security-related properties, which are rejected if their value cannot be determined from the scripts."""
+"""Matches the names of security properties. Translation fails if the value of one cannot be determined."""
 
 
 def select_effective_settings(

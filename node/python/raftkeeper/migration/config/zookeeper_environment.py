@@ -1,7 +1,8 @@
 """Determines which Java properties a ZooKeeper server receives from zookeeper-env.sh and java.env.
 
-The scripts are never executed. Their variable assignments are evaluated, because a flag has no effect in a comment,
-in a variable that is overwritten later, or in one that ZooKeeper's start script does not pass to the server.
+The scripts are never executed, but their variable assignments are evaluated. Searching the text for flags would not
+be enough: a flag has no effect if it is commented out, overwritten later, or in a variable that never reaches the
+server.
 """
 
 import re
@@ -45,7 +46,10 @@ class Environment:
     unread: list[str] = field(default_factory=list)
     """Files that the scripts include with `source` or `.`, which are not evaluated."""
     _conditional: set[tuple[str, str]] = field(default_factory=set)
-    """(variable, property) pairs for JVM flags that depend on a shell condition or on the inherited environment."""
+    """The JVM flags that are set only conditionally, as (variable, property) pairs.
+
+    Such a flag depends on a shell condition or on the inherited environment.
+    """
 
     def read(self, script: str) -> None:
         """Apply the assignments of a script."""
@@ -113,7 +117,7 @@ class Environment:
 
 
 def _split_commands(script: str) -> Iterator[tuple[list[str], bool]]:
-    """Yield the words of each command, and whether it runs only under a condition."""
+    """Split a script into commands. Yield each command's words, and whether the command is conditional."""
     words: list[str] = []
     depth, is_chained = 0, False
     for token in _TOKEN.finditer(f"{script}\n"):

@@ -96,7 +96,10 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
 
 
 def _read_section(jaas: str, name: str) -> str | None:
-    """Return a section of the JAAS file without comments: None if it is missing, '' if the file is unreadable."""
+    """Return the named section of the JAAS file, with comments removed.
+
+    Return None if the section is missing, or an empty string if the file is unreadable.
+    """
     try:
         text = Path(jaas).read_text(encoding="utf-8", errors="replace")
     except OSError:
@@ -108,7 +111,8 @@ def _read_section(jaas: str, name: str) -> str | None:
 def _uses_passwords(server: str) -> bool:
     """Return whether the JAAS server section configures DIGEST-MD5 passwords.
 
-    ZooKeeper accepts `user_` options from any login module, including Kafka's.
+    The login module need not be DigestLoginModule. ZooKeeper also accepts `user_` options from other modules, such
+    as Kafka's.
     """
     has_users = "DigestLoginModule" in server or re.search(r"\buser_\S+?\s*=", server) is not None
     return has_users and KERBEROS_MODULE not in server

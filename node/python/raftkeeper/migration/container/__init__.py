@@ -3,7 +3,8 @@
     variables ─► zoo.cfg, myid, JAAS file ─► RaftKeeper settings ─► data directory ─► node
               └─ the entrypoint ─────────┘  └─ zkServer.sh start-foreground ──────────┘
 
-As in the original images, the two steps share only files, because deployments often replace the entrypoint.
+Startup has two steps, the entrypoint and zkServer.sh. As in the original images, they communicate only through
+files, because deployments often replace the entrypoint.
 
 | Module | Responsibility |
 |---|---|

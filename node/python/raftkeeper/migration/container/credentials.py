@@ -1,4 +1,4 @@
-"""Converts ZooKeeper's credentials to the files that a node reads, in a private temporary directory."""
+"""Converts ZooKeeper's credentials to RaftKeeper's file formats, and writes them to a private temporary directory."""
 
 import subprocess
 from pathlib import Path

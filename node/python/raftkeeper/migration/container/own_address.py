@@ -1,7 +1,7 @@
 """Discovery of this member's host name, for a zoo.cfg that lists the member's own address as 0.0.0.0.
 
-That name appears only in the other members' configuration files. Docker's default host name, the
-container ID, cannot be used instead, because the membership outlives the container.
+In such a setup, only the other members' configuration files contain this member's real name. Docker's default host
+name is not a substitute: it is the container ID, which changes when the container is recreated.
 """
 
 import re
@@ -16,9 +16,9 @@ _CONTAINER_ID = re.compile("[0-9a-f]{12}")
 
 
 def find_own_host(own: Member, others: Sequence[Member]) -> str:
-    """Return a host name for member `own` that follows the other members' naming pattern and resolves to this host.
+    """Guess the host name of member `own` from the other members' names, and check that it resolves to this host.
 
-    If there is no such name, return this host's fully qualified name.
+    If no guess resolves to this host, return this host's fully qualified name.
 
     Raises:
         ConfigError: The fully qualified name is needed, but it is a container ID or a loopback

@@ -16,7 +16,10 @@ from raftkeeper.server.startup_responder import StartupResponder
 
 @contextmanager
 def respond_to_probes(config: Config) -> Iterator[None]:
-    """Respond to `ruok` on the client and HTTP ports while the block runs. Raise NodeError if a port is in use."""
+    """Respond to `ruok` on the client and HTTP ports until the `with` block exits.
+
+    Raise NodeError if a port is in use.
+    """
     with ExitStack() as stack:
         client = http = None
         if config.client.plaintext:

@@ -31,7 +31,7 @@ _AUTOMATED_TASKS = {
 }
 """The kinds of setup tasks that this module automates or that do not apply in a container.
 
-All other steps are printed as warnings.
+Tasks of any other kind are printed as warnings.
 """
 
 _STORES = {"keyStore": "tls_certificate", "trustStore": "tls_ca"}

@@ -10,7 +10,7 @@ from raftkeeper.storage.files import RealFiles, replace_file
 
 Variables = Mapping[str, str]
 Notify = Callable[[str], None]
-"""Prints one line for the user."""
+"""A callback that prints a one-line message for the user."""
 
 GENERATED = "# Generated from environment variables. Delete this file to generate it again."
 
@@ -71,7 +71,7 @@ _LOG_LEVELS |= dict.fromkeys(("ERROR", "FATAL", "OFF"), "error")
 
 @dataclass(frozen=True, slots=True)
 class StartOptions:
-    """The startup options that an image takes from environment variables and that ZooKeeper's files cannot express."""
+    """Startup options that come from the image's environment variables and have no equivalent in zoo.cfg."""
 
     log_level: str = "info"
     root_users: tuple[str, ...] = ()
@@ -106,7 +106,7 @@ class BitnamiVariant:
     """Generates ZooKeeper's files from environment variables, as the `bitnami/zookeeper` image does."""
 
     def __init__(self, environment: Variables) -> None:
-        """Resolve the `_FILE` variables, or raise NodeError if one of their files is unreadable."""
+        """Load the values of the `*_FILE` variables from their files. Raise NodeError if a file is unreadable."""
         self.variables = {**environment, **_read_file_variables(environment)}
 
     def start_options(self) -> StartOptions:
@@ -119,7 +119,10 @@ class BitnamiVariant:
         )
 
     def write_files(self, notify: Notify) -> None:
-        """Write zoo.cfg with its JAAS file, and myid, unless they exist."""
+        """Write zoo.cfg and myid unless they exist.
+
+        If authentication is enabled, a JAAS file is written together with zoo.cfg.
+        """
         file = Path(self.variables["ZOO_CONF_DIR"], "zoo.cfg")
         if not file.exists():
             settings = self._settings()
@@ -207,7 +210,7 @@ VARIANTS: dict[str, type[Variant]] = {"official": OfficialVariant, "bitnami": Bi
 
 
 def write_file(file: Path, text: str, mode: int = 0o600) -> Path:
-    """Atomically write a file, which is private by default, and return its path."""
+    """Write a file atomically and return its path. By default, only the owner can read the file."""
     replace_file(RealFiles(), file, text.encode(errors="surrogateescape"))
     file.chmod(mode)
     return file
@@ -217,8 +220,8 @@ def _read_file_variables(environment: Variables) -> dict[str, str]:
     values = {}
     for name, path in environment.items():
         plain = name.removesuffix("_FILE")
-        # A variable that ends in _FILE usually names a file that holds the value. Exclude variables such as
-        # ZOO_CONF_FILE, whose value is itself a path.
+        # Usually, NAME_FILE points to a file that contains the value of NAME. Some variables, such as
+        # ZOO_CONF_FILE, are ordinary path settings instead, so skip them.
         is_path = plain.endswith(("STORE", "ZOO_CONF", "ZOO_LOG")) or plain.startswith("ZOO_CFG_")
         if plain != name and path and plain.startswith(("ZOO_", "JVMFLAGS")) and not is_path:
             try:

@@ -1,10 +1,13 @@
-"""Prepares a volume that may hold ZooKeeper's data. The node uses a subdirectory, and `version-2` is never modified.
+"""Prepares a data volume that may contain ZooKeeper's data.
 
-A standalone node converts ZooKeeper's data on its first start. The members of an ensemble have different copies of
-the data, so they refuse to start until the user names the most recent copy in RAFTKEEPER_CONVERT_FROM. The other
-members then check that their data is not newer, and wait. The named member converts its data only after all other
-voters have proved that they are waiting, which means that no ZooKeeper server accepts writes and no other member
-converts.
+The node stores its own data in a subdirectory. ZooKeeper's `version-2` directory is never modified.
+
+A standalone node converts ZooKeeper's data on its first start. In an ensemble, each member has its own copy of the
+data, so the members refuse to start until the user selects the most recent copy with RAFTKEEPER_CONVERT_FROM.
+
+The other members then check that their own data is not newer, and wait. The selected member converts its data only
+after all other voters have confirmed that they are waiting. This ensures that no ZooKeeper server still accepts
+writes, and that only one member converts.
 """
 
 import asyncio
@@ -49,7 +52,7 @@ SUBDIRECTORY = "raftkeeper"
 """The node's data directory within ZooKeeper's dataDir, which may be the only directory that is mounted."""
 
 RECORD = "zookeeper-position"
-"""Name of the file that records how recent ZooKeeper's data was when the node took over the volume."""
+"""Name of the file that records the position of ZooKeeper's data at the time of the migration."""
 
 ADMIN_TOKEN = "admin-token"  # noqa: S105  a file name, not a secret
 
@@ -101,8 +104,7 @@ class Volume:
         may_bootstrap = False
         if self._has_data():
             self._check_unchanged(source)
-            # Allow bootstrapping, which on a node that already has data only resumes an interrupted
-            # bootstrap.
+            # Bootstrapping is safe on a node that already has data: it can only resume an interrupted bootstrap.
             may_bootstrap = True
         elif ensemble.recovery:
             pass  # the recovered ensemble already exists and will add this member
@@ -129,8 +131,8 @@ class Volume:
 
     def _find_source(self) -> ZookeeperSource | None:
         """Return ZooKeeper's data files, or None if there are none or ZooKeeper never executed a transaction."""
-        # Treat a missing version-2 directory as an unmounted volume, because ZooKeeper creates version-2 in
-        # both its data and log directories at startup.
+        # ZooKeeper creates version-2 in both its data and log directories at startup. If the log directory has no
+        # version-2, assume that the log volume is not mounted.
         logs = (self.log_dir or self.data_dir) / VERSION_DIRECTORY
         has_log_volume = logs.is_dir()
         source = ZookeeperSource.find(self.data_dir, logs if has_log_volume else None)
@@ -279,8 +281,8 @@ class Volume:
 def _encode_record(source: ZookeeperSource, loaded: Loaded) -> bytes:
     """Encode the position of ZooKeeper's data, so that later changes to that data can be detected.
 
-    A later snapshot of the same last zxid does not count as a change, because ZooKeeper takes one
-    at every startup.
+    ZooKeeper takes a snapshot at every startup, so a new snapshot with the same last zxid does not count as a
+    change.
     """
     zxid = max(loaded.state.zxid, source.newest_snapshot_zxid)
     return json.dumps({"log": source.describe_log_end(), "snapshot_zxid": zxid}).encode()

@@ -49,7 +49,7 @@ class Findings:
     changed: int = 0
     deleted: int = 0
     data_bytes: int = 0
-    """Total bytes of import records written to the target. In a dry run, the size of the data to copy."""
+    """Total size of the import records written to the target. A dry run reports the size of the data to copy."""
     ephemerals: PathReport = field(default_factory=PathReport)
     unreadable: PathReport = field(default_factory=PathReport)
     unwritten: PathReport = field(default_factory=PathReport)
@@ -62,7 +62,7 @@ class Findings:
     """
 
     def first_problem(self) -> str:
-        """Describe one znode that makes the target an incomplete copy of the source, or return '' if none is known."""
+        """Describe one znode that was not copied correctly, or return '' if no such znode is known."""
         for named, problem in (
             (self.unreadable, "could not be read"),
             (self.unwritten, "could not be written"),
@@ -82,9 +82,9 @@ class CutoverResult:
     source_digest: int
     target_digest: int
     pause_ms: int
-    """Time from the cutover request until the digests of the source and target trees were both known."""
+    """The duration of the write pause, from the cutover request until the digests of both trees were computed."""
     amended: int = 0
-    """Number of znodes that the final source scan found changed, and that were then copied."""
+    """Number of znodes that were copied again because the final scan of the source showed a change."""
     late: PathReport = field(default_factory=PathReport)
     """Znodes whose changes during or after the cutover need manual review, each with a reason."""
     gone: int = 0

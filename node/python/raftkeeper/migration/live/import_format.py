@@ -46,9 +46,10 @@ It is a plain tuple for speed.
 def encode_znode(path: str, head: ZnodeMetadata, content: bytes, counter_min: int = 0) -> Record:
     """Encode a znode from the responses to getACL (`head`) and to a later getData (`content`).
 
-    The ACL version comes from the same response as the ACL, so an ACL change between the two reads
-    is detected later. The sequence counter comes from getData, because RaftKeeper 2.x omits
-    deletions from the cversion in getACL. It is raised to `counter_min` if it is lower.
+    The ACL and its version both come from getACL, so an ACL change between the two reads is detected later.
+
+    The sequence counter comes from getData, because the cversion in a getACL response from RaftKeeper 2.x omits
+    deletions. The encoded counter is at least `counter_min`.
     """
     czxid, mzxid, ctime, mtime, version, cversion, _, _, _, children, pzxid = wire.STAT.unpack_from(
         content, len(content) - STAT_BYTES
@@ -79,7 +80,7 @@ def encode_options(flags: int, stamp: int | None = None) -> bytes:
 
 
 def accepts_stamp(options: bytes, stamp: int) -> bool:
-    """Return whether a record with these encoded options applies to a znode that has `stamp`."""
+    """Return whether the encoded `options` allow a record to be applied to a znode with the given stamp."""
     return not options[0] & CONDITIONAL or options[1:] == _STAMP.pack(stamp)
 
 

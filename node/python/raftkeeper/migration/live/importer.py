@@ -50,7 +50,10 @@ _STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
 Write = tuple[bytes, Record]
 """The encoded options of an import record, and the record."""
 Guard = Callable[[RequestSender], Awaitable[object]]
-"""A callback that raises MigrationError if a linearizable read shows that this process may no longer import."""
+"""A callback that checks, with a linearizable read, that this process still owns the import.
+
+It raises MigrationError otherwise.
+"""
 
 
 class Status(NamedTuple):
@@ -112,13 +115,16 @@ class Importer:
         self._request_bytes_max = request_bytes_max
         self._epoch = epoch
         self._writing: list[set[str]] = []
-        """The paths of each `write` call in progress."""
+        """One set of znode paths for each `write` call in progress."""
 
     @classmethod
     async def begin(
         cls, session: SingleSession, source_zxid: int, guard: Guard | None = None
     ) -> Self:
-        """Start a new zxid epoch on the target, so that it rejects delayed import requests from earlier connections."""
+        """Create an importer and start a new zxid epoch on the target.
+
+        The target then rejects any delayed import requests from earlier connections.
+        """
         if guard is not None:  # the guard's request also refreshes `session.zxid`
             await guard(session)
         status = await _read_status(session)
@@ -134,10 +140,10 @@ class Importer:
         await self._send([b""])
 
     def is_writing(self, path: str) -> bool:
-        """Return whether a write of this importer may have caused a watch event for `path`.
+        """Return whether this importer is currently writing `path`, and so may have caused a watch event for it.
 
-        Only writes in progress count, because a watch event arrives before the response to its
-        write.
+        Completed writes need not be considered, because a watch event always arrives before the response to the
+        write that caused it.
         """
         return any(path in paths for paths in self._writing)
 
@@ -186,10 +192,10 @@ class Importer:
         ]
 
     async def _write_metadata_only(self, options: bytes, record: Record) -> Result | None:
-        """Write a large znode without its data. Return None if the target does not already have that data.
+        """Update only the metadata of a large znode. Return None if the target does not already hold the same data.
 
-        Writing a znode in two requests truncates its data until the second one is applied. That must
-        not happen to a znode whose data does not change, such as a parent whose sequence counter is raised.
+        This avoids `_write_in_two`, which leaves the data truncated between its two requests. Clients must not see
+        truncated data when only the metadata changes, for example when a parent's sequence counter is raised.
         """
         stamp = record.digest >> import_format.STAMP_SHIFT
         if not import_format.accepts_stamp(options, stamp):

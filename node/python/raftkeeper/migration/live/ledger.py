@@ -1,7 +1,7 @@
 """A record of the digest of every znode that was verified to be equal on the source and the target.
 
-It takes 16 bytes per znode. The digests of both trees are always available from it, so the cutover need not reread
-the trees while writes are paused.
+The ledger uses 16 bytes per znode. The digests of both trees can be computed from the ledger at any time, so the
+cutover does not have to reread the trees while writes are paused.
 """
 
 from array import array
@@ -13,11 +13,11 @@ from typing import Final
 from raftkeeper.migration.live.import_format import STAMP_SHIFT
 
 CHANGED_MAX: Final = 200_000
-"""Number of pending digest updates (about 100 bytes each) at which they are merged into the compact arrays."""
+"""Maximum number of buffered digest updates (about 100 bytes each) before they are merged into the compact arrays."""
 BUCKETS: Final = 1 << 16
 """Number of checksum buckets used to compare the recorded znode digests with a scan of the source."""
 SMALL_BYTES: Final = 2048
-"""Maximum data size of a znode that is read in bulk without first reading its Stat to learn the size."""
+"""Znodes with at most this much data are read in bulk. For larger ones, the Stat is read first to learn the size."""
 _MODULUS: Final = 1 << 64
 
 

@@ -40,7 +40,7 @@ from raftkeeper.migration.live.walk import CHUNK_ZNODES
 from raftkeeper.server.system_paths import is_reserved
 
 RECONNECT_TIMEOUT_S: Final = 60.0
-"""How long the source or target may be unreachable before the migration fails. It outlasts a server restart."""
+"""How long the source or target may be unreachable before the migration fails. Long enough for a server restart."""
 FIRST_CONNECT_TIMEOUT_S: Final = 10.0
 """The timeout for the first connection. It is shorter than for a reconnect, because the address may be wrong."""
 LOSSES_MAX: Final = 20
@@ -156,11 +156,11 @@ class Migration:
         self._since = 0
         """All changes up to this source zxid have been copied."""
         self._watched_since = 0
-        """The source zxid at the initial scan on the current connection. Later changes are reported by the watch."""
+        """The source zxid when the first scan on the current connection ran. The watch reports all later changes."""
         self._can_watch = True
         self._dialect: Dialect | None = None
         self._watches_lost = 0
-        """Number of consecutive connections that were closed in response to addWatch."""
+        """How many times in a row the source has closed the connection after an addWatch request."""
         self._phase = "copying"
         self._must_check_source = plan.verify_source
         self._scan_s = 0.0
@@ -196,7 +196,9 @@ class Migration:
         return f"expected write pause at cutover: about {self._scan_s:.1f} s, for one scan of the source"
 
     async def run(self) -> Outcome:
-        """Run until the cutover is complete. Before the cutover, it is safe to cancel and resume later.
+        """Run the migration until the cutover is complete.
+
+        Until the cutover starts, the migration can safely be cancelled and resumed later.
 
         Raises:
             MigrationError: The migration failed before the cutover.
@@ -274,7 +276,7 @@ class Migration:
 
     @property
     def _option(self) -> str:
-        """The flag that would allow changing existing znodes on the target, or '' if changes are already allowed."""
+        """The command-line flag to suggest if the target is not empty, or '' if overwriting is already allowed."""
         may_replace = self._plan.resume or self.outcome.findings.seen > 0
         return "" if may_replace else "--resume"
 
@@ -322,8 +324,8 @@ class Migration:
                 raise ConnectionLost
             await self._catch_up(copy, source)
             if now() > advanced + SCAN_INTERVAL_S:
-                # Renew the import periodically, because a target member loses its import state when it loads
-                # a snapshot.
+                # Send an empty import request periodically to keep the import active. A target member loses its
+                # import state whenever it loads a snapshot.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):
@@ -336,10 +338,11 @@ class Migration:
     async def _watch(self, source: Session) -> None:
         """Set a recursive watch on the source, or detect that the source does not support such watches.
 
-        ZooKeeper before 3.6 closes the connection in response to addWatch. RaftKeeper 2.x (C++)
-        sends no response, so the session aborts when the next request's response arrives first. A
-        lost connection is taken as lack of support only the second time in a row, because a single
-        loss may be unrelated.
+        Servers without support for addWatch cause a connection loss. ZooKeeper before 3.6 closes the connection.
+        RaftKeeper 2.x (C++) skips the request, which makes this client abort the session.
+
+        A single connection loss may be unrelated, so the source is considered unsupported only after two losses in
+        a row.
         """
         root = self._plan.root
         try:
@@ -383,7 +386,8 @@ class Migration:
     async def _rescan(self, copy: TreeCopy, source: Session) -> None:
         """Rescan a source that has no recursive watches.
 
-        A cutover request abandons this scan in favor of a final one.
+        If the cutover is requested during this scan, the scan is abandoned, because the cutover runs its own final
+        scan.
         """
         if not self.changes.writers_stopped:
             await self._scan(copy, source, lambda: self.changes.writers_stopped)
@@ -405,8 +409,8 @@ class Migration:
     async def _catch_up(self, copy: TreeCopy, source: Session) -> None:
         """Copy the changes reported so far.
 
-        Later changes are left for the next call, so that this one finishes even if the source is
-        busy.
+        Changes that arrive during the call are left for the next call. Otherwise a busy source could keep this call
+        from ever returning.
         """
         if self.changes.overflowed:
             self.changes.overflowed = False

@@ -1,10 +1,12 @@
-"""Exclusive, revocable permission to import into an ensemble, stored in that ensemble.
+"""Ensures that only one process at a time imports into an ensemble, and that a finished import never runs again.
 
-An import overwrites the target, so it must never run once clients use it. A supervisor such as Kubernetes cannot
-guarantee that: it may start the command again after it has finished, and a process on a partitioned machine may outlive
-its replacement. Each process therefore writes its name into the import record with compare-and-swap, and then starts a
-new import epoch. The target rejects requests for earlier epochs, and `Importer` checks the record whenever it enters a
-new epoch, before it sends any znode. A complete record is never taken over.
+An import overwrites the target, so it must never run once clients use the target. A supervisor such as Kubernetes
+cannot guarantee this. It may rerun a finished command, and a process on a partitioned machine may outlive its
+replacement.
+
+Each process therefore claims the import record, a znode on the target, with compare-and-swap, and then starts a new
+import epoch. The target rejects requests from earlier epochs. In each new epoch, `Importer` checks that it still
+owns the record before it sends any znode. Once the record is marked complete, it can never be claimed again.
 """
 
 import secrets
@@ -120,7 +122,10 @@ async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:
 
 
 async def _write(session: RequestSender, record: ImportRecord, version: int) -> None:
-    """Write the import record if its znode still has this version. A conflict is retried like a lost connection."""
+    """Write the import record with compare-and-swap on `version`.
+
+    A conflict raises ConnectionLost, so that the caller retries.
+    """
     if version < 0:
         request = wire.create_request(IMPORT_RECORD, wire.Znode(record.encode(), wire.READ_ACL))
     else:

@@ -25,7 +25,7 @@ def check_path(path: str) -> None:
 async def _find_existing(source: RequestSender, target: RequestSender, root: str) -> str:
     """Describe the existing data under `root` on the target, or return '' if there is none.
 
-    Data in `root` itself counts only if it differs from the source's.
+    The data of the `root` znode itself is ignored if it is the same as on the source.
     """
     request = wire.read_request(wire.GET_DATA, root)
     (source_root,), (target_root,) = (
@@ -53,7 +53,8 @@ async def check_target_empty(
 ) -> None:
     """Raise MigrationError if `root` has children on the target, or has data that differs from the source's.
 
-    `option` is the flag that would allow overwriting them, or '' if the user has already given it.
+    `option` is the flag that the error message suggests for overwriting the existing znodes. It is empty if the
+    user has already passed that flag.
     """
     found = await _find_existing(source, target, root)
     if found and option:
@@ -81,7 +82,7 @@ async def check_source_and_target(
 async def check_is_empty(source: RequestSender, target: RequestSender, root: str) -> None:
     """Raise MigrationError unless `root` is readable on the source and empty on the target.
 
-    This check cannot be overridden.
+    Unlike in `check_source_and_target`, no command-line flag can override this check.
     """
     await _check_readable(TreeReader(source), root)
     if found := await _find_existing(source, target, root):

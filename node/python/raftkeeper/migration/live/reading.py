@@ -20,11 +20,11 @@ from raftkeeper.server.system_paths import CONFIG, KEEPER, is_server_metadata
 PIECE_BYTES: Final = 4 * 1024 * 1024
 """Maximum amount of znode data requested in one batch. A larger znode is read alone."""
 MULTI_READ_BYTES: Final = 16 * 1024
-"""The approximate size of a multiRead request: a few hundred paths, and far below any server's limit."""
+"""Target size of a multiRead request. It fits a few hundred paths and is far below any server's request limit."""
 PART_BYTES: Final = 32
 """Overhead in bytes that is counted for each path in a multiRead request, on top of the path's length.
 
-It limits the number of short paths in one request.
+Without this overhead, a single request could contain a very large number of short paths.
 """
 
 PERMISSION_DENIED: Final = "permission denied for the znode and its descendants"
@@ -50,8 +50,8 @@ async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
     """
     paths = [f"{KEEPER}/api_version", f"{KEEPER}/max_request_size", CONFIG]
     checks = [wire.read_request(wire.EXISTS, path) for path in paths]
-    # Try twice, so that an unrelated disconnect is not mistaken for a server that closes the connection on
-    # unknown requests, as all servers except RaftKeeper do.
+    # Only RaftKeeper keeps the connection open after an unknown request, so a disconnect identifies other servers.
+    # Try twice in case the first disconnect was unrelated.
     for _ in range(2):
         async with connected(server, timeout_s) as session:
             exists = [reply.error == wire.OK for reply in await session.send_batch(checks)]
@@ -85,7 +85,7 @@ class TreeReader:
         ]
 
     async def contents(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, bytes]:
-        """Return the getData response of each znode that still exists. The caller bounds their total size."""
+        """Return the getData response of each znode that still exists. The caller must limit the total data size."""
         found = await self._multi_read(paths) if self.dialect.has_multi_read else None
         if found is None:
             found = await self._read([wire.read_request(wire.GET_DATA, path) for path in paths])
@@ -130,7 +130,8 @@ def _readable(
 ) -> Iterator[tuple[str, bytes]]:
     """Yield the successful reads and report the znodes that could not be read.
 
-    ZooKeeper 3.4 lets anyone read ACLs, so NO_AUTH first appears here.
+    ZooKeeper 3.4 lets anyone read ACLs, so a znode whose ACL was read successfully can still fail here with
+    NO_AUTH.
     """
     for path, body in zip(paths, found, strict=True):
         if not isinstance(body, int):
@@ -144,7 +145,7 @@ def _readable(
 def select_for_copy(
     paths: Sequence[str], heads: Sequence[ZnodeMetadata | int], findings: Findings
 ) -> dict[str, ZnodeMetadata | None]:
-    """Map each path to the ACL and Stat that the target should have, or to None if it is deleted or ephemeral.
+    """Return the metadata to copy for each path, with None for znodes that are deleted or ephemeral.
 
     Unreadable znodes are recorded in `findings` and omitted.
     """

@@ -1,9 +1,10 @@
 """Protects the clients of a RaftKeeper 2.x source from a side effect of the migration's reads.
 
-RaftKeeper 2.x consumes a zxid for each getACL, but only on the member that serves the request. The
-other members then reject that member's clients, which have seen a zxid that is too high. No other
-request returns an ACL, so the source member must not have clients. The checks in this module send
-no request that has this side effect.
+On RaftKeeper 2.x, each getACL consumes a zxid, but only on the member that serves it. That member's clients then
+see zxids that are too high, and the other members refuse their connections.
+
+The migration cannot read ACLs without getACL, so the source member must have no other clients. The checks in this
+module do not consume zxids themselves.
 """
 
 import asyncio
@@ -76,14 +77,13 @@ async def _has_several_addresses(host: str, port: int) -> bool:
             f"cannot resolve {host}: {str(error) or 'timed out'}. Use its IP address"
         ) from error
     addresses = {(family, address[0]) for family, _, _, _, address in found}
-    # A single host may have both an IPv4 and an IPv6 address, so report several hosts only if one
-    # address family has more than one address.
+    # A single host may have both an IPv4 and an IPv6 address, so count each address family separately.
     return len(addresses) > len({family for family, _ in addresses})
 
 
 async def _is_standalone(server: Server, session: Session, status: str) -> bool:
-    # Check `mntr` too, because a RaftKeeper 2.x learner has no followers and so also reports the mode
-    # "standalone".
+    # A RaftKeeper 2.x learner also reports "Mode: standalone", because it has no followers. Use `mntr` to tell it
+    # apart from a standalone server.
     return "Mode: standalone" in status and "zk_is_leader\t0" not in await _run_command(
         server, session, b"mntr"
     )

@@ -46,10 +46,8 @@ async def find_late(
 
     Returns:
         A tuple of the znodes whose versions differ from those copied, the number of copied znodes
-        that no longer exist,
-        and the znodes that may have lost children after the zxid `since`. The last group is
-        separate because version
-        checksums do not cover sequence counters.
+        that no longer exist, and the znodes that may have lost children after the zxid `since`. The
+        last group is separate because version checksums do not cover sequence counters.
     """
     sums = array("Q", bytes(8 * BUCKETS))
     parents: list[str] = []
@@ -85,9 +83,8 @@ async def _read_heads(
 ) -> dict[str, ZnodeMetadata | int]:
     """Return the ACL and Stat of each znode. The ACL may be a placeholder if `ledger` shows the znode as copied.
 
-    That ACL need not be read again, because the recorded version checksum covers the ACL version.
-    Skipping it allows the use of multiRead, which is several times faster but does not support
-    getACL.
+    The ACL of a copied znode need not be read again, because the checksum in the ledger covers the ACL version.
+    Such znodes can therefore be read with multiRead, which is several times faster but cannot return ACLs.
     """
     found: dict[str, ZnodeMetadata | int] = {}
     if ledger is not None and source.dialect.has_multi_read:

@@ -1,4 +1,7 @@
-"""Imports that take effect at most once, even if a supervisor kills and restarts the process (see `ownership`)."""
+"""Runs an import under a supervisor that may kill and restart the process.
+
+The import takes effect at most once. See the `ownership` module.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -23,7 +26,7 @@ from raftkeeper.migration.live.source_scan import QUOTAS
 from raftkeeper.server.import_record import Phase
 
 POLL_S: Final = 0.1
-"""Interval between checks for the cutover request. It is short because writes are paused during this wait."""
+"""Interval between checks for a cutover request. It is short because any delay lengthens the write pause."""
 REPORT_S: Final = 2.0
 """Minimum interval between progress reports, each of which is a write to the target."""
 ALREADY_COMPLETE: Final = "the target has already completed an import; nothing was written"

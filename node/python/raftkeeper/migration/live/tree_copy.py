@@ -61,7 +61,7 @@ class TreeCopy:
             await self._import(await self._read_source(chunk), lambda _: options)
 
     async def follow(self, paths: Sequence[str]) -> None:
-        """Copy changed znodes, and also their parents, whose cversion and pzxid change without a watch event."""
+        """Copy changed znodes and their parents. A parent's cversion and pzxid change without a watch event."""
         await self.copy({*paths, *(parent_of(path) for path in paths if path != self._root)})
 
     async def retry_differing(self) -> None:
@@ -74,12 +74,13 @@ class TreeCopy:
                 )
 
     async def follow_late(self, paths: Sequence[str]) -> list[str]:
-        """Copy znodes that changed after the cutover, and return those that the target's clients also changed.
+        """Copy znodes that changed on the source after the cutover, and return the paths that conflict.
 
-        Such conflicting znodes are not overwritten. Nothing is deleted, because clients may have
-        created children on the target. A znode also counts as changed if its sequence counter is
-        lower on the target, because ZooKeeper sends no events for children that the watcher may not
-        read.
+        A znode conflicts if a client has also changed it on the target. It is then not overwritten. Nothing is
+        deleted, because clients may have created children on the target.
+
+        A znode is also copied if its sequence counter is lower on the target. This can happen without a watch
+        event, because ZooKeeper sends no events for children that the watcher may not read.
         """
         stamps = {
             path: d >> import_format.STAMP_SHIFT for path, d in self._ledger.find(paths).items()

@@ -17,7 +17,7 @@ class Visit(NamedTuple):
 
     path: str
     is_new: bool
-    """Whether this walk created the znode's parent on the target, in which case the znode cannot exist there yet."""
+    """Whether this walk created the parent on the target. If so, this znode cannot exist on the target yet."""
 
 
 class Walk:

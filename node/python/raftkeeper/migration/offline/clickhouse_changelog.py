@@ -4,9 +4,9 @@
     request = session i64, length i32, then in wire format: xid i32, op i32, body;
               newer releases append: time i64, zxid i64, digest version u8, digest u64, more
 
-Numbers are little-endian, except in the wire format. A record that repeats an index supersedes that
-entry and all later ones (a new leader overwrote them). The files are therefore read twice, first to
-find the records that are still valid.
+Numbers are little-endian, except in the wire format. When a new leader overwrites entries, the changelog repeats an
+index, and that record replaces the earlier entry and all entries after it. The files are therefore read twice: once
+to find the valid records, and once to yield them.
 """
 
 import re
@@ -47,7 +47,7 @@ _NO_KEY = bytes(16)
 _RECORD_START = re.compile(
     rb"(?=.{8}[\0-%c](?!\0{8}).{5}\0{3}.{5}\0{3}..\0\0.{4}\0{4})" % VERSION_MAX, re.DOTALL
 )
-"""Matches the start of a plausible record header (small numbers, non-zero index). Matches may overlap."""
+"""Matches bytes that look like the start of a record header (small numbers, non-zero index). Matches may overlap."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +111,7 @@ class _LiveRecords:
     first: int
     """Index of the first entry."""
     ordinals: "array[int]"
-    """For each log index from `first` on, the position in the changelogs of the last record written with that index."""
+    """The position of the latest record for each log index, starting at index `first`."""
 
 
 def _find_live_records(files: Sequence[Path], warnings: list[str]) -> _LiveRecords:
@@ -153,12 +153,12 @@ def _read_records(
 
 
 def _is_end(rest: bytes, *, is_last: bool) -> bool:
-    """Return whether `rest` is only preallocated space, or a torn write left by a killed server."""
+    """Return whether `rest` can be ignored as the end of the log: preallocated zeros or a torn final write."""
     end = len(rest.rstrip(b"\0"))
     if not end:
         return True
-    # Limit the search to the data before the trailing zeros, because a killed server leaves a mostly empty
-    # preallocated file.
+    # Do not search the trailing zeros for records. A killed server leaves a large preallocated file that is mostly
+    # zeros.
     starts = _RECORD_START.finditer(rest, 0, end + _CHECKSUM.size)
     return is_last and not any(_is_record(rest, start.start()) for start in starts)
 

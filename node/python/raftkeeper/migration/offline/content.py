@@ -1,8 +1,8 @@
 """Incremental parsing of a file, with a buffer that grows only to the size of the longest record.
 
-A parser takes a buffer and a position, and returns a value and the next position. If it raises
-IndexError or struct.error, more data is read and it is called again. ValueError means that the data
-is corrupt.
+A parser takes a buffer and a position, and returns a value and the next position. A parser raises IndexError or
+struct.error if the buffer is too short, and is then retried with more data. It raises ValueError if the data is
+corrupt.
 """
 
 import struct

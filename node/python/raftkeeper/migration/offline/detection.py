@@ -12,7 +12,7 @@ from raftkeeper.migration.offline.source import Loaded, Source
 from raftkeeper.migration.offline.zookeeper_source import ZookeeperSource
 
 FDINFO_FLAGS = 3
-"""Position of the octal open flags among the words of /proc/PID/fdinfo/FD: `pos: 0 flags: 0100001`."""
+"""Index of the `flags` value when /proc/PID/fdinfo/FD is split on whitespace, as in `pos: 0 flags: 0100001`."""
 
 
 def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
@@ -47,8 +47,8 @@ def load_most_recent(
 ) -> tuple[Path, Loaded, dict[str, str]]:
     """Load every member's data, and select the member with the most recent data.
 
-    Each member's data is read in full, because a corrupt log would otherwise make a member look
-    stale.
+    Each member's data is read in full so that corruption is detected. Otherwise a member with a corrupt log would
+    merely appear to be behind.
 
     Returns:
         The directory and state of the selected member, and every member's position by directory.

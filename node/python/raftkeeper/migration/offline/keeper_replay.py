@@ -1,9 +1,8 @@
 """Builds a RaftKeeper state from the records of ClickHouse Keeper or RaftKeeper 2.x (C++).
 
-Their logs contain requests, not results. Both servers assign session IDs during execution, and
-RaftKeeper 2.x also assigns zxids then; the replay does the same. Znode requests are executed by our
-own state machine. If a request's result could have been different on the old server, the conversion
-fails.
+The logs of these servers contain requests rather than results, so each request is executed again on RaftKeeper's
+own state machine. Like the old server, the replay assigns session IDs (and, for RaftKeeper 2.x, zxids) during
+execution. The conversion fails if a request might have had a different result on the old server.
 """
 
 import base64
@@ -38,8 +37,8 @@ WRITES |= {CREATE_IF_NOT_EXISTS, REMOVE_RECURSIVE, TRY_REMOVE}
 IN_MULTI = WRITES - {SET_ACL, MULTI, REMOVE_RECURSIVE} | {CHECK, CHECK_NOT_EXISTS}
 """Operations that can be replayed inside a multi.
 
-A recursive delete cannot, because its result for a missing znode depends on the server's release.
-Neither can a check of a full Stat (504), which depends on how the server counted children.
+Two operations are excluded. The result of a recursive delete on a missing znode depends on the server's release.
+The result of a full Stat check (opcode 504) depends on how the server counted children.
 """
 
 READS = {3, 4, 6, 8, 9, 11, 12, CHECK, 17, 18, 22, 101, 103, 104, 105, 106, 107}
@@ -47,13 +46,13 @@ READS |= {500, CHECK_NOT_EXISTS, 504, 506, 507}
 """The read opcodes of ClickHouse Keeper and RaftKeeper 2.x. Reads are logged if quorum reads are enabled."""
 
 READS_WITHOUT_ZXID = {3, 4, 8, 11, 12, AUTH, 101, 500}
-"""Operations that consume no zxid in RaftKeeper 2.x. Its other reads do consume one."""
+"""Operations that do not consume a zxid in RaftKeeper 2.x. All other reads consume one."""
 
 DETERMINISTIC_RESULTS = {0, -101, -103, -108, -110, -111}
-"""The result codes that depend only on the tree, and so are the same on replay as on the old server.
+"""Result codes that depend only on the tree. The old server must have returned the same code as the replay.
 
-A request that fails on replay with any other error may have succeeded on the old server, because
-that server's superuser is unknown and it accepts more names and ACLs than ZooKeeper does.
+If the replay gets any other error, the request may still have succeeded on the old server. For example, the client
+may have been its superuser, or it may have accepted a name or ACL that ZooKeeper rejects.
 """
 
 SCHEMES = {b"world", b"auth", b"digest"}
@@ -109,11 +108,11 @@ class Replay:
         self._next_session = 1
         self._sessions: dict[int, tuple[AuthIdentity, ...]] = {}
         self._acls = {OPEN: 0}
-        """The state's ACL ID for each ACL number in the snapshot."""
+        """Maps the snapshot's ACL numbers to ACL IDs in the new state."""
         self._time_ms = 0
         """The latest mtime of any znode.
 
-        It serves as the timestamp of requests logged by old ClickHouse releases, which recorded none.
+        Old ClickHouse releases logged requests without a timestamp, so this value is used instead.
         """
 
     def apply_snapshot(self, records: Iterable[Record]) -> None:
@@ -145,7 +144,7 @@ class Replay:
                 raise ConversionError(message) from error
 
     def _without_server_znodes(self, records: Iterable[Record]) -> Iterator[Record]:
-        """Filter out the old server's system znodes. An empty /keeper is kept only as the parent of user data."""
+        """Filter out the old server's system znodes. A /keeper znode that holds or contains user data is kept."""
         keeper, has_children = None, False
         for record in records:
             if not isinstance(record, Znode):
@@ -200,8 +199,8 @@ class Replay:
             elif op not in READS and op != RECONFIG:
                 raise _unsupported(request, op)
         elif request.zxid is not None and op in WRITES:
-            # Fail on a write without a session, because it is ambiguous: RaftKeeper 2.x drops such writes,
-            # but ClickHouse Keeper uses them to delete containers and expired TTL znodes.
+            # A write without a session is ambiguous, so fail the conversion. RaftKeeper 2.x drops such writes, but
+            # ClickHouse Keeper uses them to delete containers and expired TTL znodes.
             raise _ambiguous(request, "is a write without a session")
 
     def _write(self, request: LogRequest) -> None:

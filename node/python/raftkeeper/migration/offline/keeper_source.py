@@ -1,7 +1,7 @@
 """Finds and loads the snapshot and log of ClickHouse Keeper or RaftKeeper 2.x (C++).
 
-The names of their snapshot and log directories are configurable, so the given directories and their
-immediate subdirectories are searched.
+Both servers let users rename the snapshot and log directories, so the search covers the given directories and all
+their immediate subdirectories.
 """
 
 import filecmp
@@ -47,7 +47,7 @@ _EMPTY_ROOT = Znode("/", b"", 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFiles:
-    """The files of one snapshot. A ClickHouse Keeper snapshot is a single file, and its `term` here is 0."""
+    """The files of one snapshot. For ClickHouse Keeper, there is a single file and `term` is 0."""
 
     index: int
     term: int
@@ -69,7 +69,10 @@ class ServerFiles:
 
     @property
     def needed(self) -> int:
-        """The index of the newest snapshot, which the log must reach in case that snapshot turns out to be corrupt."""
+        """The log index of the newest snapshot.
+
+        If that snapshot is corrupt, an older one is used, and the log must reach this index to avoid losing data.
+        """
         return self.snapshots[0].index if self.snapshots else 0
 
 
@@ -177,8 +180,8 @@ class KeeperSource:
     def has_log(self) -> bool:
         """Whether the log extends at least to the last entry of the newest snapshot.
 
-        Checking that log files exist is not enough, because a former log directory may still hold
-        stale ones.
+        The mere presence of log files proves nothing, because a directory that is no longer used may still hold
+        stale logs.
         """
         logs, needed = self._files.logs, self._files.needed
         return bool(logs) and (not needed or _find_last_position(self._reader, logs)[1] >= needed)
@@ -215,8 +218,8 @@ class KeeperSource:
     def _find_position(self, replay: Replay) -> Position:
         """Return the term and index of the last entry in the converted state.
 
-        Members cannot be compared by zxid, because RaftKeeper 2.x consumes a zxid for each getACL
-        or multiRead, and only on the member that serves the request.
+        Members are compared by this position because their zxids can diverge. In RaftKeeper 2.x, each getACL or
+        multiRead consumes a zxid only on the member that serves it.
         """
         files = self._files
         written = replayed = _find_last_position(self._reader, files.logs)
@@ -225,8 +228,8 @@ class KeeperSource:
             if committed < written[1]:
                 replayed = _find_last_position(self._reader, files.logs, committed)
         term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
-        # Break ties by log length, so that the report lists the uncommitted entries of the member with the
-        # longest log.
+        # If members have the same committed position, prefer the one with the longest log, so that the report lists
+        # the most uncommitted entries.
         return Position((term, index, *written), f"term {term}, log index {index}")
 
     def _new_replay(self, state: StateImport) -> Replay:

@@ -13,8 +13,8 @@ from raftkeeper.migration.offline.content import ConversionError
 def explaining_denials(*directories: Path) -> Iterator[None]:
     """Convert a file permission error to a ConversionError that reports the owner, the mode and a fix.
 
-    The source `directories` are checked after any failure, because an unreadable directory can
-    look like a missing or empty one.
+    On any failure, the permissions of the source `directories` are checked too, because an unreadable directory can
+    appear to be missing or empty.
     """
     try:
         yield
@@ -29,7 +29,7 @@ def explaining_denials(*directories: Path) -> Iterator[None]:
 
 
 def explain_denial(path: Path) -> str:
-    """Describe the first component of `path` that denies access, and the fix. Return '' if there is none."""
+    """Describe the first inaccessible component of `path` and how to fix it. Return '' if `path` is accessible."""
     path = path.absolute()
     for component in (*reversed(path.parents), path):
         try:

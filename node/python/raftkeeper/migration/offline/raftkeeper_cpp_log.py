@@ -40,7 +40,7 @@ def read_log(
     needed: int = 0,
     progress: Progress = ignore_progress,
 ) -> Iterator[LogRequest]:
-    """Yield the requests with a log index after `after`, up to the commit index `last`.
+    """Yield the requests whose log index is greater than `after` and at most the commit index `last`.
 
     The segments must be ordered by first index, and the log must reach the index `needed`. Releases
     before 2.1 record no commit index, so `last` is None and all entries are used.

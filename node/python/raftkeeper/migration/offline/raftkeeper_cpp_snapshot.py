@@ -7,9 +7,9 @@
 A version 0 object has only the batches. Versions 0 and 1 encode the body in protobuf, and version 3
 compresses it with zstd.
 
-These numbers are little-endian; those inside elements are big-endian. An object's checksum is
-chained: each step is the CRC of the previous value and the next batch's CRC. Version 3 comes from a
-branch that was unreleased as of 2.3.
+Numbers in the layout above are little-endian, and numbers inside elements are big-endian. An object's checksum is
+computed batch by batch, as the CRC of the checksum so far and the next batch's CRC. Version 3 comes from a branch
+that was unreleased as of 2.3.
 """
 
 import struct
@@ -85,7 +85,7 @@ def read_snapshot(
 
 
 def has_object_count(first: Path) -> bool:
-    """Return whether a snapshot records how many files (objects) it consists of. `first` is its first file."""
+    """Return whether a snapshot records its number of files. `first` is the snapshot's first file."""
     for kind, _, elements, offset in _read_batches(first, ignore_progress):
         try:
             if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):

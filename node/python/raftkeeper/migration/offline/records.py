@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 CONTAINER_OWNER = -(1 << 63)
 TTL_OWNER = -(1 << 56)
-"""Base of the `owner` value of a TTL znode, as in ZooKeeper: the high byte is 0xFF, and the TTL is added to it."""
+"""The base value for the `owner` of a TTL znode. As in ZooKeeper, `owner` is 0xFF in the high byte plus the TTL."""
 
 OPEN = 0
 """The `acl` value of znodes that are open to everyone."""
@@ -88,7 +88,7 @@ Record = SnapshotHeader | AclList | Znode | Session
 _SESSION = struct.Struct("<q")
 _WIRE = struct.Struct(">iii")
 _WIRE_HEADER_BYTES = 8
-"""Size of the xid and opcode, which a request's length field counts in addition to the body."""
+"""Size of the xid and opcode. A request's length field covers these bytes as well as the body."""
 
 
 def parse_logged_request(data: bytes) -> tuple[tuple[int, int, int, bytes], int]:

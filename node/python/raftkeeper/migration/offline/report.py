@@ -11,7 +11,7 @@ from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
 EXPIRED = "ephemeral, and the session had already ended"
 
 LISTED_SESSIONS_MAX = 1000
-"""Maximum number of sessions with ephemeral znodes to list. An ensemble can have tens of thousands."""
+"""Maximum number of sessions listed in the report. Tens of thousands of sessions may own ephemeral znodes."""
 
 TITLES = {
     "znodes": "znodes",

@@ -31,7 +31,7 @@ FIRST_TERM = 1
 
 JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
-"""Bytes added to a znode's size for request and response headers, when computing the required jute.maxbuffer."""
+"""Allowance for request and response headers, added to a znode's size to compute the required jute.maxbuffer."""
 
 LEFTOVERS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
 """Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
@@ -49,8 +49,8 @@ def check_empty(directory: Path, *allowed: str) -> None:
         if is_swapping(directory):
             names.discard(HARD_STATE)
         for inner in {LOG, SNAPSHOTS}.intersection(allowed):
-            # ClickHouse Keeper uses the same directory names, so check inside these directories for
-            # files that this server did not write.
+            # ClickHouse Keeper uses the same subdirectory names, so also check that their contents belong to
+            # RaftKeeper.
             names |= {
                 f"{inner}/{path.name}"
                 for path in directory.glob(f"{inner}/*")

@@ -3,8 +3,9 @@
     dataDir/version-2/snapshot.<hex zxid>[.gz|.snappy]
     dataLogDir/version-2/log.<hex zxid of its first transaction>
 
-A server that is killed while writing a snapshot leaves it incomplete. Like ZooKeeper, the loader
-then falls back to the previous snapshot, but only if the logs reach the zxid of the incomplete one.
+A server that is killed while writing a snapshot leaves the snapshot incomplete. Like ZooKeeper, the loader then
+falls back to the previous snapshot. The fallback is allowed only if the logs reach the zxid of the incomplete
+snapshot.
 """
 
 import os
@@ -44,7 +45,7 @@ ZXIDS_PER_EPOCH = 1 << 32
 FIRST_SYNC_S_MAX = 600
 """Maximum time between a new member's initial empty snapshot and the snapshot that it receives from the leader.
 
-This is far above a typical initLimit.
+The value is far above a typical initLimit, which bounds that synchronization in ZooKeeper.
 """
 
 SESSIONS_MAX = 1 << 30
@@ -106,37 +107,36 @@ class ZookeeperSource:
 
     @property
     def has_log(self) -> bool:
-        """Whether the log reaches the newest snapshot, or that snapshot came from synchronizing with a leader."""
+        """Whether the log is complete: it reaches the newest snapshot, or that snapshot came from a leader sync."""
         return self._log_reaches_snapshot or self._ends_with_synchronization()
 
     def _ends_with_synchronization(self) -> bool:
         """Return whether this member logged no transaction after it last synchronized with a leader.
 
-        A new leader consumes a zxid without logging it, and a snapshot sent by the leader comes
-        without a log. The files look the same if the user forgot to pass the dataLogDir, so the
-        result is False if there is any sign of a separate log directory.
+        In that case the log may legitimately end before the newest snapshot: a new leader consumes a zxid without
+        logging it, and a snapshot from the leader comes without a log. However, the files look the same if the user
+        forgot to pass the dataLogDir. Return False if there is any sign of a separate log directory.
         """
         if not self._snapshots or self._has_log_nearby():
             return False
         zxid, path = self._snapshots[-1]
-        # A snapshot up to and including zxid 0x100000000 (the start of epoch 1) is from a standalone
-        # server, or is the empty tree written at the first election.
+        # A snapshot with a zxid of at most 0x100000000 (the start of epoch 1) did not come from a leader. It is
+        # either from a standalone server or the empty tree written at the first election.
         if zxid <= ZXIDS_PER_EPOCH:
             return False
         if not self._logs and not self._is_new_member():
             return False
         if zxid % ZXIDS_PER_EPOCH == 0 or zxid // ZXIDS_PER_EPOCH < self._read_epoch():
             return True
-        # A follower rewrites the currentEpoch file after storing a snapshot from the leader. If
-        # that file is newer than the snapshot, the snapshot therefore came from the leader.
+        # A follower rewrites the currentEpoch file after it stores a snapshot from the leader, so a newer
+        # currentEpoch file shows that the snapshot came from the leader.
         epoch_file = self._epoch_file
         return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
 
     def _is_new_member(self) -> bool:
-        """Return whether all snapshots may date from the member's first start.
+        """Return whether the snapshots suggest that this member has only just joined the ensemble.
 
-        Only such a member can lack a transaction log, because one that has run for longer must have
-        written one.
+        Only a new member can legitimately have no transaction log.
         """
         oldest, newest = (self._snapshots[pos][1].stat().st_mtime for pos in (0, -1))
         after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)
@@ -167,8 +167,8 @@ class ZookeeperSource:
     def _log_reaches_snapshot(self) -> bool:
         """Whether the transaction log extends at least to the zxid of the newest snapshot.
 
-        Checking that log files exist is not enough, because a former log directory may still hold
-        stale ones.
+        The mere presence of log files proves nothing, because a directory that is no longer used may still hold
+        stale logs.
         """
         if not self._logs or not self._snapshots:
             return bool(self._logs)

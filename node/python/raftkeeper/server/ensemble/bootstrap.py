@@ -1,10 +1,11 @@
 """Bootstrap of a node with an empty data directory: it creates an ensemble or waits to be added to one.
 
-The listed member with the lowest ID (the founder) creates the ensemble. It queries every other
-member and proceeds only if all of them are waiting and none belongs to an ensemble. The first entry
-records the incarnation of each disk. A founder whose disk was wiped therefore finds the existing
-ensemble and waits instead of creating a second one, and a disk that is wiped later has a new
-incarnation that does not match the first entry.
+The listed member with the lowest ID (the founder) creates the ensemble, but only after every other member has
+reported that it is waiting to join one. A founder whose disk was wiped therefore finds the existing ensemble and
+does not create a second one.
+
+The first log entry records each member's incarnation, a random ID of its data directory. A wiped disk gets a new
+incarnation, so it cannot be mistaken for the original.
 """
 
 import asyncio
@@ -119,8 +120,8 @@ async def resume_bootstrap(
 ) -> Membership | None:
     """Rebuild the initial membership after an interrupted bootstrap.
 
-    This applies if this node created the ensemble but stopped before the first log entry was durable. It is safe
-    because the node contacts other members only after that entry is durable.
+    This is needed if the node created the ensemble but stopped before the first log entry was durable. Rebuilding
+    is safe because the node contacts other members only after that entry is durable.
 
     Return the membership, or None if a listed node has joined another ensemble in the meantime.
     """
@@ -140,10 +141,10 @@ def parse_members(items: tuple[str, ...]) -> dict[int, str]:
 
 
 def _as_waiting(directory: DataDirectory, known: Identity | None, epoch: int) -> Identity:
-    """Persist the identity of a node that is waiting to be added, under the current forced recovery epoch.
+    """Persist and return the identity of a node that is waiting to be added to an ensemble.
 
-    The node will receive its data from the recovered ensemble, so that data must not be moved aside
-    at the next start.
+    The identity records the current forced recovery epoch. Otherwise the next start would treat the data received
+    from the recovered ensemble as outdated and move it aside.
     """
     incarnation = known.incarnation if known else os.urandom(16)
     waiting = Identity.waiting(incarnation, max(epoch, known.recovery_epoch if known else 0))
@@ -209,8 +210,8 @@ async def _wait_for_members(
 ) -> Membership | None:
     """Wait until all listed members respond, and return the initial membership.
 
-    Return None instead if one of them already belongs to an ensemble, or if this node is added to
-    one.
+    Return None if a listed member already belongs to an ensemble, or if this node is added to an ensemble while it
+    waits.
     """
     me = config.listed_member_id
     reporter = _MissingMembersLog()

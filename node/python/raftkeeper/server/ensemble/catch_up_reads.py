@@ -93,7 +93,10 @@ class CatchUpReads:
         self._runner.schedule()
 
     def _pause_s(self) -> float:
-        """Return the delay before the next read. Unused rate allowance accumulates only up to the size of one read."""
+        """Return how long the next read must wait to respect the rate limit.
+
+        An idle period earns a burst of at most one read.
+        """
         if not self._bytes_per_s:
             return 0.0
         now_us, logged = self._clock.now_us(), self._writer.bytes_written

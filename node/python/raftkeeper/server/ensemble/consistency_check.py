@@ -6,9 +6,9 @@ A member sends its digest to all others:
 - after catching up, to verify the state that it loaded from disk;
 - periodically while idle, when all members are at the same last index.
 
-Digests are comparable only at the same index, so a member that receives one for its current index
-sends its own. A member also responds once to a digest that differs from its own, because the sender
-may have just started and missed earlier digests.
+Digests are comparable only at the same log index. A member that receives a digest for its current index therefore
+sends its own digest. A member also replies once to a mismatching digest, because the sender may have just started
+and missed earlier digests.
 """
 
 from collections.abc import Callable
@@ -38,7 +38,10 @@ class ConsistencyCheck:
         self.mismatches = 0
         """Number of times this member's state diverged from the majority."""
         self.on_mismatch: Callable[[frozenset[MemberId]], None] = lambda _majority: None
-        """Called with the IDs of a majority of voters that agree on a digest that differs from this member's."""
+        """Called when this member's state has diverged.
+
+        The argument is the majority of voters that agree on a different digest.
+        """
         self._digests = Digests(core.config.member_id)
         self._engine = engine
         self._core = core
@@ -71,7 +74,7 @@ class ConsistencyCheck:
         self._schedule_next()
 
     def pass_index(self) -> None:
-        """Compare state digests, now that the engine has applied the log index scheduled in `at`."""
+        """Compare state digests. Called when the engine has applied the log up to `self.at`."""
         self.at += self._every_entries
         self._compare()
 

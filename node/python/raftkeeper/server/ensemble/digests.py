@@ -1,7 +1,7 @@
 """Comparison of state digests. Members that have applied the same index must have the same digest.
 
-A member whose digest differs from that of a majority of voters declares itself diverged. A mismatch
-without such a majority cannot be attributed to a member, and is logged as critical.
+If a majority of voters agrees on a different digest, this member declares itself diverged. Without such a majority
+it is unknown which member is wrong, so the mismatch is only logged as critical.
 """
 
 from collections import Counter, deque
@@ -104,7 +104,7 @@ class Digests:
         return frozenset()
 
     def _log_mismatch(self, index: int, states: dict[MemberId, State]) -> None:
-        """Log a digest mismatch for which this member is not known to be at fault. Each index is logged once."""
+        """Log a digest mismatch that cannot be blamed on this member, at most once per log index."""
         if index in self._disputed:
             return
         self._disputed.add(index)

@@ -1,8 +1,10 @@
 """Decides whether this member's disk is persistently much slower than the other voters' disks.
 
-Members exchange their mean fsync time. The comparison is relative, so uniformly slow disks cause no leadership
-transfer. Each member checks itself in every role: a former leader stays ineligible while its disk is slow, so
-neither its priority nor the operator moves leadership back. `leader_placement` acts on the result.
+Members exchange their mean fsync times. The comparison is relative, so uniformly slow disks cause no leadership
+transfer. `leader_placement` acts on the result.
+
+Followers run the check too. A former leader thus stays ineligible while its disk is slow, and neither its priority
+nor the operator moves leadership back to it.
 """
 
 from raftkeeper.raft import MemberId, RaftCore

@@ -1,8 +1,8 @@
 """Feature levels: which log entries, snapshots and messages a release can read (ADR 10).
 
-A release that adds a format adds a level, and writes that format only once the replicated membership has reached the
-level. `level_in_use` raises it when every member supports it. Members of consecutive releases can therefore run in one
-ensemble.
+Each new format gets a new level, and is written only after the ensemble has reached that level. `level_in_use`
+raises the ensemble's level once every member supports the new one. Members of consecutive releases can therefore
+run in one ensemble.
 """
 
 from collections.abc import Iterable
@@ -18,7 +18,7 @@ FEATURE_LEVEL: Final = max(LEVELS)
 """The highest feature level that this release supports."""
 
 LOWEST_LEVEL: Final = max(FEATURE_LEVEL - 1, 1)
-"""The lowest feature level that another member may have for this release to work with it."""
+"""The lowest feature level that this release accepts from a peer."""
 
 
 def why_incompatible(own: int, other: int) -> str:

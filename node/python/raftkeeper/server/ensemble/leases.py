@@ -3,9 +3,11 @@
     member ── activity report ──► leader: extends the sessions ── heartbeat round ──► quorum
     member ◄── lease grant ────── leader ◄────────────────────────────────────────────┘
 
-The leader that grants a lease does not expire the session before the lease ends. Nor does a later
-leader: the heartbeat round proves that any such leader is elected after the report was sent, and a new
-leader restarts every timeout. Renewal must not wait for a disk, or slow disks would disconnect clients.
+The leader that grants a lease does not expire the session before the lease ends. A later leader cannot expire it
+earlier either: the heartbeat round proves that no later leader existed when the report was sent, and a new leader
+restarts all session timeouts.
+
+Renewal must not wait for disk I/O, or slow disks would disconnect clients.
 """
 
 from collections import deque
@@ -75,9 +77,10 @@ class Leases:
             self._report(now_us)
 
     def apply_storage_health(self, now_us: int) -> None:
-        """Suspend leases or extend sessions while `StorageHealth` reports a problem with the log.
+        """Suspend leases while this member's log is behind, and extend sessions while the log is halted.
 
-        It also logs lease expiry and renewal. Called four times a second, before sessions are expired.
+        Also log when this member's lease expires or is renewed. Called four times a second, before sessions are
+        expired.
         """
         self._engine.suspend_leases(bool(self._health.behind))
         if self._health.halted:

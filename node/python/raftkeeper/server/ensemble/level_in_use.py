@@ -1,8 +1,8 @@
 """Raises the ensemble's feature level once every member supports a higher one.
 
-The level is part of the membership, so it takes effect when its entry is appended. Entries that
-depend on it follow it in the log: a member sees the level first and stops if it does not support
-it, and truncating the level also truncates those entries.
+The level is part of the membership, so it takes effect as soon as its log entry is appended. Entries in a new
+format always come after that entry. A member that does not support the level therefore stops before it reads them.
+If the level entry is truncated, they are truncated too.
 """
 
 from raftkeeper.raft import ChangeRejected, Membership, RaftCore, RaiseLevel, Role

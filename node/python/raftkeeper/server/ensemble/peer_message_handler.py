@@ -1,7 +1,7 @@
 """Dispatches events from the peer transport to the driver's components.
 
-Raft messages and batches advance the driver immediately. Other events schedule one driver run for the
-whole loop iteration.
+Raft messages and forwarded request batches run the driver immediately. Other events are coalesced into one driver
+run per event loop iteration.
 """
 
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message

@@ -1,7 +1,7 @@
 """Tracks this member's role and its links to the other members.
 
-From the core's role, leader and term, it selects the write batcher, resends pending batches and tells
-the engine whether this member is the leader. It never applies entries, writes to disk or blocks.
+When the Raft role, leader or term changes, this module selects the matching write batcher, resends pending batches
+and tells the engine whether this member is the leader. It never applies entries, writes to disk or blocks.
 """
 
 from collections.abc import Callable
@@ -109,8 +109,8 @@ class Peering:
     def allow_own_batches(self, *, allowed: bool) -> None:
         """Allow or block the submission of write batches from this node's own clients.
 
-        They are blocked while the state is being replaced, because batch numbering depends on that
-        state.
+        Batches are blocked while the state machine's state is being replaced, because their sequence numbers come
+        from that state.
         """
         self.may_serve = allowed
         bytes_max = self._settings.pending_bytes_max if allowed else 0
@@ -118,7 +118,7 @@ class Peering:
         self._choose_batcher()
 
     def on_ready(self, ready: Ready) -> None:
-        """Handle the parts of a Ready that involve peer connections or a new random election timeout."""
+        """Reset the election timeout, update the peer links and fetch a snapshot, as requested by `ready`."""
         if ready.reset_election_timeout:
             self._reset_election_timeout()
         if ready.membership is not None:
@@ -170,10 +170,10 @@ class Peering:
             self.links.send_eligibility(self._core.leader_id, self._core.term, ineligible)
 
     def connect_new_members(self) -> None:
-        """Connect to new members once a log truncation can no longer reassign their IDs.
+        """Connect to newly added members once their member IDs are final.
 
-        The first message binds a waiting node to its ID, which could not be undone if the entry
-        that assigned the ID were later truncated.
+        A waiting node permanently adopts its ID from the first message it receives. Connecting earlier is unsafe,
+        because the log entry that assigned the ID could still be truncated.
         """
         if self._joining and self._choose_linked() != self._linked:
             self._follow_links()
@@ -217,7 +217,7 @@ class Peering:
             self._following.resend_pending()
 
     def link_lost(self, member: MemberId, *, reset: bool) -> None:
-        """Handle a lost connection to a member by discarding the write batches that it had queued on this node.
+        """Discard the queued write batches of a member whose connection was lost.
 
         If that member is the leader and it reset the connection, campaign without waiting for the
         election timeout.
@@ -261,7 +261,7 @@ class Peering:
         self._choose_batcher()
 
     def _choose_linked(self) -> dict[MemberId, Member]:
-        """Return the other members to connect to: those whose IDs can no longer be reassigned by a log truncation."""
+        """Return the peers to connect to. Skip those whose IDs could still be reassigned after a log truncation."""
         core = self._core
         known = core.confirmed_members() - {core.config.member_id}
         return {member.id: member for member in core.membership.members if member.id in known}
@@ -281,7 +281,7 @@ class Peering:
     def _update_links(self) -> None:
         """Update the members that the transport connects to.
 
-        Links to removed members are kept for now, because a removed leader keeps leading until its
+        Links to removed members stay open for a grace period, because a removed leader keeps leading until its
         removal commits.
         """
         departed = {member: known for member, (known, _) in self._departed.items()}

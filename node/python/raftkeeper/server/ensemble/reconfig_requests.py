@@ -1,7 +1,7 @@
 """Routing of ZooKeeper's reconfig requests from a client's member to the leader and back.
 
-On the leader, the admin package executes them through `on_request`. This module also publishes each
-final membership to the engine as /zookeeper/config.
+The leader executes each request by calling `on_request`, which the admin package provides. This module also
+publishes the committed membership as /zookeeper/config.
 """
 
 from collections.abc import Callable
@@ -111,7 +111,10 @@ class ReconfigRequests:
     # Handling reconfig requests forwarded by other members
 
     def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
-        """Execute a forwarded reconfig request if this member is the leader. The sender has authorized the client."""
+        """Execute a forwarded reconfig request if this member is the leader.
+
+        The forwarding member has already checked the client's permissions.
+        """
 
         def reply(code: int) -> None:
             self._links.send_reconfig_result(sender, number, -code, self._core.config_index)

@@ -20,7 +20,7 @@ class EnsembleSettings:
     """Maximum total size of this member's write batches in flight. At the limit, further client writes wait."""
 
     log_bytes_max: int = 16 * 1024 * 1024
-    """Total size of the in-memory log entries at which a leader stops proposing new ones.
+    """The leader stops proposing entries while its in-memory log is larger than this.
 
     It must exceed the size of the Raft core's log cache.
     """

@@ -1,8 +1,9 @@
 """Replicates how much state each member can hold, and reports the resulting alarm.
 
-Every member sends its capacity to the leader, which writes the table of all capacities to the log when it changes.
-The state machine enforces the table (`crates/engine/src/machine/capacity.rs`). Nothing here rejects a write, because a
-local decision would make members with different limits diverge.
+Every member reports its capacity to the leader. When a capacity changes, the leader appends the table of all
+capacities to the log. The state machine enforces the table (`crates/engine/src/machine/capacity.rs`).
+
+This module never rejects a write itself: members with different limits would decide differently and diverge.
 """
 
 from dataclasses import dataclass
@@ -15,16 +16,16 @@ from raftkeeper.server.memory.budget import MIB, WARNING_PERCENT
 from raftkeeper.server.write_path.interfaces import Capacity, PeerLinks
 
 PRESSURE_EXPIRY_US: Final = 5_000_000
-"""Time without a report from a member after which its memory pressure flag is cleared.
+"""A member's memory pressure flag is cleared if the member sends no report for this long.
 
-This keeps a crashed member from blocking writes. Its memory capacity still counts, because it must be able to hold
-the state when it returns.
+A crashed member therefore cannot block writes. Its memory capacity still limits the state size, because the state
+must fit when the member returns.
 """
 
 PROPOSAL_RETRY_US: Final = 2_000_000
-"""Delay before the members' memory capacities are proposed again if the proposal was not applied.
+"""How long the leader waits for proposed memory capacities to be applied before it proposes them again.
 
-A leader with a full disk discards such a proposal.
+A retry is needed because a leader with a full disk discards the proposal.
 """
 
 

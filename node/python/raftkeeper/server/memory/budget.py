@@ -1,7 +1,7 @@
 """Divides the memory limit among the large consumers of a node. Every share is defined here.
 
-Replay and snapshot installation need no share: both stream from disk, and the old tree is freed before the new one
-is loaded. docs/operating/memory.md shows the result for common limits.
+Log replay and snapshot installation need no share of their own. Both stream from disk, and the old znode tree is
+freed before a new one is loaded. See docs/operating/memory.md for the shares at common limits.
 """
 
 from dataclasses import dataclass
@@ -26,7 +26,7 @@ WINDOW_BYTES_MAX: Final = 4 * MIB
 """Maximum size of the replication window: about 10 ms of traffic on a 2.5 Gbit/s link."""
 
 UNAPPLIED_WINDOWS: Final = 4
-"""Maximum size of the leader's in-memory log, as a multiple of the replication window size.
+"""The leader's in-memory log may grow to this many replication windows.
 
 A leader whose disk lags behind stops proposing at this size.
 """
@@ -38,10 +38,10 @@ It covers the in-memory log, the log writer's copy of it, peer queues and forwar
 """
 
 STATE_PERCENT: Final = 75
-"""Percentage of the remaining memory, after all buffers are subtracted, that the replicated state may use.
+"""Percentage of memory that the replicated state may use, after subtracting the runtime and all buffers.
 
-Half of the rest is for client sockets. The other half covers fragmentation, sessions, the temporary memory of a
-request, and dirty pages.
+The remainder is split in half. One half is for client sockets, and the other covers fragmentation, sessions,
+temporary request memory and dirty pages.
 """
 
 WARNING_PERCENT: Final = 80
@@ -82,7 +82,7 @@ class MemoryBudget:
 
     @property
     def log_bytes(self) -> int:
-        """The size of the log entries in memory at which a leader stops proposing."""
+        """The maximum size of the in-memory log. A leader stops proposing entries at this size."""
         return UNAPPLIED_WINDOWS * self.window_bytes
 
     @property
@@ -92,7 +92,7 @@ class MemoryBudget:
 
     @property
     def sockets_bytes(self) -> int:
-        """The memory for the fixed cost of client connections, in the node and in the kernel."""
+        """The memory reserved for per-connection overhead, both in the node and in the kernel."""
         return self.state_bytes * (100 - STATE_PERCENT) // STATE_PERCENT // 2
 
     @property

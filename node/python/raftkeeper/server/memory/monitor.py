@@ -1,7 +1,7 @@
 """Measures the running node, compacts its store, and returns free memory to the operating system.
 
-The state size is an estimate, and other processes may share the cgroup. Measured use is therefore the backstop: near
-the limit, this member reports memory pressure, which raises the alarm regardless of the state size.
+The state size is only an estimate, and other processes may share the cgroup, so the node also measures its actual
+memory use. Near the limit, it reports memory pressure. This raises the memory alarm even if the state is small.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ It lets the client I/O threads take the engine lock.
 RELEASE_STEP_BYTES: Final = 8 * MIB
 """Free memory is returned to the operating system whenever the znode tree has shrunk by this much.
 
-Small steps keep the allocator from being locked for long.
+Releasing a little at a time avoids holding the allocator's lock for long.
 """
 
 RELEASE_INTERVAL_US: Final = 10_000_000

@@ -13,7 +13,7 @@ _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 _LIMIT_FILES = {"cgroup": ("memory.limit_in_bytes",), "cgroup2": ("memory.max", "memory.high")}
 """The memory limit files by cgroup version.
 
-memory.high counts as a limit, because above it the kernel throttles a process until it misses
+memory.high is treated as a limit because the kernel throttles a process that exceeds it, which causes missed
 heartbeats.
 """
 
@@ -79,7 +79,7 @@ def read_process_bytes() -> int:
 
 
 def read_cgroup_bytes(cgroup: Path) -> int:
-    """Return the memory of all processes in a cgroup that the kernel cannot reclaim, or 0 if unknown."""
+    """Return the unreclaimable memory used by all processes in a cgroup, or 0 if unknown."""
     stat = _read_stat(cgroup)
     names = _UNRECLAIMABLE_V2 if "anon" in stat else _UNRECLAIMABLE_V1
     return sum(stat.get(name, 0) for name in names)
@@ -96,8 +96,8 @@ def _read_limits(limit_files: list[Path]) -> Iterator[MemoryLimit]:
     for file in limit_files:
         if (text := _read(file).strip()).isdecimal():
             yield MemoryLimit(int(text), str(file), file.parent)
-    # Read memory.stat too, because cgroup v1 reports there the limit of ancestor groups that are not mounted
-    # in the container.
+    # An ancestor cgroup may impose a limit without being mounted in the container. With cgroup v1, that limit is
+    # visible in memory.stat.
     for cgroup in [file.parent for file in limit_files if file.name in _LIMIT_FILES["cgroup"]][-1:]:
         if inherited := _read_stat(cgroup).get("hierarchical_memory_limit"):
             yield MemoryLimit(inherited, str(cgroup / "memory.stat"), cgroup)

@@ -5,9 +5,10 @@
 A peer authenticates with a TLS certificate, the shared secret in `peer.secret_file`, or both. Every configured method
 is required on every connection. Callers then use `handshake` to check that the peer is the expected member.
 
-A proof of the secret is an HMAC-SHA256 over the sender's role and every byte exchanged so far, including the nonces and
-the hellos. It therefore cannot be replayed on another connection, used for another purpose or reflected. The dialer
-goes first, because anyone can connect to an open port. Only TLS protects the traffic after the handshake (ADR 11).
+To prove that it knows the secret, a member sends an HMAC-SHA256 over its role and all bytes exchanged so far,
+including the nonces and hellos. A proof therefore cannot be replayed, reflected or reused for another purpose. The
+dialer sends its proof first, so that a stranger who connects to the port obtains none. After the handshake, only
+TLS protects the traffic (ADR 11).
 
 With `peer.kerberos_keytab`, four more frames precede the challenge (`member_tickets.py`):
 
@@ -46,7 +47,8 @@ from raftkeeper.storage.files import sync_to_disk
 LENGTH_MIN: Final = 32
 """Minimum length of the shared peer secret.
 
-Any host that a member dials receives an HMAC keyed with the secret, and could brute-force a short one.
+Any host that a member dials receives an HMAC keyed with the secret. A short secret could be brute-forced from that
+HMAC.
 """
 COUNT_MAX: Final = 4
 """Maximum number of secrets in the peer secret file. Rotating a secret needs two."""
@@ -82,7 +84,7 @@ def parse_secrets(text: bytes) -> tuple[bytes, ...]:
 
 
 def make_secret_file(path: Path) -> None:
-    """Atomically create a file with a new secret that only its owner can read.
+    """Atomically create an owner-only file that contains a new random secret.
 
     Raises:
         FileExistsError: The file already exists.
@@ -169,7 +171,7 @@ class Transcript:
         return self._hash.digest()
 
     def prove(self, role: Role) -> bytes:
-        """Build a frame that proves knowledge of each configured secret. The peer needs to share only one of them."""
+        """Build a frame with one proof per configured secret. The peer accepts it if any proof matches."""
         nonce = secrets.token_bytes(NONCE_BYTES)
         proofs = [self._proof(secret, role, nonce) for secret in self._known]
         return self.add(codec.pack({"nonce": nonce, "proofs": proofs}))

@@ -52,7 +52,7 @@ class ReconfigResult(NamedTuple):
 
 
 class Eligibility(NamedTuple):
-    """A member's report to the leader of `term`, giving the reason why it should not be the leader ('' if none)."""
+    """A member's report to the leader on whether it is eligible for leadership, and if not, why."""
 
     term: int
     ineligible: str
@@ -65,7 +65,7 @@ class DiskReport(NamedTuple):
 
 
 class Fragment(NamedTuple):
-    """One piece of the append messages and write batches queued on a peer connection.
+    """One piece of the bulk data (appends and write batches) queued on a peer connection.
 
     The receiver reassembles the pieces in order.
     """

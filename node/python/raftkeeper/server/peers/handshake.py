@@ -273,10 +273,10 @@ def check_acceptor(response: Hello, hello: Hello) -> Rejection | None:
 def check_level(
     other: Hello, member_id: int, feature_level: int, level_in_use: int
 ) -> Rejection | None:
-    """Return a rejection unless both releases are compatible and each supports the other's active feature level.
+    """Check that this node and a peer have compatible feature levels. Return a rejection, or None.
 
-    Both directions are checked, because a newly added node has no membership yet and learns the
-    level from its peer.
+    The two releases must be compatible, and each must support the level that the other has in use. Both directions
+    matter, because a newly added node has no membership yet and learns the level from its peer.
     """
     me = f"member {member_id}" if member_id != NO_MEMBER else "the node waiting to be added"
     reason = (
@@ -288,7 +288,7 @@ def check_level(
 
 
 def adopts(hello: Hello, incarnation: bytes) -> bool:
-    """Return whether the hello assigns a cluster and member ID to the waiting node with this incarnation."""
+    """Return whether `hello` tells this waiting node, identified by `incarnation`, to join a cluster."""
     return (
         hello.purpose is Purpose.MESSAGES
         and hello.to_incarnation == incarnation
@@ -311,10 +311,12 @@ class LinkState:
 
 
 def is_crossed(own_id: int, hello: Hello, link_state: LinkState) -> bool:
-    """Return whether to reject an incoming connection because both members dialed at once and this node's dial wins.
+    """Return whether an incoming connection must be rejected in favor of this node's simultaneous dial.
 
-    The dial of the member with the higher ID wins. A peer dials only when it has no link. An existing local link is
-    therefore stale, unless it is recent enough that both sides were dialing and the peer has not restarted since.
+    When two members dial each other at once, the one with the higher ID keeps its connection.
+
+    A peer dials only when it has no link, so an existing local link is normally stale. The exception is a link that
+    this node dialed within the last `CROSSING_S` seconds, if the peer has not restarted since.
     """
     if own_id < hello.member_id:
         return False

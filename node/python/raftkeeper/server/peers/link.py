@@ -3,10 +3,12 @@
 `send` and `data_received` are implemented in Rust (`node/crates/bindings/src/message_stream.rs`).
 Raft messages may be dropped. A batch is never dropped; the link is closed instead.
 
-`BULK_MESSAGES` are flow-controlled (`send_window`) and stay in order among themselves. All other
-messages may overtake them. To keep small writes out of Python, Rust gets a credit of one fragment's
-length. The first frame that exceeds the credit is sent in fragments, and the first acknowledgement
-also covers the bytes that were sent on credit.
+`BULK_MESSAGES` are flow-controlled (`send_window`) and stay in order among themselves. All other messages may
+overtake them.
+
+Small bulk messages bypass Python: the Rust side may send up to one fragment's worth of bytes directly (its credit).
+A frame that exceeds the credit is queued and sent in fragments. The acknowledgement of the first fragment also
+covers the bytes that were sent directly.
 """
 
 import asyncio
@@ -187,8 +189,8 @@ class Link(MessageStream, asyncio.Protocol):
             spent_bytes = 0
         if self._queue:
             self._context.metrics.window_waits += 1
-        # If frames are still queued, the loop ended with `allowance` at 0. The credit is then 0 too, so new frames
-        # cannot overtake them.
+        # The credit is the number of bytes that may bypass the queue. It is 0 while frames are still queued, so new
+        # frames cannot overtake them.
         self.credit_bytes = max(0, allowance - spent_bytes)
         self._granted_bytes = spent_bytes + self.credit_bytes
 

@@ -32,8 +32,8 @@ HANDSHAKE_TIMEOUT_S: Final = 3.0
 CONNECT_TIMEOUT_S: Final = 1.0
 """Timeout for a TCP connect.
 
-The kernel would resend the SYN after a second anyway, and a new attempt also resolves the host name
-again.
+A longer timeout would not help: the kernel resends the SYN only after a second, and a fresh attempt also resolves
+the host name again.
 """
 
 RESOLVE_TIMEOUT_S: Final = 3.0
@@ -49,7 +49,7 @@ STABLE_AFTER_S: Final = 1.0
 """Minimum time that a peer connection must stay open to reset the reconnect backoff."""
 
 CROSSING_S: Final = HANDSHAKE_TIMEOUT_S + CONNECT_TIMEOUT_S
-"""Maximum time between two members' attempts to dial each other for the attempts to count as simultaneous.
+"""Two members that dial each other within this time are considered to have dialed simultaneously.
 
 If a peer dials later than this, it must have lost the existing connection.
 """
@@ -62,8 +62,8 @@ ACCEPT_BACKLOG: Final = 128
 STALL_TIMEOUT_MS: Final = 3_000
 """Time that sent data may stay unacknowledged before the connection is closed (TCP_USER_TIMEOUT).
 
-By default the kernel retries for 15 minutes with exponential backoff, which would prolong a healed
-partition.
+By default the kernel retries for 15 minutes with exponential backoff, which would delay recovery after a partition
+heals.
 """
 
 KEEPALIVE_IDLE_S: Final = 3
@@ -72,13 +72,15 @@ KEEPALIVE_PROBES: Final = 3
 """Number of TCP keepalive probes. Keepalives detect dead links between followers, which carry no heartbeats."""
 
 MESSAGE_QUEUE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Number of unsent bytes on a link above which further Raft messages are dropped.
+"""Raft messages are dropped while a link has more than this many unsent bytes.
 
 It is twice the append window, so a healthy link never reaches it.
 """
 
 BATCH_QUEUE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Number of unsent bytes on a link above which the link is reset, because a write batch must never be dropped.
+"""A link is reset if a write batch would be queued behind more than this many unsent bytes.
+
+Unlike Raft messages, write batches must never be dropped silently.
 
 A follower has at most 4 MiB plus one batch in flight, so reaching this limit indicates a broken
 network.
@@ -96,7 +98,7 @@ It is a fifth of the default election timeout.
 """
 
 UNQUEUED_DELAY_US: Final = 10_000
-"""Variation in the round-trip time that is attributed to jitter, and not to a queue on the network path."""
+"""A round-trip time increase up to this size is treated as jitter, not as queueing in the network."""
 
 WINDOW_BYTES_MIN: Final = 8 * 1024
 """Initial send window, used while the bandwidth is unknown. Sending this much takes 65 ms at 1 Mbit/s."""
@@ -146,7 +148,7 @@ it.
 # Other limits
 
 CAUSES_KEPT: Final = 256
-"""Number of logged handshake rejections remembered to suppress duplicates. The set is cleared when it is full."""
+"""Maximum number of handshake rejections to remember for log deduplication. All are forgotten at the limit."""
 
 REASON_BYTES_MAX: Final = 300
 """Maximum length of peer-supplied text that is logged."""

@@ -59,8 +59,7 @@ class LinkEntry:
 class LinkTable:
     """Maintains one connection (link) to each peer, by dialing peers and accepting their connections.
 
-    The handler is called only from event loop callbacks, never from within a call that the write
-    path makes.
+    The peer handler is always called from an event loop callback, so the write path is never re-entered.
     """
 
     def __init__(
@@ -296,8 +295,8 @@ class LinkTable:
             rejection = check_acceptor(response, hello)
             by_us = True
             if rejection is None:
-                # This is the only link to the peer: an incoming connection that completed first would have
-                # canceled this attempt.
+                # No other link to this peer can exist. If an incoming connection had completed first, this task
+                # would have been canceled.
                 self.establish(connection, response, dialed_by_us=True)
                 return True
         else:

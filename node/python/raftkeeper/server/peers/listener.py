@@ -27,7 +27,7 @@ AcceptHandler = Callable[[AcceptedPeer], Rejection | None]
 
 
 class RejectionLog:
-    """Logs rejected peer connections, once per peer and cause until the peer connects, to avoid flooding the log."""
+    """Logs rejected peer connections. Repeats for the same peer and cause are suppressed until the peer connects."""
 
     def __init__(self, metrics: PeerMetrics) -> None:
         self._metrics = metrics

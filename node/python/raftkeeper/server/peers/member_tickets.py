@@ -1,8 +1,8 @@
 """Mutual Kerberos authentication between members (GSSAPI, RFC 4121).
 
-Each side accepts only the principals of members. The dialer finally signs the handshake transcript
-with the session key, so an intercepted ticket cannot be reused. Channel bindings would not be
-enough, because the library also accepts tickets without them.
+Each side accepts only the principals of members. As the last step, the dialer signs the handshake transcript with
+the session key, so an intercepted ticket cannot be reused. Channel bindings would not prevent reuse, because the
+GSSAPI library also accepts tickets that have none.
 
 `authentication.py` defines the frames. This module is imported only if `peer.kerberos_keytab` is
 set.
@@ -45,7 +45,7 @@ class MemberTickets:
         self._store = {"client_keytab": str(keytab), "ccache": f"MEMORY:{secrets.token_hex(8)}"}
         self._kdc_lock = threading.Lock()
         self._overdue: Future[tuple[bytes, Sign]] | None = None
-        """The last KDC request that timed out. No new one is made until it completes."""
+        """The last KDC request that timed out. No further requests are made while it is still running."""
         with _translate_errors():
             self._accepting = gssapi.Credentials(
                 name=_name(principal),

@@ -81,7 +81,7 @@ class PeerConnection(asyncio.Protocol):
             self.transport.close()
 
     def abort(self) -> None:
-        """Close the connection immediately, or as soon as it opens."""
+        """Close the connection without flushing. If it is still connecting, close it as soon as it opens."""
         self._aborted = True
         if self.transport is not None:
             self.transport.abort()
@@ -162,7 +162,10 @@ def prepare(sock: socket.socket) -> None:
 
 
 class DialFailed(Exception):
-    """A connection attempt failed. `refused` means that nothing is listening, so the process is down."""
+    """A connection attempt failed.
+
+    `refused` is true if nothing is listening on the peer's port, which means that its process is down.
+    """
 
     def __init__(self, text: str, *, refused: bool = False) -> None:
         super().__init__(text)

@@ -2,13 +2,13 @@
 
     fetcher: request     sender: metadata, or a rejection     fetcher: start offset     sender: chunks
 
-The sender keeps the file open, so retention can delete it during a transfer. It reads in a worker thread and sends the
-file as it is on disk, under one rate limit for all transfers. The fetcher acknowledges each chunk, so that a
-`SendWindow` keeps the transfer from delaying heartbeats.
+The sender reads the snapshot file in a worker thread and sends it unchanged. All transfers share one rate limit.
+The file stays open, so deleting it during a transfer is harmless. The fetcher acknowledges each chunk, which lets a
+`SendWindow` keep the transfer from delaying heartbeats.
 
-An interrupted fetch resumes from the bytes already on disk. Storage gives the file its final name only once it is
-verified and durable. There is one fetch at a time, and its result is reported exactly once, with backoff after
-repeated failures.
+An interrupted fetch resumes from the bytes already on disk. The file gets its final name only once it is verified
+and durable. Only one fetch runs at a time, and its result is reported exactly once. Repeated failures are reported
+with increasing delays.
 """
 
 import asyncio
@@ -235,7 +235,7 @@ Connect = Callable[[int, int], Awaitable[PeerConnection]]
 
 
 class FetchFailed(Exception):
-    """Repeated connections to the sender made no progress."""
+    """A snapshot fetch was aborted after several connection attempts without progress."""
 
 
 class SnapshotUnavailable(Exception):
@@ -243,7 +243,7 @@ class SnapshotUnavailable(Exception):
 
 
 def decide_pause_s(failures: int) -> float:
-    """Return the delay in seconds before a failed snapshot fetch is reported.
+    """Return how many seconds to wait before reporting a failed snapshot fetch, which delays the retry.
 
     The first failure is reported immediately, since another member may offer a snapshot.
     """
@@ -379,7 +379,7 @@ class SnapshotFetcher:
         finished = False
         try:
             await self._copy(connection, incoming, size)
-            # Mark the transfer as finished, so that the `finally` block does not keep a partial file.
+            # `finish` takes over the file, so the `finally` block must not close it.
             finished = True
             return await self._in_thread(incoming.finish)
         except StorageError:

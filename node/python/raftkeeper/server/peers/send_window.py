@@ -4,9 +4,9 @@ A 1 MB entry occupies a 20 Mbit/s link for 400 ms, which is longer than the elec
 our own queue is not enough: the kernel, a proxy or a router accepts megabytes, and we cannot reorder those. A second
 connection would still share the router's queue, and would report a healthy link while large packets are being dropped.
 
-So bulk data is sent in fragments that the receiving process acknowledges, and the bytes in flight are limited to what
-the path recently delivered in a little more than one round trip. The rest waits at the sender, where heartbeats can
-overtake it. While no queue builds up, the limit about doubles with each round trip. See ADR 14.
+Bulk data is therefore sent in fragments, which the receiving process acknowledges. The bytes in flight are limited
+to what the network recently delivered in a little more than one round trip. Other data waits at the sender, where
+heartbeats can overtake it. The limit roughly doubles every round trip until a queue builds up. See ADR 14.
 """
 
 from collections import deque
@@ -20,16 +20,16 @@ class SendWindow:
     def __init__(self) -> None:
         self.in_flight_bytes = 0
         self._in_flight: deque[tuple[int, int, bool]] = deque()
-        """The send time and length of each unacknowledged fragment, and whether it was sent with nothing in flight."""
+        """Unacknowledged fragments, as (send time, length, whether nothing else was in flight at that time)."""
         self._delivered: deque[tuple[int, int]] = deque()
-        """The time of each recent acknowledgement, and the bytes that it adds to the window."""
+        """Recent acknowledgements, as (arrival time, bytes added to the window)."""
         self._delivered_bytes = 0
         self._peak_bytes = 0
         self._peak_us = 0
         self._round_trip_us = 0
         """The round-trip time, excluding queueing caused by this sender."""
         self._is_delayed = False
-        """Whether the window was full and the latest acknowledgement took clearly longer than the round-trip time."""
+        """Whether the network seems congested: the window was full and the latest acknowledgement arrived late."""
         self._epoch = 0
         self._is_draining = False
 
@@ -60,8 +60,8 @@ class SendWindow:
         self._is_delayed = (
             was_full and round_trip_us > self._round_trip_us + link_limits.QUEUE_DELAY_US // 2
         )
-        # A fragment that met no queue counts twice, so that the window doubles with each round trip
-        # however long that takes (slow start, RFC 5681).
+        # Slow start (RFC 5681): count a fragment twice if it was not delayed by queueing. The window then doubles
+        # with each round trip.
         is_queued = round_trip_us > self._round_trip_us + link_limits.UNQUEUED_DELAY_US
         credit = length if is_queued else 2 * length
         self._delivered.append((now_us, credit))
@@ -76,12 +76,13 @@ class SendWindow:
             self._peak_bytes, self._peak_us = self._delivered_bytes, now_us
 
     def _drain(self, now_us: int) -> bool:
-        """Pause sending until nothing is in flight if acknowledgements are delayed. Return whether sending is paused.
+        """Return whether sending is paused so that the round-trip time can be measured again.
 
-        This happens at most once per ROUND_TRIP_MEMORY_US. Only an empty network path shows whether
-        the delay comes from a queue or from a longer route. All connections of a process pause at
-        the same time and resume slowly. Otherwise each connection would mistake the queueing caused
-        by the others for network latency, and would enlarge its window.
+        Late acknowledgements can mean a queue or a longer route, and only an idle path reveals which. Sending
+        therefore pauses until nothing is in flight, at most once per ROUND_TRIP_MEMORY_US.
+
+        All connections of a process pause together and resume slowly. Otherwise each would mistake the queueing
+        caused by the others for network latency, and would enlarge its window.
         """
         epoch = now_us // link_limits.ROUND_TRIP_MEMORY_US
         if epoch != self._epoch:

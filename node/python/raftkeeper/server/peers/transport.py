@@ -421,8 +421,8 @@ class PeerTransport:
             raise
 
     def _note_discovery(self, address: str, error: PeerError | None) -> None:
-        # Record discovery errors only before bootstrap, when all addresses come from the configured
-        # member list. This keeps `_discovery_errors` bounded.
+        # Record errors only before bootstrap. At that stage only the configured members are queried, so
+        # `_discovery_errors` cannot grow without bound.
         if self._link_table is None:
             self._discovery_errors[address] = error
 

@@ -15,7 +15,7 @@ from raftkeeper.server.reloading_files import ReloadingFiles
 from raftkeeper.server.sasl.mechanism import AuthenticationFailed, StepResult
 
 REALM = "zk-sasl-md5"
-"""The realm and server name that ZooKeeper's clients have built in."""
+"""The realm and server name that are hard-coded in ZooKeeper's clients."""
 
 SERVICE = "zookeeper/"
 """Required prefix of the `digest-uri` in a client's response."""

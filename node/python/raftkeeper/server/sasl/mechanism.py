@@ -4,7 +4,7 @@ from typing import NamedTuple, Protocol
 
 
 class AuthenticationFailed(Exception):
-    """The peer's credentials or tokens are invalid. The message is meant for the log."""
+    """The remote side sent invalid credentials or tokens. The exception message is intended for the log."""
 
 
 class StepResult(NamedTuple):

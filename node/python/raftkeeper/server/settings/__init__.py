@@ -27,4 +27,4 @@ RELOADABLE = (
 """The settings that SIGHUP reloads. No component may keep a copy of their values."""
 
 PERMISSIVE_BY_DEFAULT = ("admin.tls_admin_names", "four_letter.whitelist")
-"""The reloadable settings whose default value can allow more access than a configured value."""
+"""Settings that a reload must not reset by omission, because their defaults can allow more access."""

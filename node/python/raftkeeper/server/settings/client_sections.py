@@ -270,7 +270,7 @@ DigestAlgorithm = Literal[
 ]
 
 SHA1_BITS: Final = 160
-"""Digest size of SHA1. The names of the other algorithms end with their digest size."""
+"""Digest size of SHA1 in bits. For the other algorithms, the size is taken from the end of the name."""
 
 
 class Auth(Section):
@@ -359,7 +359,7 @@ class Auth(Section):
     @field_validator("super_digest")
     @classmethod
     def check_digest(cls, value: str, info: ValidationInfo) -> str:
-        """Require a user name, a colon and a hash of the algorithm's digest size."""
+        """Require the form `user:hash`, where the hash length matches the configured digest algorithm."""
         algorithm = info.data.get("digest_algorithm", "SHA1")
         if not value:
             return value

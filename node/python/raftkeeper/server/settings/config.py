@@ -17,11 +17,11 @@ from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
 
 ENTRY_OVERHEAD_BYTES = 64 * KIB
-"""Upper bound on the size of a log entry excluding its requests: its headers and one client's identities."""
+"""Maximum overhead of a log entry beyond its requests: the headers and one client's auth identities."""
 DECISIONS_BYTES_MAX = 128 * KIB
-"""Upper bound on the size of the requests that the leader itself adds to a log entry.
+"""Maximum total size of the internal requests that the leader adds to one log entry.
 
-This is 64 KiB, plus the expiry of 4,096 sessions.
+It allows for 4,096 session expiries and 64 KiB of other internal requests.
 """
 
 
@@ -127,7 +127,10 @@ class Memory(Section):
 
     @model_validator(mode="after")
     def check_limit(self) -> Self:
-        """Reject a memory limit that an empty node would exhaust, which would block writes on all members."""
+        """Reject a memory limit that is too small even for an empty node.
+
+        Such a node would block writes on all members.
+        """
         if 0 < self.limit_bytes < 64 * MIB:
             raise ValueError(
                 f"memory.limit_bytes is {self.limit_bytes}: use at least {64 * MIB} (64 MiB), "
@@ -293,14 +296,17 @@ class Config(Section):
     @computed_field  # type: ignore[prop-decorator]
     @property
     def record_bytes_max(self) -> int:
-        """Maximum size of a log entry that holds no large ClickHouse write: a full batch plus one more request."""
+        """Maximum size of an ordinary log entry: a full batch plus one more request.
+
+        Entries with large ClickHouse writes can exceed it.
+        """
         requested = self.storage.batch_bytes_max + self.client.frame_bytes_max
         return max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
 
     @computed_field  # type: ignore[prop-decorator]
     @property
     def large_write_bytes_max(self) -> int:
-        """Maximum size of one ClickHouse write. It leaves a quarter of a log segment for the rest of its entry."""
+        """Maximum size of one ClickHouse write: three quarters of a log segment, leaving room for other requests."""
         return self.storage.segment_bytes // 4 * 3
 
     @computed_field  # type: ignore[prop-decorator]
@@ -389,7 +395,7 @@ class Config(Section):
 
     @model_validator(mode="after")
     def check_listed(self) -> Self:
-        """Require unique member addresses and a way to identify this node among them."""
+        """Require that the addresses in ensemble.members are unique and that this node can find its own entry."""
         ensemble = self.ensemble
         if ensemble.members and not ensemble.member and not self.peer.address:
             raise ValueError(
@@ -418,7 +424,7 @@ class Config(Section):
 
     @model_validator(mode="after")
     def check_required_schemes(self) -> Self:
-        """Require that at least one of the authentication schemes that clients must use is enabled."""
+        """If clients must authenticate, require that at least one of the accepted schemes is enabled."""
         required, client = self.auth.required_schemes, self.client
         asks_for_certificates = client.tls_port and client.tls_client_auth != "none"
         possible = {"x509"} if asks_for_certificates else set()
@@ -463,7 +469,7 @@ class Config(Section):
 
     @model_validator(mode="after")
     def check_segment(self) -> Self:
-        """Require that a segment holds four entries of the maximum size."""
+        """Require that a log segment is large enough for four entries of the maximum size."""
         if self.storage.segment_bytes < 4 * self.record_bytes_max:
             raise ValueError(
                 f"storage.segment_bytes must be at least {4 * self.record_bytes_max}: four "

@@ -29,7 +29,7 @@ set in the environment take precedence.
 """
 
 RUN_MODULE = (sys.executable, "-P", "-m")
-"""The start of a command that runs a module in a new interpreter.
+"""The command prefix for running a Python module in a new interpreter.
 
 Without -P, a file such as `secrets.py` in the current directory would be imported instead of the
 standard module.

@@ -68,8 +68,8 @@ class ConfigReloader:
                 self._apply(loaded)
 
     def _on_signal(self) -> None:
-        # SIGHUP also means that the terminal was closed. A node that was started by hand must then
-        # stop, or it would keep its ports and data directory without anyone noticing.
+        # SIGHUP is also sent when the terminal closes. Stop the node in that case, or it would linger unnoticed
+        # while holding its ports and data directory.
         if self._had_terminal and not os.isatty(_STANDARD_ERROR):
             signal.raise_signal(signal.SIGTERM)
         else:
@@ -81,7 +81,7 @@ class ConfigReloader:
                 "this node was started from a zoo.cfg, which cannot be reloaded; "
                 "restart the node to apply changes"
             )
-        # The command runs this process's own interpreter, without a shell.
+        # This call is safe: it runs the current Python interpreter and uses no shell.
         done = subprocess.run(
             self._command,
             stdin=subprocess.DEVNULL,
@@ -103,7 +103,7 @@ class ConfigReloader:
     def _check_access_settings(self, loaded: "Config", explicit: Sequence[str]) -> None:
         """Raise ValueError if an access restriction would be reset because its setting is missing.
 
-        A truncated file is often still valid, so a missing setting does not show the user's intent.
+        A truncated configuration file often still parses, so the setting may be missing by accident.
         """
         old, new = _flatten(self._config), _flatten(loaded)
         missing = [

@@ -50,7 +50,7 @@ _UNITS = {
     "_bytes_max": "bytes",
     "_bytes_per_s": "bytes per second",
 }
-"""The unit implied by each setting name suffix, for error messages about values such as `4s` that include a unit."""
+"""Units by setting name suffix. Error messages use them when a value wrongly includes a unit, as in `4s`."""
 
 _INTEGER_ERRORS = {
     "int_type",

@@ -1,14 +1,12 @@
 """Creates a new ensemble (the successor) from the state of an old one, for forced recovery and backup restore.
 
-When a majority is permanently lost, an administrator can turn one survivor into a single-member
-ensemble. Its whole log is kept, including entries not known to be committed, because the lost
-members may have acknowledged them. Writes acknowledged without the survivor are lost and cannot be
-identified.
+When a majority is permanently lost, an administrator can turn one survivor into a single-member ensemble. The
+survivor keeps its whole log, because even an entry that it does not know to be committed may have been acknowledged
+to a client. Acknowledged writes that never reached the survivor are lost and cannot be identified.
 
-The successor has a new cluster ID, so members of the old ensemble cannot join or vote in it. Its
-state may be older than what clients have seen. It therefore never reuses a zxid or session ID, and
-it expires all old sessions, whose reads and locks may no longer be valid
-(`crates/engine/src/machine/fork.rs`).
+The successor has a new cluster ID, so members of the old ensemble cannot join it or vote in it. Its state may be
+older than what clients have seen, so it never reuses a zxid or session ID. It also expires all old sessions,
+because their reads and locks may no longer be valid (`crates/engine/src/machine/fork.rs`).
 """
 
 import os
@@ -35,9 +33,10 @@ SECRET_BYTES = 32
 """Size of the cluster secret from which session passwords are derived."""
 
 TERMS_SKIPPED = 1_000_000
-"""The amount by which a forced recovery advances the term, to exceed any term that the lost members reached.
+"""A forced recovery advances the term by this much, to exceed any term that the lost members reached.
 
-The jump only keeps the two Raft logs distinguishable; the old and new ensembles never communicate.
+Safety does not depend on this, because the old and new ensembles never communicate. It only makes their logs easy
+to tell apart.
 """
 
 
@@ -105,8 +104,8 @@ def is_due(identity: Identity | None, epoch: int) -> bool:
 def recover_as_sole_member(directory: DataDirectory, engine: Engine, survivor: Survivor) -> Outcome:
     """Turn a survivor's data directory into a new single-member ensemble.
 
-    The result is durable on return. After a crash, the directory is either unchanged or completed
-    by the next start.
+    The result is durable on return. A crash either leaves the directory unchanged or lets the next start complete
+    the recovery.
 
     Args:
         directory: The survivor's locked data directory.
@@ -261,7 +260,10 @@ def _last_term(recovered: Recovered) -> int:
 
 
 def _latest_membership(recovered: Recovered) -> Membership:
-    """Return the latest membership, committed or not, with the highest `next_id` of any in the log."""
+    """Return the latest membership in the log, even if it is uncommitted.
+
+    Its `next_id` is raised to the highest value of any membership in the log.
+    """
     known = [Membership.decode(payload) for _, payload in recovered.configs]
     if recovered.snapshot is not None:
         known.insert(0, Membership.decode(recovered.snapshot.membership))

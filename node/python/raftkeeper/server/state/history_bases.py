@@ -1,4 +1,4 @@
-"""Finds the states from which a member's log can be replayed, for znode history and point-in-time restore."""
+"""Finds the snapshots from which the log can be replayed, for znode history and point-in-time restore."""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -31,7 +31,8 @@ def find_bases(
 ) -> list[Base]:
     """Return the states from which the log can be replayed, oldest first.
 
-    A member that installed a snapshot has a gap in its log, so its earlier snapshots are excluded.
+    Installing a snapshot from another member leaves a gap in the log. Snapshots from before such a gap are
+    excluded.
 
     Args:
         snapshots: The metadata and file size of each snapshot.

@@ -30,10 +30,10 @@ REFRESH_US: Final = 5_000_000
 """Interval at which the snapshot headers are reread and retention is checked, even on an idle member."""
 
 STEPS: Final = 8
-"""Number of steps into which the history's time and size limits are divided.
+"""Controls the spacing of the snapshots that are kept as history.
 
-History is released one step at a time. Only one snapshot per step is kept, because the log can
-rebuild the states in between.
+One snapshot is kept per `retention_ms / STEPS` of time or `bytes_max / STEPS` of log, whichever comes first. The
+states in between can be rebuilt from the log.
 """
 
 
@@ -204,9 +204,8 @@ class HistoryRetention:
         if any(meta.index not in kept for meta, _ in headers[self._config.snapshot.retain :]):
             self._headers = None
             await asyncio.to_thread(snapshots.release, kept)
-        # Purge if that frees disk space. Also purge once after a restart: recovery hands Raft the
-        # entire log on disk, including entries kept only as history, and purging makes Raft compact
-        # them.
+        # Purge if that would free disk space. Also purge once after a restart, because Raft initially loads the
+        # entire log on disk. The purge makes Raft drop the entries that are kept only as history.
         is_due = self._writer.bytes_until(first) or (plan.extra_bytes and not self._has_purged)
         if is_due and not self._snapshotter.why_blocked():
             self._has_purged = True

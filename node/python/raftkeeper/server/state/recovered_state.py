@@ -1,4 +1,4 @@
-"""Loads recovered storage into the Raft core and the engine, which do not depend on the storage package.
+"""Loads the recovered contents of a data directory into the Raft core and the engine.
 
 The node, `data inspect`, the simulator and the crash tests all use these functions, so they agree on which data
 directories are valid.

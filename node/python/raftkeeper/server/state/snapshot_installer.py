@@ -44,8 +44,8 @@ class Step(Enum):
 class SnapshotInstaller:
     """Fetches and installs one snapshot at a time.
 
-    A fetch that the Raft core requests supersedes a fetch that repairs a diverged state, because
-    either snapshot replaces the state.
+    If the Raft core requests a snapshot while one is being fetched to repair a diverged state, the repair fetch is
+    canceled. The core's snapshot replaces the diverged state anyway.
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class SnapshotInstaller:
         self._fetching: Purpose | None = None
         self._step = Step.NONE
         self._snapshot: SnapshotMeta | None = None
-        """The snapshot being installed, or None if there is none or it has been superseded."""
+        """The snapshot being installed, if any. It is cleared when the installation is superseded."""
         self._restoring: Iterator[None] | None = None
 
     @property
@@ -142,7 +142,7 @@ class SnapshotInstaller:
         is_behind_commit = meta.index <= self._core.commit_index
         if self.diverged and not self.is_replacing and purpose is not None:
             if purpose is Purpose.CATCH_UP and is_behind_commit:
-                self._offer(meta)  # Offering the snapshot to the core completes its fetch.
+                self._offer(meta)  # this also tells the Raft core that its fetch has ended
             self._snapshot = meta
             if self._step is not Step.CLEARING:
                 self._step = Step.WAITING
@@ -151,7 +151,7 @@ class SnapshotInstaller:
             self._offer(meta)
 
     def install(self, installed: CoreMeta) -> tuple[int, int]:
-        """Start restoring the snapshot that the core has installed.
+        """Start loading into the engine the snapshot that the Raft core has just accepted.
 
         Return the index and term at which the log restarts.
         """
@@ -221,16 +221,20 @@ class SnapshotInstaller:
 
     @property
     def _min_snapshot_index(self) -> int:
-        """The lowest index that a repair snapshot may have, so that the local log still holds all entries after it."""
+        """The lowest snapshot index that can repair a diverged state.
+
+        An older snapshot would leave a gap before the first entry of the local log.
+        """
         return self._writer.indexes_until(self._core.applied_index).start - 1
 
     def _advance(self) -> None:
-        """Take the next step in repairing a diverged state, unless that step has to wait.
+        """Continue the repair of a diverged state, if the Raft core is ready for the next step.
 
-        The engine must not get ahead of the core, or the core would deliver entries that the engine
-        already has. The repair therefore waits until the core has delivered every entry that the
-        snapshot covers. A snapshot beyond the commit index is offered to the core, which installs
-        it or advances its commit index.
+        The repair waits until the core has delivered every entry that the snapshot covers. Otherwise the core would
+        later deliver entries that the engine already has.
+
+        A snapshot beyond the commit index is offered to the core instead. The core then installs it or advances its
+        commit index.
         """
         meta, core = self._snapshot, self._core
         if meta is None or self._step not in {Step.WAITING, Step.CLEARED}:
@@ -248,8 +252,8 @@ class SnapshotInstaller:
         elif self._step is Step.WAITING:
             self._remove_others(meta)
         else:
-            # Offer the snapshot even if the Raft core has since caught up from the log, because the core
-            # cannot start another fetch until this one is completed.
+            # Offer the snapshot even if the Raft core no longer needs it. The offer ends the core's current fetch,
+            # and until then the core cannot start another.
             self._offer(meta)
             if not is_ahead:
                 self._restore(meta)

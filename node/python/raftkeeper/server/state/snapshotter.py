@@ -114,7 +114,7 @@ class Snapshotter:
         return self._core.applied_index
 
     def start_for_peer(self) -> None:
-        """Start a snapshot that another member needs, unless the backoff after a recent failure is still running."""
+        """Start a snapshot for a peer that needs one, unless a recent snapshot failed and the retry is not yet due."""
         if self._clock.now_us() >= self._not_before_us:
             self.start()
 
@@ -187,8 +187,8 @@ class Snapshotter:
         history_bytes = writer.bytes_until(core.first_index - 1)
         if writer.metrics()["log_disk_bytes"] - history_bytes < keep_bytes:
             index = min(index, core.first_needed_index - 1)
-        # Compact the Raft log even if history retention (`keep_from`) keeps older entries on disk. A
-        # follower that far behind catches up faster from a snapshot.
+        # Compact Raft's view of the log even if older entries stay on disk as history (`keep_from`). A follower
+        # that needs those entries catches up faster from a snapshot.
         if first := writer.first_index_after_purge(index):
             core.compact(min(first - 1, core.applied_index))
         return writer.purge(

@@ -1,7 +1,7 @@
 """Applies committed entries to the engine, exactly once and in log order, and delivers the responses.
 
-Most entries are applied immediately. Entries replayed at startup, entries that take several loop
-iterations, and everything after them are queued and applied in time slices, so that health checks
+Most entries are applied immediately. Entries are queued during replay at startup, and when one entry needs several
+event loop iterations. Later entries queue behind them. The queue is applied in time slices, so that health checks
 and votes are still handled. Nothing is applied while the engine's state is being replaced.
 
 The queue holds index ranges and reads the entries from disk when needed, so a long backlog costs no
@@ -31,7 +31,7 @@ LogRecord = tuple[int, int, int, bytes]
 
 @dataclass(slots=True)
 class _Range:
-    """A queued range of entries, and its records once reading has started."""
+    """A range of log entries that are waiting to be applied, with an iterator over them once reading has started."""
 
     first: Index
     last: Index

@@ -1,8 +1,8 @@
 """Read barriers, which complete once this node has applied everything committed before they started.
 
-Barriers for clients (`sync`, linearizable reads) and for the node itself (catching up, admin
-requests, leases) all use the core's ReadIndex. A failed client barrier is retried; a failed
-internal one is reported to its caller.
+Clients need barriers for `sync` and linearizable reads. The node itself needs them for catching up, admin requests
+and leases. Both kinds use Raft's ReadIndex. A failed client barrier is retried, and a failed internal barrier is
+reported to its caller.
 """
 
 from collections.abc import Callable
@@ -15,7 +15,7 @@ OnPassed = Callable[[bool], None]
 
 
 class Barriers:
-    """Tracks pending read barriers by token. Client barriers have positive tokens, and internal ones negative."""
+    """Tracks pending read barriers by token: positive for client barriers, negative for internal ones."""
 
     def __init__(self, engine: Engine, core: RaftCore) -> None:
         self._engine = engine
@@ -51,7 +51,7 @@ class Barriers:
             token, index = grant.token, grant.index
             if token > 0:
                 if token >= self._failed:
-                    self._failed = 0  # the new barrier also serves the reads of the failed barrier
+                    self._failed = 0  # this barrier also covers the failed one
                 self._engine.complete_barrier(token, index)
             elif token in self._pending:
                 on_passed, wait_for_apply = self._pending.pop(token)

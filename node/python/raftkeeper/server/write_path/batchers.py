@@ -37,7 +37,7 @@ log = get_logger(__name__)
 
 
 class Batcher(Protocol):
-    """Submits write batches in the way that one Raft role requires."""
+    """Submits write batches. The implementation depends on this member's Raft role."""
 
     def propose(self) -> bool:
         """Submit the next batch of writes if one is ready and not being delayed. Return whether one was submitted."""
@@ -56,7 +56,10 @@ class _Pacer:
         self._has_timer = False
 
     def should_wait(self, interval_us: int) -> bool:
-        """Return whether less than `interval_us` has passed since the previous batch, and if so arrange a wakeup."""
+        """Return whether to delay the next batch because `interval_us` has not passed since the previous one.
+
+        If so, set a timer for the end of the interval.
+        """
         wait_us = self.last_sent_us + interval_us - self._clock.now_us()
         if wait_us > 0 and not self._has_timer:
             # Set a timer, because there may be no other event to wake the loop.
@@ -72,8 +75,8 @@ class _Pacer:
 class LeaderBatcher:
     """Proposes the write batches of the leader and its followers, combining several of them in one log entry.
 
-    A sole member waits only for its own disk, so it keeps one entry in flight while the next batch
-    accumulates.
+    A single-member ensemble keeps only one entry in flight, because it waits only for its own disk. The next batch
+    accumulates in the meantime.
     """
 
     def __init__(
@@ -197,10 +200,10 @@ class ForwardingBatcher:
             self._links.send_batch(core.leader_id, ForwardedBatch(core.term, *batch))
 
     def count_reconnect(self, member: MemberId) -> None:
-        """Discard the pending batches if the link to the leader repeatedly breaks before the oldest one is applied.
+        """Count a reconnect to the leader, and discard the pending batches after too many without progress.
 
-        On a path that drops large packets, resending a large batch would block every new link, and
-        with it this member's lease renewals, indefinitely.
+        If the network drops large packets, resending a large batch would stall every new connection. This member
+        could then never renew its session leases.
         """
         if member != self._followed[0] or not self._engine.pending_batch_count:
             return

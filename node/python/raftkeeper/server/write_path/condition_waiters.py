@@ -1,7 +1,7 @@
 """Callbacks that wait for a condition.
 
-The driver checks the conditions each time it runs, so they must be cheap. There are no timeouts: a
-caller that stops waiting must make its condition true.
+The driver checks the conditions each time it runs, so they must be cheap. Callbacks have no timeout. To cancel a
+wait, make its condition return True.
 """
 
 from collections.abc import Callable

@@ -3,9 +3,9 @@
     requests → batch → proposed (via the leader) → written and fsynced → committed → applied →
     responses
 
-Requests that arrive while a batch is in flight form the next batch. All code here is synchronous
-and runs on the event loop's thread, so no partial state is ever visible. It never acknowledges a
-write before it is durable on a majority, and never continues after a failed fsync.
+Requests that arrive while a batch is in flight form the next batch. All code here is synchronous and runs on the
+event loop's thread, so no partial state is ever visible. The driver never acknowledges a write before it is durable
+on a majority, and never continues after a failed fsync.
 """
 
 import asyncio
@@ -124,8 +124,8 @@ class Driver:
     def advance(self) -> None:
         """Process the Raft core's `Ready` batches and submit client writes until there is nothing left to do.
 
-        The batcher runs only when the core has no Ready, so any role change has been handled by
-        then.
+        Writes are submitted only after every pending `Ready` is processed, so the batcher always matches the
+        current Raft role.
         """
         core, engine, applier = self.core, self.engine, self.applier
         while core.may_have_ready or (
@@ -258,7 +258,10 @@ class Driver:
         return list_members(self.core, self.links, self.settings.tick_s, ineligible)
 
     def propose_collection(self) -> bool:
-        """Queue the deletion of a batch of empty containers and expired TTL znodes. Return whether more may remain."""
+        """Queue a batch of empty containers and expired TTL znodes for deletion.
+
+        Return whether more of them may remain.
+        """
         leads = self.serving.is_set() and self.core.role is Role.LEADER
         has_more = leads and self.engine.collect(self.clock.wall_ms())
         if self.engine.pending_work & WANTS_BATCH:

@@ -1,4 +1,4 @@
-"""The driver's dependencies as protocols: event loop, peer links, clients and snapshots.
+"""Protocols for the driver's dependencies: the event loop, peer links, clients and snapshots.
 
 A real node implements them with asyncio, TCP and the disk, and the simulator with fakes. No method
 may block, and all callbacks run on the event loop's thread.
@@ -68,7 +68,7 @@ class Clients(Protocol):
         """The number of open connections."""
 
     def deliver(self) -> None:
-        """Send the engine's pending responses and watch events, then perform the connection actions it requested."""
+        """Send the engine's pending responses and watch events, then carry out its requests to act on connections."""
 
     def admit(self) -> None:
         """Start accepting clients."""
@@ -95,7 +95,7 @@ class Snapshots(Protocol):
 
 
 class DataFaults(Protocol):
-    """The on-disk marker that this member's state has diverged."""
+    """Stores the on-disk marker that records whether this member's state has diverged."""
 
     @property
     def diverged(self) -> DataFault | None:
@@ -230,7 +230,7 @@ class PeerHandler(Protocol):
         """Record how much state a follower can hold."""
 
     def on_contact(self, member: MemberId) -> None:
-        """Record that `member` is alive because part of a large message was sent to or received from it."""
+        """Record that `member` is alive. Called while a large message to or from it is still in transit."""
 
     def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
         """Handle a member's report of its mean fsync time."""

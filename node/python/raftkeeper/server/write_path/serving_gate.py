@@ -1,8 +1,10 @@
 """Decides when this node accepts clients and submits their writes.
 
-A node serves once it has applied everything that was committed at some point after it started. It
-disconnects all clients while its state is replaced. Without a leader it also accepts connections,
-which the engine serves read-only or closes, but it submits no writes.
+A node serves once it has caught up, which it confirms with a read barrier. It disconnects all clients while its
+state is being replaced.
+
+A node without a leader also accepts connections, but submits no writes. The engine either serves those connections
+read-only or closes them.
 """
 
 import asyncio
@@ -59,7 +61,7 @@ class ServingGate:
         """Histogram of the time that this node took to catch up, after startup or after it stopped serving."""
         self._behind_since_us = self._clock.now_us()
         self.removed = ""
-        """The message that reports this member's removal, or '' while it belongs to the ensemble."""
+        """An explanation that this member was removed from the ensemble, or '' if it is still a member."""
 
     def begin(self) -> None:
         """Start serving if this node has caught up. The leader of a new ensemble first proposes the bootstrap entry."""
@@ -143,7 +145,7 @@ class ServingGate:
         if caught_up:
             self._consistency.start()
             if self._installer.diverged:
-                return  # This member's state was found to have diverged during startup.
+                return  # the consistency check just found that the state has diverged
             self._peering.allow_own_batches(allowed=True)
             if self._peering.has_others:
                 self.times.add(self._clock.now_us() - self._behind_since_us)

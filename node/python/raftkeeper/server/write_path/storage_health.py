@@ -25,7 +25,7 @@ log = get_logger(__name__)
 
 
 class LogPositions(Protocol):
-    """The log indexes of `RaftCore` that `StorageHealth` samples."""
+    """The subset of `RaftCore` that `StorageHealth` reads: the log's progress indexes."""
 
     persisted_index: Index
     commit_index: Index
@@ -58,13 +58,14 @@ class StorageHealth:
         self._write_samples = 0
         self._previous_write_samples = 0
         self._outrun_samples = 0
-        """Number of samples during the current disk write in which the commit index exceeded the durable index."""
+        """For how many samples the current disk write has kept this member's durable log behind the commit index."""
 
     @property
     def halted(self) -> str:
-        """Why session expiry is suspended because no entries are being applied, or '' if the log is advancing.
+        """A description of the stall if no entries at all are being applied, otherwise ''.
 
-        A member that merely lags must still expire sessions, to release the locks of dead clients.
+        Session expiry is suspended only in this case. A member that merely lags must still expire sessions, to
+        release the locks of dead clients.
         """
         return self.stalled if self._samples_since_apply >= self._stall_samples else ""
 
@@ -77,8 +78,8 @@ class StorageHealth:
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a disk write is stalled"
-        # Ignore lag after a very slow write, which raises `patience` to the stall timeout. On such disks
-        # every member lags at times, and `DiskLatency` chooses the leader instead.
+        # If the previous write was very slow, lag alone does not disqualify this member. With such disks every
+        # member lags at times, so `DiskLatency` compares the members instead.
         return self.behind if patience < self._stall_samples else ""
 
     @property
@@ -100,7 +101,7 @@ class StorageHealth:
     def sample(self, core: LogPositions, write: int | None) -> None:
         """Update the health conditions from one sample of the log indexes.
 
-        `write` is the number of the disk write in progress, or None if the disk is idle.
+        `write` is the sequence number of the disk write in progress, or None if the disk is idle.
         """
         committed = max(core.commit_index, self._leader_commit)
         self._samples_since_healthy_leader += 1

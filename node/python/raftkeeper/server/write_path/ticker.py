@@ -1,7 +1,7 @@
 """Timers for periodic work: Raft ticks, and a maintenance ("slow") tick that runs four times a second.
 
-A standalone node needs only slow ticks. Missed ticks are not made up, so a pause of the process
-neither triggers an election nor expires sessions.
+A standalone node needs only slow ticks. Missed ticks are skipped, so a process pause neither triggers an election
+nor expires sessions.
 """
 
 from raftkeeper.server import limits
@@ -55,8 +55,8 @@ class Ticker:
         driver.reconfigs.tick()
         driver.leases.tick(now_us)
         driver.advance()
-        # Run maintenance if it is due within half a Raft tick, because waiting for the next tick would be
-        # further from the schedule.
+        # Maintenance runs only on Raft ticks. Allow it up to half a tick early, so that it runs on the tick closest
+        # to its due time.
         if now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us:
             self._slow_due_us = now_us + int(limits.SLOW_TICK_S * 1_000_000)
             self._on_slow_tick(now_us)

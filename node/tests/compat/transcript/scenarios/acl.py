@@ -102,7 +102,7 @@ def _versions(a: ApiClient) -> None:
 
 
 def _permissions(run: Run) -> None:
-    """Run every operation against a set of znodes, each of which denies the client one permission."""
+    """Check which permission each operation needs, using znodes that each deny one permission."""
     b = run.client("b")
     b.create("/perm", b"")
     lacking = {"READ": READ, "WRITE": WRITE, "CREATE": CREATE, "DELETE": DELETE, "ADMIN": ADMIN}

@@ -17,7 +17,7 @@ from ..run import Run
 
 COLLECT_DEADLINE_S = 10.0
 TTL_MS = 2_000
-"""The TTL of test znodes. It leaves time to inspect them before they expire, even on a busy machine."""
+"""The TTL of the test znodes: long enough to inspect them before they expire, even on a busy machine."""
 
 TTL_MAX_MS = 0xFF_FFFF_FFFF
 
@@ -50,7 +50,8 @@ def scenario(run: Run) -> None:
     # Clients may not send deleteContainer, which is internal to the server.
     intruder = run.client("intruder")
     intruder.delete_container("/kinds/mt")
-    # ZooKeeper closes this connection. The session survives on both servers.
+    # ZooKeeper disconnects the client after deleteContainer. Reconnect to check that the session survives on both
+    # servers.
     intruder.drop()
     run.reconnect("intruder again", intruder).close_session()
     a.exists("/kinds/mt")
@@ -58,7 +59,7 @@ def scenario(run: Run) -> None:
 
 
 def _automatic_deletion(run: Run) -> None:
-    """A container is deleted after its last child, and a childless TTL znode after its TTL."""
+    """A container is deleted once its last child is gone. A childless TTL znode is deleted on expiry."""
     b = run.client("b")
     b.create("/collected", b"")
     b.create_container("/collected/never-used")

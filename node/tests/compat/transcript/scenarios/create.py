@@ -21,7 +21,7 @@ def scenario(run: Run) -> None:
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, EPHEMERAL_SEQUENTIAL):
         a.create(f"/create/mode{flags}-", b"x", flags=flags)
         a.create2(f"/create/mode{flags}2-", b"x", flags=flags)
-    # Try create modes that belong to another opcode, and undefined modes.
+    # Try create modes that require another opcode, such as CONTAINER, and modes that do not exist.
     a.create("/create/container-by-create", b"x", flags=CONTAINER)
     a.create2("/create/container-by-create2", b"x", flags=CONTAINER)
     a.exists("/create/container-by-create")

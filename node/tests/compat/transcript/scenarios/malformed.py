@@ -32,7 +32,7 @@ VALUES: dict[str, object] = {
 }
 
 SKIPPED = ("ping", "closeSession", "whoAmI", "auth", "multi", "multiRead", "reconfig")
-"""The operations that the generic test skips, because they have no body or have their own test."""
+"""The operations to skip in the loop over malformed bodies. They have no body or are tested separately."""
 
 TRAILING_BYTES = b"\0\1\2\3"
 

@@ -1,4 +1,4 @@
-"""multi: atomicity, each kind of failure, and the visibility of earlier operations."""
+"""multi: atomicity, each kind of failure, and whether an operation sees the effects of earlier ones."""
 
 from __future__ import annotations
 

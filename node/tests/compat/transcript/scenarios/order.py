@@ -50,7 +50,7 @@ def scenario(run: Run) -> None:
     b.send("getEphemerals", prefix="/")
     b.send("getAllChildrenNumber", path="/order")
     b.drain()
-    # closeSession is the last request that gets a response.
+    # Requests pipelined before closeSession are answered. Then the server closes the connection.
     c = run.client("c")
     _set(c, "/order", b"before the end")
     c.send("closeSession")

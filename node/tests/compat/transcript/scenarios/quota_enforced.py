@@ -98,7 +98,7 @@ def _both(a: ApiClient) -> None:
 
 
 def _order_of_checks(run: Run, a: ApiClient) -> None:
-    """The quota is checked after all other create checks, but before setData's version check."""
+    """For create, the quota is checked last. For setData, it is checked before the version."""
     _set_limits(a, "byteHardLimit=1;countHardLimit=1")
     a.create(f"{ROOT}/a", b"it is there")
     a.create(f"{ROOT}/none/x", b"no parent")

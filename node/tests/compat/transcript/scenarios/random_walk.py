@@ -98,9 +98,8 @@ class Walk:
     def burst(self, steps: int) -> None:
         """Pipeline `steps` requests from one session, then wait for all responses.
 
-        Bursts contain no reconnects. They also omit auth packets, which ZooKeeper answers out of
-        order, and setACL, because ZooKeeper checks later writes against the old ACL while a setACL
-        is in flight.
+        A burst never contains a reconnect, an auth packet or a setACL. ZooKeeper answers auth packets out of order,
+        and it checks writes against the old ACL while a setACL is still in flight.
         """
         actor = self._random.randrange(len(self._clients))
         client = self._clients[actor]

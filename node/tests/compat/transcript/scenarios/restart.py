@@ -1,4 +1,4 @@
-"""Restarts, graceful and after a kill: acknowledged writes survive and sessions can resume."""
+"""Restarts after a graceful stop or a kill: acknowledged writes survive, and sessions can resume."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def _restart(run: Run, name: str, *, orderly: bool) -> None:
     b.get_data(f"{root}/m")
     b.get_data(f"{root}/digest")
     b.get_acl(f"{root}/digest")
-    # The session that does not reconnect expires, which triggers the watch.
+    # The abandoned session expires. Its ephemeral znode is deleted, which triggers the watch.
     b.await_event(EXPIRY_DEADLINE_S)
     b.create(f"{root}/s-", b"", flags=SEQUENTIAL)
     b.get_children2(root)

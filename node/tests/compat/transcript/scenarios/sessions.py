@@ -41,7 +41,7 @@ def _reconnects(run: Run) -> None:
     d.drop()
     e = run.reconnect("e", d, timeout_ms=5_000)
     e.ping()
-    # ZooKeeper disconnects a client that has seen a later zxid than the server, without a response.
+    # If a client has seen a higher zxid than the server has, ZooKeeper closes the connection without a response.
     f = run.reconnect("f", e, last_zxid_seen=e.last_zxid, last_zxid_text="its last")
     f.ping()
     run.client("ahead", last_zxid_seen=2**62, last_zxid_text="far ahead")

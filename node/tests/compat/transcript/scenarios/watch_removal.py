@@ -1,4 +1,4 @@
-"""checkWatches and removeWatches: every watcher type against every kind of watch, and NOWATCHER."""
+"""checkWatches and removeWatches: each watcher type on each kind of watch, and NOWATCHER errors."""
 
 from __future__ import annotations
 

@@ -69,7 +69,10 @@ def _children(run: Run) -> None:
 
 
 def _deletion(run: Run) -> None:
-    """A session that watches a deleted znode's data and children gets one NodeDeleted, then the parent's event."""
+    """Deleting a znode with both a data watch and a child watch sends only one NodeDeleted event.
+
+    The event for the parent's child watch follows.
+    """
     w, a = run.client("w3"), run.client("a3")
     a.create("/watch/gone", b"")
     w.get_data("/watch/gone", watch=True)

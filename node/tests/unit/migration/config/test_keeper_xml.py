@@ -213,7 +213,11 @@ def test_four_letter_allow_list_takes_precedence_over_the_white_list(
 def test_translation_interprets_settings_as_raftkeeper_v2_does(
     file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """RaftKeeper 2.x ignores `host` for listening, accepts large values, and does not trim command names."""
+    """Match the behavior of RaftKeeper 2.x.
+
+    It ignores `host` when it opens the client port, and it accepts large requests. It also does not strip spaces
+    from the names in the four-letter whitelist.
+    """
     more = "<host>127.0.0.1</host><four_letter_word_white_list>ruok, ydld</four_letter_word_white_list>"
     file.write_text(RAFTKEEPER.format(more=more))
     result = translate(file, capsys)
@@ -234,7 +238,7 @@ def test_translation_interprets_settings_as_raftkeeper_v2_does(
 def test_untranslatable_keeper_security_setting_is_an_error(
     file: Path, capsys: pytest.CaptureFixture[str], tag: str, value: str, source: str
 ) -> None:
-    """Silently dropping a setting such as a connection password would admit every client."""
+    """If a setting such as the connection password were silently dropped, any client could connect."""
     element = {"xml": f"<{tag}>{value}</{tag}>", "from_env": f'<{tag} from_env="NOT_SET"/>'}
     file.write_text(CLICKHOUSE.replace("<tcp_port>", f"{element.get(source, '')}<tcp_port>"))
     if source == "yaml":

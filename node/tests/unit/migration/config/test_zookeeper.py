@@ -381,15 +381,15 @@ def test_translation_interprets_settings_as_zookeeper_does(
 ) -> None:
     """The translator must mimic ZooKeeper's parsing quirks.
 
-    ZooKeeper ignores settings that are in the wrong file, and the accepted spellings of a boolean
-    vary by setting.
+    ZooKeeper ignores a setting that is in the wrong file. It also accepts different spellings of true and false for
+    different settings.
     """
     (server.directory / "zookeeper-env.sh").write_text(script)
     assert server.translate("\n".join(lines.split())).values.get(setting) == expected
 
 
 def test_whitelist_wildcard_enables_only_zookeeper_commands(server: ServerFiles) -> None:
-    """In RaftKeeper, `*` would also enable leadership transfer commands, which ZooKeeper does not have."""
+    """Copying `*` would enable RaftKeeper's leadership transfer commands, which ZooKeeper lacks."""
     words = server.translate("4lw.commands.whitelist=*").values["four_letter.whitelist"]
     assert {"mntr", "*", "ydld", "rqld", "csnp"}.intersection(words) == {"mntr"}
 
@@ -469,7 +469,7 @@ def test_jaas_file_without_server_section_leaves_sasl_off(
 def test_security_setting_with_unknown_effect_is_an_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], script: str, setting: str
 ) -> None:
-    """The effect of these settings depends on a custom login module or on the start script's environment."""
+    """Reject security settings that depend on a custom login module or on the runtime environment."""
     (tmp_path / "jaas.conf").write_text("Server { example.LdapModule required; };")
     (tmp_path / "java.env").write_text(script)
     (tmp_path / "zoo.cfg").write_text("clientPort=2181")

@@ -29,7 +29,7 @@ def properties(script: str) -> dict[str, str | None]:
     ],
 )
 def test_jvm_properties_are_expanded_as_in_bash(script: str) -> None:
-    """The reference values come from Bash, which expands the variables in the order that zkServer.sh uses."""
+    """Compare the parsed properties with the result of running the same script in Bash."""
     command = f"{script}\nprintf '%s\\n' $SERVER_JVMFLAGS $JVMFLAGS"
     flags = subprocess.check_output(["bash", "-fc", command], env={}, text=True, timeout=60).split()
     expected = dict(flag[2:].partition("=")[::2] for flag in flags if flag.startswith("-D"))
@@ -49,10 +49,10 @@ def test_jvm_properties_are_expanded_as_in_bash(script: str) -> None:
         "A=x\n" + "A=$A$A\n" * 64 + "JVMFLAGS=-Da=$A",
     ],
 )
-def test_property_that_depends_on_the_runtime_environment_is_reported_as_unknown(
+def test_environment_dependent_property_is_reported_as_unknown(
     script: str,
 ) -> None:
-    """The translator does not execute the scripts, so it must not guess a value that depends on their environment."""
+    """The translator never runs the scripts, so it cannot know such a value and must not guess."""
     assert properties(script) == {"a": None}
 
 

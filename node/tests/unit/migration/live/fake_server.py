@@ -29,7 +29,7 @@ def bootstrapped_engine() -> Engine:
 
 
 def superuser(engine: Engine) -> EngineClient:
-    """Return a client that is authenticated as the superuser, which import requests require."""
+    """Return a client that is authenticated as the superuser. Only the superuser may import znodes."""
     client = EngineClient(engine)
     assert client.call(wire.auth_request("token", TOKEN)).error == wire.OK
     return client
@@ -93,7 +93,7 @@ class FakeServer:
         self.ignores_watches = False
         """Whether the server ignores addWatch without responding, like RaftKeeper 2.x (C++)."""
         self.is_raftkeeper = False
-        """Whether the server exposes the znode by which a migration detects RaftKeeper."""
+        """Whether the server serves the znode that identifies it as RaftKeeper."""
         self.zxids_ahead = 0
         """Offset added to the zxid in every response."""
         self.commands = {b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n", b"mntr": ""}

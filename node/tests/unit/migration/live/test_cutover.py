@@ -24,7 +24,7 @@ from raftkeeper.migration.live.reading import TreeReader
 from raftkeeper.migration.live.tree_copy import TreeCopy
 
 
-async def test_source_shutdown_after_cutover_does_not_suggest_resuming_the_migration(
+async def test_resume_is_not_suggested_if_the_source_stops_after_cutover(
     source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Resuming the migration would delete data that clients have written to the target since the cutover."""
@@ -75,10 +75,10 @@ async def test_recursive_watch_support_is_probed_at_most_twice(
 
 
 class RacedClient(EngineClient):
-    """An engine client that simulates a race by injecting a competing write before one of its requests."""
+    """An engine client that simulates a race: it writes to `/a` just before a chosen batch of requests."""
 
     at = -1
-    """Number of requests to let through before the competing write."""
+    """The number of request batches to send before the competing write."""
 
     def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         if self.at == 0:
@@ -94,7 +94,7 @@ async def tree_copy(source: EngineClient, target: EngineClient) -> TreeCopy:
 
 
 @pytest.mark.parametrize("at", range(2))
-async def test_source_change_after_cutover_does_not_overwrite_a_write_on_the_target(
+async def test_source_change_after_cutover_never_overwrites_a_target_write(
     at: int,
 ) -> None:
     source, target = EngineClient(bootstrapped_engine()), RacedClient(bootstrapped_engine())
@@ -123,7 +123,10 @@ async def test_source_change_after_cutover_preserves_the_cversion_on_the_target(
 
 
 async def test_ephemeral_deletion_after_cutover_is_not_copied() -> None:
-    """The ephemeral znode's session on the source expires after a client has created the same path on the target."""
+    """A client creates `/member` on the target, and then the old ephemeral `/member` expires on the source.
+
+    The new znode on the target must not be deleted.
+    """
     source, target = EngineClient(bootstrapped_engine()), EngineClient(bootstrapped_engine())
     create(target, "/member", b"new")
     assert await (await tree_copy(source, target)).follow_late(["/member"]) == []

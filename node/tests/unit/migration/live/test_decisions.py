@@ -40,7 +40,10 @@ def test_child_creation_count_is_derived_from_cversion_and_number_of_children() 
 
 
 def test_ephemeral_and_unreadable_znodes_are_not_copied() -> None:
-    """A znode whose ACL has masked digests counts as unreadable, because copying that ACL would lock out its owners."""
+    """A znode also counts as unreadable if the password digests in its ACL are masked.
+
+    Copying the masked ACL would lock out the znode's owners.
+    """
     findings = Findings()
     heads: dict[str, ZnodeMetadata | int] = {
         "/plain": ZnodeMetadata(OPEN_ACL, stat()),

@@ -80,7 +80,7 @@ async def test_migration_preserves_all_znode_fields(
 async def test_acl_change_without_watch_event_is_copied(
     source: FakeServer, target: FakeServer, path: str
 ) -> None:
-    """The final scan must detect the change from the ACL version, because it does not read the ACLs of small znodes."""
+    """The final scan skips the ACLs of small znodes, so it must detect the change by the ACL version."""
     populate(source.client)
     source.is_raftkeeper, source.watches = True, lambda: True
     outcome = await migrate(source, target, lambda: set_acl(source.client, path, READ_ONLY))
@@ -107,7 +107,7 @@ async def test_verification_detects_a_bit_flip_in_any_imported_field(
 
 
 async def test_migration_resumes_after_any_interruption(source: FakeServer) -> None:
-    """The target applies one request but its response is lost, and the source changes before the migration resumes."""
+    """Drop the target's response to each request in turn, change the source, and resume the migration."""
     populate(source.client)
     source.watches = lambda: True
     for last in range(1, 100):
@@ -166,7 +166,7 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
 
 
 async def test_value_near_request_size_limit_is_copied() -> None:
-    """An import request also carries metadata, so a value that fit in a setData request may exceed the size limit."""
+    """Import requests add metadata, so a value that fits in a setData request may not fit in an import."""
     source, target = EngineClient(bootstrapped_engine()), superuser(bootstrapped_engine())
     limit = 1000
     for length in range(limit - 130, limit):
@@ -185,8 +185,8 @@ async def test_value_near_request_size_limit_is_copied() -> None:
     await copy.copy_all(0)
     assert (findings.created, dump(target)) == (130, dump(source))
     assert max(sizes) <= limit
-    # Check that a second copy changes nothing. Rewriting an unchanged value in two requests would leave it
-    # truncated between them.
+    # A second copy must skip unchanged values. A large value is written in two requests, so rewriting it would
+    # briefly leave it truncated.
     changed = findings.changed
     await copy.copy_all(0)
     assert (findings.changed, dump(target)) == (changed, dump(source))

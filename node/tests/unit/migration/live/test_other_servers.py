@@ -39,7 +39,7 @@ async def migrate(
 
 
 async def test_empty_acl_is_copied_as_open_acl(source: FakeServer, target: FakeServer) -> None:
-    """ClickHouse Keeper returns an empty ACL for most znodes, which RaftKeeper would reject."""
+    """ClickHouse Keeper returns an empty ACL for most znodes, but RaftKeeper rejects empty ACLs."""
     alter_get_acl(source, lambda _, stat: bytes(4) + stat)
     assert (await migrate(source, target)).is_done
     assert read(target.client, "/a") == b"1"
@@ -60,7 +60,7 @@ async def test_deletion_without_pzxid_change_is_copied(
 async def test_cversion_from_the_get_acl_response_is_ignored(
     source: FakeServer, target: FakeServer, deleted: int
 ) -> None:
-    """RaftKeeper 2.x (C++) omits deletions from the cversion, but only in getACL responses."""
+    """In getACL responses only, RaftKeeper 2.x (C++) returns a cversion that omits child deletions."""
 
     def without_deletions(acl: bytes, stat: bytes) -> bytes:
         parsed = wire.parse_stat(stat)
@@ -119,7 +119,7 @@ async def test_cversion_change_is_copied_even_if_no_watch_event_reports_it(
 async def test_migration_tolerates_a_lower_source_zxid_after_reconnecting(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """RaftKeeper 2.x (C++) increments the local zxid on each getACL, and loses these increments on restart."""
+    """In RaftKeeper 2.x (C++), each getACL increments the local zxid, so a restart can lower the zxid."""
     source.zxids_ahead = 1000
 
     def restart() -> None:

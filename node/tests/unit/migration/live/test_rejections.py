@@ -48,7 +48,7 @@ async def test_failed_deletion_on_the_target_is_reported_and_prevents_the_cutove
 async def test_read_timeout_is_not_treated_as_deletion(
     source: FakeServer, target: FakeServer
 ) -> None:
-    """ClickHouse Keeper and RaftKeeper 2.x (C++) return a timeout error where ZooKeeper closes the connection."""
+    """ClickHouse Keeper and RaftKeeper 2.x (C++) return a timeout error instead of disconnecting."""
     reject(source, wire.path_request(wire.GET_ACL, "/a"), -7)
     messages: list[str] = []
     with pytest.raises(MigrationError, match="operation timed out"):

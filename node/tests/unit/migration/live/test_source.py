@@ -1,4 +1,4 @@
-"""Tests that a migration accounts for every source znode, and avoids unsafe or unnecessary reads of the source."""
+"""Tests that a migration copies or reports every source znode, and reads the source safely."""
 
 import asyncio
 import socket
@@ -98,7 +98,7 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
     ("mode", "clients", "addresses"),
     [("follower", 1, 1), ("learner", 1, 1), ("leader", 0, 2), ("", 0, 1)],
 )
-async def test_raftkeeper_v2_source_is_rejected_unless_it_is_one_member_without_clients(
+async def test_raftkeeper_v2_source_must_be_a_single_member_without_clients(
     source: FakeServer,
     target: FakeServer,
     *,
@@ -107,9 +107,9 @@ async def test_raftkeeper_v2_source_is_rejected_unless_it_is_one_member_without_
     addresses: int,
     dry_run: bool,
 ) -> None:
-    """On RaftKeeper 2.x, each getACL increments the zxid of only the member that serves it.
+    """On RaftKeeper 2.x, a getACL request increments the zxid only on the member that serves it.
 
-    Clients of that member would then be ahead of the other members and could not fail over to them.
+    A migration would push that member's zxid ahead of the others, so its clients could no longer fail over.
     """
     imitate_raftkeeper(source, mode, clients)
     requests = record_requests(source)
@@ -153,7 +153,7 @@ async def test_raftkeeper_v2_source_must_resolve_to_one_member(
     ("mode", "clients", "checks"),
     [("follower", 0, True), ("standalone", 5, True), ("leader", 5, False)],
 )
-async def test_raftkeeper_v2_source_is_accepted_if_idle_standalone_or_checks_are_disabled(
+async def test_raftkeeper_v2_source_is_accepted_if_safe_or_checks_are_disabled(
     source: FakeServer, target: FakeServer, *, mode: str, clients: int, checks: bool
 ) -> None:
     """Reading a standalone server is harmless, because its clients have no other member to fail over to."""

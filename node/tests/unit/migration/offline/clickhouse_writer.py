@@ -128,7 +128,8 @@ def zstd(body: bytes) -> bytes:
 def request(entry: LogRequest, *, release: int = 3) -> bytes:
     """Encode a request as ClickHouse Keeper logs it.
 
-    `release` selects the format generation: each higher value appends more fields.
+    `release` selects the log format: 1 adds the timestamp, 2 adds the zxid and digest, and 3 adds another 32-bit
+    field.
     """
     wire = struct.pack(">ii", entry.xid, entry.op) + entry.body
     out = struct.pack("<q", entry.session) + struct.pack(">i", len(wire)) + wire

@@ -191,7 +191,7 @@ def test_torn_last_entry_is_skipped_with_warning(tmp_path: Path) -> None:
         assert "skipped the incomplete last entry" in warnings[0]
 
 
-def test_bit_flip_in_the_log_is_rejected_or_reported_as_a_torn_last_entry(tmp_path: Path) -> None:
+def test_log_bit_flip_is_rejected_or_reported_as_a_torn_write(tmp_path: Path) -> None:
     rng = random.Random(2)
     original = b"".join(record(index, bytes(index)) for index in range(1, 9))
     expected_records = [request(index, bytes(index)) for index in range(1, 9)]

@@ -84,7 +84,7 @@ def test_conversion_report_shows_the_server_start_command(
 def test_converted_snapshot_can_be_restored_as_backup(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A Kubernetes cluster is started from converted data by restoring that data as a backup."""
+    """To use converted data on Kubernetes, an administrator restores it as a backup."""
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     other = str(tmp_path / "other")
@@ -95,7 +95,7 @@ def test_converted_snapshot_can_be_restored_as_backup(
 def test_target_directory_with_unrelated_files_is_rejected(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """ClickHouse Keeper also uses directories named `log` and `snapshots`, so the files inside must be checked."""
+    """ClickHouse Keeper also has `log` and `snapshots` directories, so checking names is not enough."""
     directory = tmp_path / "coordination"
     shutil.copytree(old / "version-2", directory / "snapshots")
     arguments = ["data", "convert", str(directory / "snapshots"), "--to", str(directory)]
@@ -176,7 +176,7 @@ def test_export_reports_the_required_jute_maxbuffer(
         (write_raftkeeper, "data/log"),
     ],
 )
-def test_starting_on_unconverted_data_fails_and_suggests_a_working_convert_command(
+def test_startup_on_unconverted_data_suggests_a_working_convert_command(
     tmp_path: Path, write: Callable[[Path], object], inner: str
 ) -> None:
     directory = tmp_path / "old volume"

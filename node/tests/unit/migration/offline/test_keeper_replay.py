@@ -64,7 +64,7 @@ def request(op: int, body: bytes = b"", session: int = 5, zxid: int | None = Non
 
 
 def replayed(*requests: LogRequest, records: Sequence[Record] = ()) -> RecordingState:
-    """Replay the requests after a snapshot with zxid 100 and session 5."""
+    """Replay `requests` on top of a snapshot that has zxid 100 and one session, with ID 5."""
     state = RecordingState()
     replay = Replay(state)
     replay.apply_snapshot([SnapshotHeader(7, 1, 100, 6), Session(5, 1000, ()), *records])
@@ -116,7 +116,7 @@ def test_replay_uses_the_zxids_recorded_in_the_log() -> None:
 
 
 def test_replay_assigns_zxids_if_the_log_has_none() -> None:
-    """In RaftKeeper 2.x a new session consumes a zxid, but reads and requests of unknown sessions do not."""
+    """In RaftKeeper 2.x, a new session consumes a zxid. A getData or an unknown session's request does not."""
     new_session = struct.pack(">qii", 1, 4000, 1)
     found = zxids(
         request(2, DELETE),

@@ -133,9 +133,9 @@ def test_log_without_its_snapshot_is_rejected(tmp_path: Path) -> None:
 
 
 def test_corrupt_snapshot_is_skipped_only_if_the_log_covers_it(tmp_path: Path) -> None:
-    """The older snapshot may be used only if the log reaches the corrupt snapshot's index.
+    """Falling back to an older snapshot is safe only if the log reaches the corrupt snapshot's index.
 
-    Otherwise, an outdated state would be mistaken for the latest.
+    With a shorter log, the converter would silently produce an outdated state.
     """
     write_clickhouse(tmp_path)
     (tmp_path / f"snapshot_{INDEX + 3}.bin.zstd").write_bytes(b"corrupt")
@@ -184,7 +184,7 @@ def test_znode_with_a_missing_parent_is_rejected(tmp_path: Path) -> None:
 
 
 def test_uncommitted_entries_are_skipped_with_a_warning(tmp_path: Path) -> None:
-    """A warning is needed because the commit index file can lag, so the skipped entries may have been acknowledged."""
+    """The commit index file can lag, so the skipped entries may in fact have been acknowledged."""
     write_raftkeeper(tmp_path)
     (tmp_path / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
     warnings = detect_source(tmp_path).load(lambda _: None, verify_digest=True).warnings
@@ -258,9 +258,7 @@ AMBIGUOUS_REQUESTS = {
 
 
 @pytest.mark.parametrize("case", AMBIGUOUS_REQUESTS)
-def test_logged_request_whose_original_result_cannot_be_determined_is_rejected(
-    tmp_path: Path, case: str
-) -> None:
+def test_logged_request_with_an_ambiguous_result_is_rejected(tmp_path: Path, case: str) -> None:
     write_clickhouse(tmp_path)
     append(tmp_path, *AMBIGUOUS_REQUESTS[case])
     with pytest.raises(ConversionError, match=f"log entry {INDEX + 4} .*csnp"):

@@ -42,7 +42,7 @@ def check_selection(
 
 
 def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
-    """Write the files of a ZooKeeper member whose writes were all in epoch 1."""
+    """Write the files of a ZooKeeper member whose current epoch is `epoch`. All writes are in epoch 1."""
     directory.mkdir(parents=True, exist_ok=True)
     server = Server(zxid=EPOCH)
     (directory / "snapshot.0").write_bytes(snapshot(server.tree.items(), {}, server.acls))
@@ -57,7 +57,7 @@ def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
 def test_raftkeeper_v2_member_is_selected_by_log_index(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """In RaftKeeper 2.x reads consume zxids, so the stale member here has the higher zxid."""
+    """In RaftKeeper 2.x, some reads consume a zxid, so a stale member can have the higher zxid."""
     stale, recent = members
     write_raftkeeper(stale, zxid=ZXID + 500)
     (stale / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
@@ -105,7 +105,11 @@ def test_corrupt_member_directory_fails_the_conversion(
 def test_member_whose_log_ends_before_its_snapshot_is_converted(
     tmp_path: Path, zxid: int, epoch: int, *, has_log: bool
 ) -> None:
-    """ZooKeeper logs neither elections nor snapshots received from the leader, so the log ends before the snapshot."""
+    """A ZooKeeper log can end before the snapshot.
+
+    A new leader consumes a zxid without logging it, and a snapshot received from the leader has no matching log
+    entries.
+    """
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, epoch)
     file = directory / f"snapshot.{zxid:x}"
@@ -142,9 +146,9 @@ def test_conversion_fails_if_a_separate_log_directory_is_not_specified(
 
 
 def test_missing_log_of_a_long_running_member_is_an_error(tmp_path: Path) -> None:
-    """A new member may legitimately have no log, but a long-running one must have its log in another directory.
+    """Only a new member can have no log. For an older member, the log must be in another directory.
 
-    The converter tells the two cases apart by the age of the first snapshot.
+    The converter uses the age of the first snapshot to decide whether a member is new.
     """
     directory = tmp_path / "data/version-2"
     server = write_zookeeper(directory, 3, 2)

@@ -13,14 +13,14 @@ from raftkeeper.migration.offline.permissions import explain_denial
     [(0o770, "supplementalGroups to [{gid}]"), (0o700, "runAsUser to {uid}")],
     ids=["group", "owner"],
 )
-def test_permission_error_names_the_inaccessible_directory_and_the_setting_to_change(
+def test_permission_error_names_the_directory_and_suggests_a_fix(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mode: int, fix: str
 ) -> None:
     volume = tmp_path / "volume"
     (volume / "data").mkdir(parents=True)
     volume.chmod(mode)
     assert explain_denial(volume / "data") == ""
-    # Changing the owner would require root, so simulate the kernel's decision for another user.
+    # Only root can change a directory's owner, so simulate the denied access by patching `os.access`.
     monkeypatch.setattr(os, "access", lambda path, _: path != volume)
     message, status = explain_denial(volume / "data"), volume.stat()
     assert f"{volume} has owner {status.st_uid}:{status.st_gid} and mode 0{mode:o}" in message

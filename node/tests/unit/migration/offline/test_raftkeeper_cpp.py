@@ -156,7 +156,7 @@ def test_log_missing_committed_entry_is_rejected(tmp_path: Path) -> None:
             list(read_log([file], after, last))
 
 
-def test_bit_flip_in_the_log_is_rejected_unless_it_changes_only_the_term(tmp_path: Path) -> None:
+def test_log_bit_flip_is_rejected_unless_it_changes_only_the_term(tmp_path: Path) -> None:
     file, rng = tmp_path / "log_1_open_20260102030405", random.Random(3)
     original = writer.LOG_HEAD + entry(1) + entry(2) + entry(3)
     for _ in range(200):
@@ -180,7 +180,7 @@ def test_commit_index_file_is_read_and_validated(tmp_path: Path) -> None:
 
 
 def test_file_discovery_sorts_snapshots_and_skips_those_with_missing_files(tmp_path: Path) -> None:
-    """The test includes a snapshot file name from before release 2.1, which contains no term."""
+    """One snapshot uses the naming scheme from before release 2.1, which does not include the term."""
     assert find_raftkeeper_files(tmp_path) is None
     for name in (
         *(f"snapshot/snapshot_20260102030405_2_77_{number}" for number in range(1, 12)),

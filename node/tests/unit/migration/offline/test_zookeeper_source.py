@@ -40,7 +40,10 @@ def load(directory: Path, *, verify_digest: bool = True) -> Loaded:
 
 
 def load_snapshot(directory: Path) -> Loaded:
-    """Load a directory that has no log, by passing it as its own log directory."""
+    """Load a directory that contains a snapshot but no log.
+
+    Passing the same directory as the log directory disables the check for a missing log.
+    """
     return detect_source(directory, directory).load(lambda _: None, verify_digest=True)
 
 
@@ -196,7 +199,7 @@ def test_torn_last_entry_is_skipped(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("zeros", [0, 100_000])
 def test_corrupt_sector_is_not_mistaken_for_end_of_log(tmp_path: Path, zeros: int) -> None:
-    """A corrupt length field can point to the end of the file or its trailing zeros, and so resemble a torn write."""
+    """A corrupt length can make an entry seem to extend to the end of the log, as a torn write does."""
     server, rng = Server(writes_digest=False), random.Random(3)
     for number in range(300):
         server.begin()
@@ -216,7 +219,7 @@ def test_corrupt_sector_is_not_mistaken_for_end_of_log(tmp_path: Path, zeros: in
 
 
 def test_epoch_change_without_digests_produces_warning(tmp_path: Path) -> None:
-    """ZooKeeper 3.4 and 3.5 write no digests, so transactions missing at the end of an epoch cannot be detected."""
+    """Without digests (ZooKeeper 3.4 and 3.5), missing transactions at the end of an epoch go unnoticed."""
     for writes_digest in (True, False):
         server = Server(writes_digest=writes_digest)
         for zxid in (1, 2, (1 << 32) + 1):
@@ -229,7 +232,7 @@ def test_epoch_change_without_digests_produces_warning(tmp_path: Path) -> None:
         )
 
 
-def test_older_snapshot_replaces_a_corrupt_one_only_if_the_log_covers_the_gap(
+def test_fallback_to_an_older_snapshot_requires_a_complete_log(
     tmp_path: Path,
 ) -> None:
     server = write_sample_data(tmp_path)

@@ -1,6 +1,6 @@
 """Writes and reads ZooKeeper's file formats.
 
-The code is deliberately independent of the engine, so that the two cannot share a bug.
+This module shares no code with the engine, so an engine bug cannot cancel itself out in a test.
 """
 
 from __future__ import annotations
@@ -201,7 +201,7 @@ class Server:
 
 
 def read_snapshot(data: bytes) -> tuple[Tree, dict[int, int]]:
-    """Parse a snapshot that ends after its first checksum."""
+    """Parse a ZooKeeper snapshot that has no digest section, and return its tree and sessions."""
     fields = Fields(data)
     assert fields.take("4siq")[0] == b"ZKSN"
     sessions = dict(fields.take("qi") for _ in range(fields.number()))

@@ -1,4 +1,4 @@
-"""Fakes of the engine, core, links, writer and loop, for testing the driver's components."""
+"""Fakes of the engine, Raft core, peer links, log writer and event loop, for testing the driver."""
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Tests that each read barrier completes exactly once, and that the engine's barriers are retried on failure."""
+"""Tests that each read barrier completes exactly once, and that client barriers are retried."""
 
 from tests.unit.server.ensemble.fakes import BatchEngine, FakeCore
 
@@ -36,7 +36,7 @@ def test_client_read_barrier_is_retried_when_a_leader_is_known() -> None:
     assert core.asked == [1, 1]
 
 
-def test_failed_read_barrier_is_not_retried_once_a_later_barrier_is_granted() -> None:
+def test_failed_read_barrier_is_not_retried_after_a_later_one_succeeds() -> None:
     barriers, engine, core = make()
     core.follow(2, 1)
     engine.barriers = [1, 2]

@@ -31,7 +31,7 @@ class Network:
         self.details: dict[str, tuple[str, int]] = {}
         """The zone and priority that each address reports."""
         self.levels: dict[str, int] = {}
-        """The feature level of each address, where it differs from the default."""
+        """Feature level overrides, keyed by address."""
         self.probed: list[str] = []
         self.probed_twice = asyncio.Event()
         self.adopt: Callable[[bytes, int], None] | None = None
@@ -160,7 +160,7 @@ def test_mismatch_between_config_and_membership_is_logged(
 
 
 def test_default_zone_and_priority_are_not_logged_as_a_mismatch() -> None:
-    """The Kubernetes operator sets zone and priority only in the membership, so the settings keep their defaults."""
+    """The Kubernetes operator sets zone and priority in the membership, not in the node's configuration."""
     with capture_logs() as lines:
         warn_on_member_config_mismatch(
             config_of(2, zone="", priority=1), Member(2, b"", "b:1", "z", 9)

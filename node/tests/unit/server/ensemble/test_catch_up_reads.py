@@ -1,4 +1,7 @@
-"""Tests that log reads for lagging followers run one at a time, under a rate limit that scales with the write rate."""
+"""Tests of the log reads that help lagging followers catch up.
+
+The reads run one at a time, and their rate limit grows with the write rate.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -34,7 +37,7 @@ class TimedLoop:
         return any(at_us <= self._clock.us for at_us, _, _ in self._calls)
 
     def turn(self) -> None:
-        """Run the callbacks that are currently due, but not those that they schedule."""
+        """Run one loop iteration. Callbacks scheduled during the iteration wait for the next one."""
         due = [call for call in self._calls if call[0] <= self._clock.us]
         self._calls = [call for call in self._calls if call not in due]
         for _, callback, args in due:
@@ -145,7 +148,7 @@ def test_catch_up_rate_limit_scales_to_stay_above_the_write_rate(fixture: Fixtur
     assert reads_done * ENTRY_BYTES > 0.95 * len(fixture.core.members) * twice
 
 
-def test_rate_limit_charges_a_minimum_size_per_entry(fixture: Fixture) -> None:
+def test_small_entries_count_as_a_minimum_size_toward_the_rate_limit(fixture: Fixture) -> None:
     fixture.core.config.append_bytes_max = 0  # no burst allowance, and one entry per read
     fixture.set_rate(limits.CATCH_UP_ENTRY_COST_BYTES * 100)
     fixture.writer.records = [(1, 1, 2, b"x")]

@@ -26,7 +26,7 @@ class Fixture:
         return [member.client_address for member in self.core.membership.members]
 
 
-def test_client_addresses_of_several_members_are_updated_in_one_membership_change() -> None:
+def test_client_address_updates_are_batched_into_one_membership_change() -> None:
     fixture = Fixture()
     assert fixture.addresses.tick()
     assert not fixture.addresses.tick()
@@ -39,7 +39,7 @@ def test_client_addresses_of_several_members_are_updated_in_one_membership_chang
     assert fixture.recorded == ["a:2181", "b:2182", "c:2181"]
 
 
-def test_only_a_leader_with_disk_space_and_no_pending_change_updates_client_addresses() -> None:
+def test_address_update_needs_leadership_disk_space_and_no_pending_change() -> None:
     fixture = Fixture()
     fixture.core.follow(2, term=2)
     assert not fixture.addresses.tick()

@@ -11,7 +11,7 @@ EVERY, EVERY_S = 1000, 60.0
 
 
 class Fixture:
-    """One member with a settable applied index and digest."""
+    """The consistency check of one member. The test sets the member's applied index and state digest."""
 
     def __init__(self, me: int = 1) -> None:
         self.engine = BatchEngine()
@@ -88,7 +88,7 @@ def test_idle_member_compares_digests_periodically() -> None:
     assert len(fixture.take_sent()) == 2
 
 
-def test_peer_digest_at_the_applied_index_triggers_one_broadcast_of_the_local_digest() -> None:
+def test_peer_digest_at_the_applied_index_triggers_one_broadcast() -> None:
     fixture = started_at(990)
     fixture.set_state(995)
     fixture.consistency.on_digest(2, 994, 7, GOOD)
@@ -99,7 +99,7 @@ def test_peer_digest_at_the_applied_index_triggers_one_broadcast_of_the_local_di
     assert fixture.take_sent() == []
 
 
-def test_mismatching_peer_digest_gets_one_reply() -> None:
+def test_member_replies_only_once_to_a_mismatching_peer_digest() -> None:
     fixture = started_at(990)
     fixture.consistency.on_digest(2, 990, 7, BAD)
     assert fixture.take_sent() == [(2, 990, 7, GOOD)]

@@ -1,4 +1,4 @@
-"""Tests that leadership moves when the leader is stopping or ineligible, or when another member is preferred."""
+"""Tests of when the leader transfers leadership: on shutdown, when ineligible, or to a preferred member."""
 
 from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
@@ -66,8 +66,12 @@ def test_drained_leader_transfers_leadership() -> None:
     assert core.transferee == 2
 
 
-def test_ineligible_leader_keeps_leadership_if_no_eligible_follower_is_caught_up() -> None:
-    """A transfer would make leadership flap, or would block writes while a lagging follower catches up."""
+def test_ineligible_leader_stays_until_an_eligible_follower_catches_up() -> None:
+    """There is no good transfer target.
+
+    An ineligible follower would pass leadership on again, and a lagging follower would block writes while it
+    catches up.
+    """
     placement, core, scenario = make_leader()
     core.mark_ineligible(2, "no space")
     scenario.do("cut 3")
@@ -87,7 +91,7 @@ def test_ineligible_leader_keeps_leadership_if_no_eligible_follower_is_caught_up
     assert core.transferee == 2
 
 
-def test_no_transfer_is_started_on_a_follower_or_while_another_is_in_progress() -> None:
+def test_transfer_starts_only_on_a_leader_with_no_transfer_in_progress() -> None:
     placement, core, _ = make()
     core.follow(2, 1)
     placement.tick(ineligible="no space")

@@ -78,7 +78,7 @@ def test_sole_member_raises_the_feature_level() -> None:
     assert fixture.levels.tick()
 
 
-def test_only_a_leader_with_disk_space_and_no_pending_change_raises_the_feature_level() -> None:
+def test_level_raise_needs_leadership_disk_space_and_no_pending_change() -> None:
     fixture = Fixture()
     fixture.links.levels = {2: 2, 3: 2}
     fixture.core.follow(2, term=2)

@@ -31,7 +31,7 @@ from raftkeeper.server.write_path.interfaces import WANTS_WHOLE_BATCH, Forwarded
 
 
 class Fixture:
-    """Member 1 of a three-member ensemble."""
+    """The peering logic of member 1 in a three-member ensemble, with fake dependencies."""
 
     def __init__(self, voters: tuple[int, ...] = (1, 2, 3), core: FakeCore | None = None) -> None:
         self.engine = BatchEngine()
@@ -174,7 +174,7 @@ def test_leader_combines_all_batches_in_one_entry(fixture: Fixture) -> None:
 
 
 def test_batch_from_another_term_is_dropped(fixture: Fixture) -> None:
-    """The sender resends the batch to the current leader, so proposing the stale copy too could reorder batches."""
+    """The sender will resend the batch in the new term. Accepting the old copy could reorder batches."""
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
     assert not fixture.peering.on_batch(2, ForwardedBatch(5, 1, b"late"))
@@ -274,7 +274,7 @@ def test_delayed_entry_schedules_one_timer(fixture: Fixture) -> None:
     assert fixture.propose()
 
 
-def test_leader_proposes_early_once_the_entry_commits_and_the_expected_writes_arrive(
+def test_leader_proposes_early_after_a_commit_if_expected_writes_arrived(
     fixture: Fixture,
 ) -> None:
     fixture.core.lead(term=6)
@@ -424,9 +424,9 @@ def test_link_stays_open_if_the_removal_entry_is_truncated(fixture: Fixture) -> 
 
 
 def test_new_member_is_dialed_only_after_its_addition_commits(fixture: Fixture) -> None:
-    """The peer handshake permanently assigns the member ID to the new member's disk.
+    """The peer handshake permanently stores the member ID on the new member's disk.
 
-    That is unsafe until the addition commits, because the ID could still go to another member.
+    The handshake must wait for the addition to commit. Until then, the ID could still be given to another member.
     """
     fixture.change(Membership.of(voters=[1, 2, 3], learners=[4]))
     fixture.peering.connect_new_members()
@@ -445,9 +445,9 @@ def test_member_whose_addition_is_truncated_is_never_dialed(fixture: Fixture) ->
 
 
 def test_bootstrap_member_dials_once_its_first_entry_is_durable() -> None:
-    """If the member contacted its peers first and then crashed, it would bootstrap a second ensemble.
+    """A member that crashes before its bootstrap entry is durable bootstraps a new ensemble on restart.
 
-    The peers that had joined the first ensemble would be stranded.
+    Any peers that it had already contacted would be stranded in the first ensemble.
     """
     core = FakeCore()
     core.before = Membership.of(())

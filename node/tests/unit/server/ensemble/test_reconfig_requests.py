@@ -31,7 +31,7 @@ class ReconfigEngine:
 
 
 class Fixture:
-    """Member 1 of three, following member 2."""
+    """The reconfig handler of member 1, a follower in a three-member ensemble that member 2 leads."""
 
     def __init__(self) -> None:
         self.engine = ReconfigEngine()
@@ -62,7 +62,7 @@ def fixture() -> Fixture:
     return Fixture()
 
 
-def test_forwarded_reconfig_gets_its_response_only_once_the_new_membership_is_published(
+def test_forwarded_reconfig_responds_after_the_membership_is_published(
     fixture: Fixture,
 ) -> None:
     fixture.request(b"join")

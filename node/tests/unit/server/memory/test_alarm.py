@@ -63,8 +63,8 @@ def test_member_with_the_least_capacity_determines_the_memory_limit(
     assert len({node.engine.digest() for node in nodes.all}) == 1
 
 
-def test_capacity_of_a_stopped_member_limits_the_ensemble_until_it_is_removed(nodes: Nodes) -> None:
-    """The limit survives a leader change, although the new leader never got a report from the stopped member."""
+def test_stopped_member_limits_ensemble_capacity_until_it_is_removed(nodes: Nodes) -> None:
+    """A new leader must keep the memory limit, even though the stopped member never reported to it."""
     create(nodes, range(11))
     nodes.all[2].driver.runner.stop()
     nodes.leader.core.transfer(2)
@@ -91,7 +91,7 @@ def test_memory_pressure_on_one_member_raises_the_alarm(
 
 
 def test_writes_pause_while_the_snapshot_backlog_is_too_large(nodes: Nodes) -> None:
-    """Writes must wait, because rewriting every znode during a snapshot would otherwise copy the whole tree."""
+    """A write during a snapshot keeps a copy of the old znode, so unlimited writes could double memory use."""
     create(nodes, range(9))
     engine = nodes.leader.engine
     engine.limit_snapshot_backlog(25_000)

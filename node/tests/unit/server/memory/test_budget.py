@@ -55,7 +55,7 @@ def test_physical_memory_is_the_limit_without_a_cgroup(tmp_path: Path) -> None:
     "stat", ["anon 5\nfile 900\nsock 2", "rss 1\ntotal_rss 7\ntotal_cache 900"]
 )
 def test_page_cache_does_not_count_as_used_memory(tmp_path: Path, stat: str) -> None:
-    """The page cache must not count as used memory, because log writes make it grow until it reaches the limit."""
+    """Log writes fill the page cache up to the memory limit, so the cache must not count as used memory."""
     (tmp_path / "memory.stat").write_text(stat)
     assert system.read_cgroup_bytes(tmp_path) == 7
 

@@ -1,4 +1,7 @@
-"""Tests of peer authentication with a shared secret. A proof is valid for only one connection and one direction."""
+"""Tests of peer authentication, in which each side proves that it knows a shared secret.
+
+A proof is valid for only one connection and one direction.
+"""
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -26,7 +29,7 @@ def prove(
     sent: bytes = b"hello",
     received: bytes = b"hello",
 ) -> bool:
-    """Return whether a dialing peer with the secrets `known` can authenticate to a peer with the secrets `to`."""
+    """Return whether a peer with the secrets `known` can authenticate to a peer with the secrets `to`."""
     dialer, acceptor = Transcript(known), Transcript(to)
     dialer.add(sent)
     acceptor.add(received)

@@ -75,7 +75,7 @@ def test_invalid_client_address_in_a_hello_is_dropped() -> None:
         assert decoded.client_address == ""
 
 
-def test_hello_from_a_release_without_an_admin_address_is_accepted() -> None:
+def test_hello_without_an_admin_address_is_accepted() -> None:
     value = msgpack.unpackb(encode_hello(hello(admin_address="h:8081")))
     assert decode_hello(msgpack.packb(value)) == hello(admin_address="h:8081")
     del value["admin_address"]
@@ -192,7 +192,7 @@ def test_adjacent_releases_negotiate_common_protocol(
     assert protocol_of(hello(protocol_min=6, protocol_max=7)) is None
 
 
-def test_unjoined_node_accepts_a_member_id_only_from_a_hello_for_its_incarnation() -> None:
+def test_new_node_takes_a_member_id_only_from_a_hello_addressed_to_it() -> None:
     assert adopts(hello(), DISKS[2])
     assert not adopts(hello(), DISKS[1])
     assert not adopts(hello(to_member=0), DISKS[2])
@@ -237,7 +237,7 @@ def test_text_received_from_a_peer_is_sanitized_for_logging() -> None:
     assert len(printable("x" * 10_000)) == link_limits.REASON_BYTES_MAX
 
 
-def test_repeated_handshake_rejection_is_logged_once_until_the_peer_connects() -> None:
+def test_repeated_handshake_rejection_is_logged_only_once() -> None:
     metrics = PeerMetrics()
     rejections = RejectionLog(metrics)
     decoded: list[str] = []

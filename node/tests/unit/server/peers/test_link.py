@@ -112,7 +112,7 @@ def test_garbage_closes_link_without_raising(fixture: Fixture, data: bytes) -> N
     ],
 )
 def test_invalid_message_fragment_closes_link(fixture: Fixture, message: Any) -> None:
-    """The invalid inputs are an unsolicited acknowledgement, garbage, a nested fragment and a forged sender."""
+    """Send an unsolicited acknowledgement, garbage, a nested fragment, or a fragment with a forged sender."""
     fixture.link.data_received(frame(message))
     assert fixture.transport.aborted
     assert {call[0] for call in fixture.handler.calls} <= {"on_contact"}

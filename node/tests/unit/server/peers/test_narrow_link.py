@@ -95,7 +95,10 @@ def batch(number: int, data: bytes) -> ForwardedBatch:
 @pytest.mark.parametrize("make", [append, batch])
 @pytest.mark.parametrize("mbit", [1, 5, 20, 1_000])
 def test_large_messages_do_not_delay_heartbeats(make: Any, mbit: int) -> None:
-    """The large messages must also arrive in order and use about 90% of the bandwidth or more."""
+    """Send large messages over a slow link, and check that heartbeats still arrive on time.
+
+    The large messages must arrive in order and use roughly 90% of the bandwidth or more.
+    """
     path = Bottleneck(mbit)
     sender, receiver = path.connect()
     messages = [make(number, data) for number, data in enumerate([MEGABYTE, b"small"] * 3)]
@@ -123,7 +126,7 @@ def test_many_small_messages_do_not_delay_heartbeats() -> None:
 def test_competing_bulk_transfers_do_not_delay_heartbeats() -> None:
     """Two connections share the network path, as they do during a snapshot transfer.
 
-    Each connection's flow control sees the other's queued data as added latency.
+    To each connection's flow control, the data queued by the other connection looks like extra latency.
     """
     path = Bottleneck(5)
     connections = [path.connect(), path.connect()]
@@ -149,8 +152,11 @@ def test_throughput_recovers_after_network_latency_increases() -> None:
     assert len(receiver.received) == 15
 
 
-def test_window_covers_the_bandwidth_delay_product_within_four_round_trips() -> None:
-    """The stream is 2,000 writes per second, in one entry every 3 ms."""
+def test_send_window_grows_to_fit_the_traffic_within_four_round_trips() -> None:
+    """Send a 1 kB entry every 3 ms over a link with a 200 ms round trip.
+
+    After 800 ms, no entry should wait for the send window.
+    """
     path = Bottleneck(1_000, round_trip_ms=200)
     sender, receiver = path.connect()
     for number in range(4_000):
@@ -162,9 +168,9 @@ def test_window_covers_the_bandwidth_delay_product_within_four_round_trips() -> 
 
 
 def test_both_peers_stay_connected_when_the_bandwidth_collapses() -> None:
-    """Heartbeats are stuck behind bulk data.
+    """When the bandwidth drops sharply, heartbeats are delayed behind bulk data.
 
-    Message fragments and their acknowledgements must therefore keep the link alive.
+    Message fragments and their acknowledgements must count as contact, so that neither peer times out.
     """
     path = Bottleneck(1_000)
     sender, receiver = path.connect()

@@ -18,7 +18,7 @@ from raftkeeper.server.peers.peer_snapshots import (
 
 
 def test_snapshot_fetch_backoff_grows_up_to_its_limit() -> None:
-    """The first failure is reported without backoff, because the next snapshot offer may come from another member."""
+    """There is no backoff after the first failure, because another member may offer the next snapshot."""
     pauses = [decide_pause_s(failures) for failures in range(1, 8)]
     retry_s, max_s = link_limits.SNAPSHOT_RETRY_S, link_limits.SNAPSHOT_PAUSE_MAX_S
     assert pauses[:4] == [0, retry_s, 2 * retry_s, 4 * retry_s]

@@ -11,7 +11,7 @@ from raftkeeper.server.scheduler import Scheduler
 
 
 class Echo:
-    """A fake mechanism that authenticates a client under the name in its second token."""
+    """A fake SASL mechanism that accepts the client's second token as its user name."""
 
     def __init__(self) -> None:
         self.steps = 0
@@ -102,7 +102,7 @@ async def test_each_connection_has_its_own_sasl_exchange() -> None:
 
 
 async def test_authentication_failure_affects_only_that_client() -> None:
-    """The failures are an invalid token, a bug in the mechanism, and a mechanism that is not configured."""
+    """Three clients fail: one sends a bad token, one hits a bug, and one uses a disabled mechanism."""
     responses = await exchange((1, b""), (1, b"wrong"), (2, b""), (2, b"broken"), (3, b"a ticket"))
     assert [response for response in responses if response[1] == "rejected"] == [
         (number, "rejected") for number in (1, 2, 3)
@@ -110,7 +110,7 @@ async def test_authentication_failure_affects_only_that_client() -> None:
 
 
 async def test_disconnect_discards_sasl_state() -> None:
-    """The test reuses the connection ID to show that no state was kept."""
+    """A new connection that reuses the ID of a closed connection must start a fresh SASL exchange."""
     responses = await run_bursts(
         [(1, "a", b"")], [(1, "a", b"bob"), (1, None, b"")], [(1, "a", b"")]
     )
@@ -118,6 +118,6 @@ async def test_disconnect_discards_sasl_state() -> None:
 
 
 async def test_sasl_tokens_are_processed_fairly_across_client_addresses() -> None:
-    """A client does not have to wait until the queued tokens of another IP address have been processed."""
+    """A backlog of tokens from one IP address must not hold up a client at another address."""
     responses = await run_bursts([(conn, address, b"") for conn, address in enumerate("aaaab")])
     assert [response[0] for response in responses] == [0, 4, 1, 2, 3]

@@ -52,6 +52,6 @@ def test_name_rules_map_principals_as_zookeeper_does(rules: str, names: str) -> 
     ["nonsense", "RULE:[1:$1$3]", "RULE:[1:$1]s/a//g/L", "RULE:[1:$1]((]", "RULE:[1:$1]s/a/$1/"],
 )
 def test_invalid_rule_is_rejected(rules: str) -> None:
-    """ZooKeeper accepts these rules at startup and fails only when it applies them."""
+    """RaftKeeper rejects invalid rules at startup, whereas ZooKeeper fails only when it applies them."""
     with pytest.raises(ValueError, match=r".+"):
         parse_rules(rules)

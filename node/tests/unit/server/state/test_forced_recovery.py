@@ -1,4 +1,4 @@
-"""Tests that forced recovery atomically turns a surviving member's whole log into a new single-member ensemble."""
+"""Tests of forced recovery, which creates a single-member ensemble from a survivor's log."""
 
 import os
 from collections.abc import Iterator
@@ -62,7 +62,7 @@ def entries() -> list[tuple[int, int, int, bytes]]:
 
 @pytest.fixture
 def files() -> FaultyFiles:
-    """Return the disk of a stopped member whose vote is in a later term than its log."""
+    """Return the disk of a stopped member that last voted in a term later than its last log entry."""
     files = FaultyFiles()
     write(files, OLD, entries())
     return files

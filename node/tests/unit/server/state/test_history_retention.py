@@ -10,7 +10,11 @@ HOUR_MS = 3_600_000
 def plan(
     hours: list[float], *, bytes_max: int = 10_000, shortfall_bytes: int = 0
 ) -> tuple[list[float], int, bool]:
-    """Plan at hour 40 with a retention of 24 hours. Snapshots have 10 bytes, with 100 bytes of log between them."""
+    """Run the retention planner at hour 40 on snapshots taken at `hours`.
+
+    The retention period is 24 hours. Each snapshot takes 10 bytes, and the log between two snapshots takes 100
+    bytes.
+    """
     bases = [Base(index, 1, index, int(hour * HOUR_MS), 10) for index, hour in enumerate(hours)]
     result = plan_retention(
         bases,
@@ -27,7 +31,7 @@ def test_newest_snapshot_before_the_retention_period_is_kept() -> None:
     assert plan([0, 10, 20, 30]) == ([10, 20, 30], 220, False)
 
 
-def test_no_extra_history_is_kept_if_the_latest_snapshot_predates_the_retention_period() -> None:
+def test_only_the_latest_snapshot_is_kept_if_all_snapshots_have_expired() -> None:
     assert plan([0, 5, 10]) == ([10], 0, False)
 
 
@@ -57,7 +61,7 @@ def test_complete_log_can_be_replayed_from_the_empty_state() -> None:
     assert base_indexes([9, 5], range(1, 12)) == [0, 5, 9]
 
 
-def test_log_cannot_be_replayed_from_snapshots_older_than_an_installed_snapshot() -> None:
+def test_log_replay_cannot_start_before_an_installed_snapshot() -> None:
     assert base_indexes([50, 9, 5], range(51, 60)) == [50]
     assert base_indexes([50, 9, 5], range(51, 51)) == [50]
 

@@ -1,4 +1,7 @@
-"""Tests of installing another member's snapshot, either at the Raft core's request or to repair a diverged state."""
+"""Tests of installing a snapshot fetched from another member.
+
+A member installs a snapshot when the Raft core requests one, or when its own state has diverged and needs repair.
+"""
 
 import asyncio
 import threading
@@ -71,7 +74,7 @@ class Fixture:
         self.take_ready()
 
     def take_ready(self) -> tuple[int, int]:
-        """Process the Ready that installs the snapshot most recently offered to the core."""
+        """Process the Raft `Ready` that installs the last snapshot passed to the core."""
         offered: CoreMeta = self.core.restores[-1]
         return self.installer.install(offered)
 
@@ -266,7 +269,7 @@ def test_repair_snapshot_beyond_commit_index_is_installed_by_raft() -> None:
     assert fixture.loaded == [meta_of(50)]
 
 
-def test_repair_snapshot_is_loaded_only_once_the_log_is_applied_up_to_its_index() -> None:
+def test_repair_snapshot_is_not_loaded_until_the_log_catches_up_to_it() -> None:
     fixture = Fixture()
     fixture.core.needs_snapshot = False
     fixture.installer.on_mismatch(MAJORITY)
@@ -284,7 +287,7 @@ def test_repair_snapshot_is_loaded_only_once_the_log_is_applied_up_to_its_index(
 
 
 def test_snapshot_fetch_completes_even_if_the_log_catches_up() -> None:
-    """The fetch must complete, because the Raft core starts no other fetch while one is outstanding."""
+    """The Raft core runs one fetch at a time, so an unfinished fetch would block all later ones."""
     fixture = Fixture()
     fixture.core.needs_snapshot = False
     fixture.installer.on_mismatch(MAJORITY)
@@ -307,7 +310,7 @@ def test_no_fetch_starts_while_a_snapshot_is_loading() -> None:
     assert len(fixture.links.fetches) == 1
 
 
-def test_divergence_repair_requests_a_snapshot_that_reaches_the_start_of_the_log() -> None:
+def test_repair_requests_a_snapshot_that_leaves_no_gap_before_the_log() -> None:
     fixture = Fixture()
     fixture.apply_up_to(60)
     fixture.writer.first_index = 55

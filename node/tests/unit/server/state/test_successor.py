@@ -1,4 +1,7 @@
-"""Tests that a restore into an empty directory either completes or leaves a directory from which no node starts."""
+"""Tests of restoring a backup into an empty data directory.
+
+If the restore is interrupted, a node must never start from the partial data.
+"""
 
 import random
 from pathlib import Path
@@ -30,7 +33,7 @@ def bootstrapped_engine() -> Engine:
 
 
 def restore(files: FaultyFiles) -> None:
-    """Restore in the same way as `raftkeeper backup restore`."""
+    """Restore into an empty data directory, as `raftkeeper backup restore` does."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes, restoring=True)
     assert directory.identity is None
     old_data = begin_successor(directory, bootstrapped_engine(), IDENTITY, MEMBERSHIP, TERM)
@@ -86,7 +89,10 @@ def test_crash_during_restore_never_exposes_partial_data(
 
 
 def _try_open(files: FaultyFiles) -> str:
-    """Open the directory as a node would, and return the outcome."""
+    """Open the data directory as a node would at startup.
+
+    Return "restored", "untouched" or "rejected", or the message of an unexpected storage error.
+    """
     try:
         directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes)
     except StorageError as error:

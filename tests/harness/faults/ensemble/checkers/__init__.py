@@ -1,9 +1,10 @@
 """Check that a history is consistent with linearizable writes and FIFO sessions.
 
-The zxid in each response gives the operation's position among all writes, so there is no need to
-search for a linearization. A write without a response is indeterminate, and counts as applied if a
-read observed it. An indeterminate write that no read observed is called "hidden". The checkers
-tolerate one otherwise unexplained state change per hidden write.
+The zxid in each response gives the operation's position among all writes, so there is no need to search for a
+linearization.
+
+A write that got no response may or may not have been applied. If a read returned its value, it counts as applied.
+Otherwise it is "hidden". Each hidden write can account for one state change that no known write explains.
 """
 
 from __future__ import annotations

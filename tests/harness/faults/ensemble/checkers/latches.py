@@ -1,7 +1,7 @@
 """The checker for latches: znodes that are repeatedly created and deleted.
 
-A latch must exist exactly when its last change was a create. The parent's cversion must count these
-changes, and its pzxid must be the zxid of the last one.
+A latch must exist if and only if its last change was a create. The parent znode's cversion must equal the number of
+creates and deletes, and its pzxid must be the zxid of the latest one.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class _Step(NamedTuple):
     zxid: int
     observed: bool
     exists: bool
-    """Whether the latch (a znode that clients repeatedly create and delete) exists after this change or read."""
+    """Whether the znode exists after this operation."""
     czxid: int
     """The creation zxid, or NONE if unknown."""
     done_by_us: int
@@ -40,7 +40,10 @@ class _Latch:
 
 
 def check_latches(records: Iterable[Record], seen: Observations) -> Iterator[str]:
-    """Yield the consistency violations of the latches (repeatedly created and deleted znodes) and of their parent."""
+    """Yield the consistency violations found in the latch znodes and their parent.
+
+    A latch is a znode that clients repeatedly create and delete.
+    """
     latches: defaultdict[int, _Latch] = defaultdict(_Latch)
     parents: list[Record] = []
     for record in records:
@@ -86,7 +89,8 @@ def _take(latch: _Latch, record: Record, seen: Observations) -> Iterator[str]:
 def _check_latch(name: str, latch: _Latch) -> Iterator[str]:
     """Replay the creates, deletes and reads of one latch znode in order.
 
-    Each inconsistency must be explained by a write whose outcome is unknown.
+    The znode may appear or disappear unexpectedly only if a create or delete that got no response can account for
+    it.
     """
     creates_us, deletes_us = sorted(latch.hidden_creates_us), sorted(latch.hidden_deletes_us)
     creates = deletes = 0

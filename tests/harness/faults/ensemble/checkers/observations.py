@@ -1,7 +1,7 @@
 """Match each read to the write that it observed.
 
-Every write has a unique value, so a read identifies its write. This reveals which writes without a
-response were applied, and whether any read returned a value that was never written.
+Every write stores a unique value, so the value that a read returns identifies the write. This shows whether a write
+that got no response was applied. It also detects reads of values that were never written.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ class ObservedWrite(NamedTuple):
     version: int
     """The znode's version after the write.
 
-    It is NONE if reads observed only the other write of the same multi.
+    NONE if the write was never read directly, and is known to be applied only because another write in the same
+    multi was read.
     """
     seen_us: int
     """The latest possible time at which the write was applied."""

@@ -1,7 +1,8 @@
 """The checker for real-time order and session order, which apply to all znodes.
 
-A write gets a higher zxid than any response received before it was invoked. A read after a sync reflects at least every
-zxid seen before the sync. A session's operations take effect in the order they were sent.
+A write must get a higher zxid than any zxid that a client received before the write was sent. A read after a sync
+must reflect every zxid that clients received before the sync. A session's operations must take effect in the order
+in which they were sent.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ class ZxidTimeline:
 
 
 def check_order(history: History, seen: Observations) -> Iterator[str]:
-    """Yield the violations of real-time write order, of freshness after a sync, and of per-session order."""
+    """Yield the ordering violations in `history`.
+
+    These are writes out of real-time order, stale reads after a sync, and reordered operations within a session.
+    """
     timeline = ZxidTimeline(history)
     last_of_session: dict[int, int] = {}
     owner_of_zxid: dict[int, Record] = {}

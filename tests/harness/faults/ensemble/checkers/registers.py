@@ -1,7 +1,7 @@
 """The checker for registers: znodes that are only ever set.
 
-Each set increments the version. A read whose response has zxid z must reflect exactly the writes up
-to z.
+Each set must increment the version by one. A read must reflect every write up to the zxid in its response header,
+and no later write.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _take(register: _Register, record: Record, seen: Observations) -> Iterator[s
 def _check_versions(name: str, register: _Register) -> Iterator[str]:
     """Check that each write increments the version by one.
 
-    A larger step must be explained by writes whose outcome is unknown.
+    The version may jump by more than one only if writes that got no response can account for the difference.
     """
     hidden_us = sorted(register.hidden_us)
     used = 0
@@ -118,7 +118,7 @@ def _check_observations(name: str, register: _Register) -> Iterator[str]:
 def _check_rejection(
     name: str, writes: list[Write], zxids: list[int], record: Record
 ) -> Iterator[str]:
-    """Check that a conditional set was not rejected while its expected version was current."""
+    """Check that a conditional set was rejected only if its expected version did not match."""
     at = bisect_right(zxids, record.zxid) - 1
     if at < 0 or writes[at].version != record.expected:
         return

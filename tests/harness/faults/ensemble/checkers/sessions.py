@@ -10,7 +10,10 @@ from .observations import FinalState, Observations
 
 
 def check_queue(records: Iterable[Record], finals: Sequence[FinalState]) -> Iterator[str]:
-    """Check that sequence numbers increase with zxids, and that every node has all acknowledged sequential znodes."""
+    """Check the sequential znodes.
+
+    Sequence numbers must increase in zxid order, and every acknowledged znode must exist on every node.
+    """
     numbers: set[int] = set()
     acknowledged: list[tuple[int, int]] = []
     indeterminate = 0
@@ -40,7 +43,7 @@ def check_queue(records: Iterable[Record], finals: Sequence[FinalState]) -> Iter
 
 
 class _SessionLifetimes:
-    """The known lifetime of each session, in zxids and in time."""
+    """What the history shows about each session: when it was last alive, and when it closed or expired."""
 
     def __init__(self, seen: Observations) -> None:
         self.closed_zxid: dict[int, int] = {}

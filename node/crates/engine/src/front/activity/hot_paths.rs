@@ -1,9 +1,9 @@
 //! Estimates the most requested paths from a sample of requests.
 //!
-//! The sampling interval (the *gap*, counted in requests) grows with the number of samples taken in the
-//! current second. A lightly loaded node therefore samples every request, and a node that serves a million
-//! requests per second samples about 0.4% of them. Each sample is weighted by its gap. Gaps are random, so
-//! that they cannot synchronize with a client that repeats a cycle of requests.
+//! The sampling interval, or *gap*, is the number of requests between two samples. It grows with the number of
+//! samples taken in the current second. A lightly loaded node samples every request, while a node serving a million
+//! requests per second samples about 0.4%. Each sample is weighted by its gap. Gaps are randomized, so that a
+//! client with a repeating request pattern cannot bias the sample.
 
 use core::cmp::Reverse;
 use core::hash::BuildHasher;
@@ -16,8 +16,8 @@ use crate::machine::Machine;
 /// The length of one measurement window. The reported estimates cover the current window and the previous
 /// one.
 const WINDOW_US: i64 = 10 * SECOND_US;
-/// Controls how quickly sampling backs off. Each time this many samples are taken within one second, the
-/// maximum interval between samples grows by one request.
+/// Controls how quickly sampling backs off. The maximum sampling interval grows by one request for every
+/// `SAMPLES_PER_GAP_STEP` samples taken in the current second.
 const SAMPLES_PER_GAP_STEP: u64 = 8;
 const BUCKETS: usize = 128;
 const PATHS_PER_BUCKET: usize = 4;

@@ -1,4 +1,4 @@
-//! Statistics for the admin API that show what causes the load on this node and why sessions ended.
+//! Statistics for the admin API: where this node's load comes from, and why sessions ended.
 //!
 //! Memory use is fixed, apart from a small record per session. A request that is neither sampled nor slow
 //! only updates counters, without allocating memory or reading the clock.

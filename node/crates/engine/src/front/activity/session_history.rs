@@ -1,8 +1,8 @@
 //! Records each session's last connection, and why recent sessions and connections ended.
 //!
-//! Addresses and causes come from log entries, so every member knows them, even if the member that served the
-//! session has crashed. The history is not part of snapshots, so after a restart it covers only the log
-//! entries that were replayed.
+//! Client addresses and the reasons why sessions ended are taken from log entries. Every member therefore has them,
+//! even if the member that served the session has crashed. The history is not included in snapshots, so after a
+//! restart it covers only the replayed log entries.
 
 use core::cmp::Reverse;
 use std::borrow::Cow;
@@ -14,8 +14,8 @@ use crate::entry::Request;
 use crate::front::connection::Connection;
 use crate::ops;
 
-/// The number of records kept in each history: sessions closed by their clients, other ended sessions, and
-/// closed connections.
+/// The number of records kept in each of the three histories: sessions closed by their clients, sessions that ended
+/// for other reasons, and closed connections.
 const RECORDS_MAX: usize = 2048;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,8 @@ impl EndCause {
     pub const fn of(request: &Request<'_>) -> Self {
         match (request.op, request.conn) {
             (ops::EXPIRE_SESSIONS, _) => Self::Expired,
-            // No connection has the ID 0, so the request came from `Front::close_session`.
+            // Connection ID 0 is never assigned to a client. It marks an administrator's request from
+            // `Front::close_session`.
             (_, 0) => Self::ClosedByAdmin,
             _ => Self::Closed,
         }
@@ -66,7 +67,8 @@ pub struct EndedSession {
     pub ephemerals: usize,
     /// How long the client had been inactive when the session ended. `None` if this member does not know.
     pub idle_ms: Option<i64>,
-    /// The session's last connection. `None` if this member learned of the session only from a snapshot.
+    /// The session's last connection. `None` if the session was restored from a snapshot and has not connected
+    /// since.
     pub last_connection: Option<LastConnection>,
 }
 

@@ -1,12 +1,12 @@
 //! The request and byte counts of one connection, and their recent rates.
 //!
-//! A rate is computed from a counter's growth since a saved reading (a checkpoint). Checkpoints are taken
-//! when the connection receives input, so no timer has to visit every connection.
+//! A rate is computed from how much a counter has grown since a checkpoint. A connection takes its own checkpoints
+//! when it receives input, which avoids a timer that scans all connections.
 
 use super::SECOND_US;
 
-/// The minimum time between the saved counter readings from which rates are computed. On a busy connection, a
-/// rate covers between one and two of these intervals.
+/// The minimum time between checkpoints of a connection's counters. On a busy connection, rates are averaged over
+/// one to two of these intervals.
 const CHECKPOINT_INTERVAL_US: i64 = 5 * SECOND_US;
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,8 +1,8 @@
 //! The audit log: one line for each write of this node's clients, in ZooKeeper's format.
 //!
-//! A line is built from the log entry alone when the write is applied, so it is written even if the client has
-//! disconnected. Entries replayed after a restart belong to an earlier process and are not logged again. Deletions of
-//! ephemeral znodes are logged by the node that proposed the end of their session.
+//! Each line is built from the log entry when the write is applied, so the write is audited even if the client has
+//! disconnected. Entries replayed after a restart are not audited again. When a session ends, the node that
+//! proposed closing it logs the deletion of its ephemeral znodes.
 
 use core::fmt::Write as _;
 
@@ -143,8 +143,8 @@ fn put_field(line: &mut String, name: &str, value: &str) {
     }
 }
 
-/// Returns whether a `multi` request failed. Its response header reports success even then, so the results of its
-/// operations have to be inspected.
+/// Returns whether a `multi` request failed. The response header always reports success, so this inspects the
+/// results of the individual operations.
 fn is_failed_multi(op: i32, effects: &Effects) -> bool {
     matches!(op, ops::MULTI | ops::MULTI_WITHOUT_TTL)
         && read_header(&mut Reader::new(&effects.body)) == Ok(Some(ops::ERROR))

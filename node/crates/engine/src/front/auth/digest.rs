@@ -1,7 +1,8 @@
 //! The `digest` scheme: derives the ID stored in ACLs from a user name and password.
 //!
-//! The ID contains a hash whose algorithm corresponds to ZooKeeper's `digestAlg`. An ACL created with one algorithm
-//! denies its owner under another, so all members must use the same one.
+//! The ID contains a password hash, and the hash algorithm is configurable like ZooKeeper's `digestAlg`. All
+//! members must use the same algorithm, because an ACL created with one algorithm does not match its owner under
+//! another.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -39,8 +39,8 @@ impl Authenticator {
         &self.sets
     }
 
-    /// Returns the table of interned identity lists for modification. Queued writes use it to acquire and
-    /// release references to their client's list.
+    /// Returns mutable access to the interned identity lists. Each queued write holds a reference to its client's
+    /// list.
     pub const fn sets_mut(&mut self) -> &mut AuthSets {
         &mut self.sets
     }
@@ -57,8 +57,8 @@ impl Authenticator {
 
     /// Returns whether a connection has authenticated with one of `Config::required_schemes`.
     ///
-    /// A connection whose only credential is the node's superuser token is exempt from this requirement.
-    /// Superusers that authenticated in another way are not.
+    /// Also returns true if the connection's only credential is the node's superuser token. Other superusers must
+    /// still use a required scheme.
     pub fn has_required_scheme(&self, connection: &Connection, config: &Config) -> bool {
         let (ids, required) = (self.ids(connection.auth), &config.required_schemes);
         ids.iter().any(|id| required.iter().any(|scheme| **scheme == *id.scheme))
@@ -122,8 +122,8 @@ impl Authenticator {
     }
 }
 
-/// Returns the identities that a connection has actually authenticated as. With `skip_acl`, a superuser
-/// identity is appended to every connection's `ids`, and this function omits it.
+/// Returns the identities that a connection has actually authenticated as. This excludes the superuser identity
+/// that `skip_acl` appends to every connection's `ids`.
 pub fn own_ids(ids: &[AuthId], skip_acl: bool) -> &[AuthId] {
     if skip_acl { &ids[..ids.len().saturating_sub(1)] } else { ids }
 }

@@ -1,9 +1,9 @@
 //! SASL authentication: passes tokens between clients and the Python server (the driver), which implements the
 //! mechanisms.
 //!
-//! Tokens are opaque here. A connection accepts no further requests while the driver processes its token, so every
-//! request after a successful exchange runs with the new identity. That identity is replicated with each write, like
-//! any other, so all members make the same ACL decisions.
+//! The engine treats tokens as opaque. While the driver verifies a token, the connection accepts no further
+//! requests, so all later requests run with the new identity. Like any other identity, a SASL identity is
+//! replicated with each write, so all members make the same ACL decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,9 +63,8 @@ impl Authenticator {
         !self.exchanges.changed.is_empty()
     }
 
-    /// Returns the SASL events since the last call, as (connection ID, remote address). An event with an
-    /// address means that the client has sent a new token. An event without one means that the connection
-    /// closed during its exchange.
+    /// Returns the SASL events since the last call, as (connection ID, remote address). The address is `Some` if
+    /// the client has sent a new token, and `None` if the connection closed during the exchange.
     pub fn take_sasl_events(&mut self, connections: &Connections) -> Vec<(u64, Option<String>)> {
         let changed = core::mem::take(&mut self.exchanges.changed);
         let address = |id| {

@@ -1,7 +1,7 @@
 //! Interned lists of client identities, and the handling of auth packets.
 //!
-//! Connections from one host usually have the same list, so lists are interned and a connection stores only a handle.
-//! As a result, a batch of write requests that is proposed to Raft needs to include each distinct list only once.
+//! Connections from one host usually have the same identities, so each list is stored once and connections hold a
+//! handle to it. This also lets a batch of writes include each distinct list only once.
 
 use super::digest::DigestAlgorithm;
 use crate::auth::AuthId;

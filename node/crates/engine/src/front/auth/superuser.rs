@@ -9,7 +9,8 @@ use crate::front::read::ReadContext;
 use crate::jute::Writer;
 
 impl ReadContext<'_> {
-    /// Writes the response to `IMPORT_STATUS`.
+    /// Writes the response to `IMPORT_STATUS`: whether the client is a superuser, the maximum frame size, and the
+    /// path of the superuser token file.
     pub fn put_import_status(&mut self) {
         self.out.put_bool(is_superuser(self.config, self.viewer.auth));
         self.out.put_i32(i32::try_from(self.config.frame_bytes_max).unwrap_or(i32::MAX));

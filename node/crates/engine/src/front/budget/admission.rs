@@ -1,15 +1,16 @@
 //! Admission control: decides whether a connection's next request is accepted now or has to wait.
 //!
-//! Waiting is backpressure: the request stays in the input buffer and the socket is not read. Small requests on
-//! connections with little outstanding work never wait for other clients.
+//! A waiting request stays in the input buffer, and its socket is not read, which applies backpressure to the
+//! client. A small request never waits for other clients if its connection has little outstanding work.
 //!
-//! Waiting for memory helps only while the clients that hold it make progress. So the memory of stalled clients counts
-//! as free, and all waiters are admitted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both cases the
-//! budget then evicts the largest consumers.
+//! Waiting for memory is pointless if the clients that hold the memory make no progress. Two rules cover this case.
+//! First, memory held by stalled clients counts as free. Second, all waiting requests are admitted if no large
+//! transfer has advanced for `MEMORY_PROGRESS_US_MAX`. If the budget is exceeded as a result, the largest consumers
+//! are evicted.
 //!
-//! A few requests larger than `frame_bytes_max` can use up all free memory, which is released only when they
-//! are executed. Once such a request is fully received, it therefore waits only for memory held by unsent
-//! responses, and not for memory held by other requests.
+//! Requests larger than `frame_bytes_max` could deadlock: a few of them can hold all free memory, and they release
+//! it only when they are executed. To avoid this, a fully received oversized request ignores the memory held by
+//! other requests. It waits only for memory held by unsent responses.
 
 use super::Budget;
 use crate::front::config::Config;
@@ -89,12 +90,12 @@ impl Admission<'_> {
     }
 
     fn must_delay_write(&self, connection: &Connection) -> bool {
-        // Delay the write while large responses to earlier reads are pending. Those reads must not see the
-        // write, so applying it would force their responses to be buffered in memory.
+        // Delay the write if earlier reads with large responses are still queued. Those reads must not see the
+        // write, so their responses would all have to be buffered before it is applied.
         let reads = connection.queued_response_bytes;
         let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
-        // Under contention, limit each client's writes in flight. The log is applied in order, so those
-        // writes delay all other clients.
+        // Under contention, limit the bytes of writes that each client has in flight. The log is applied in order,
+        // so one client's backlog delays everyone else.
         let is_contended = self.turn.now_us() < self.budget.contended_until_us;
         has_large_reads
             || connection.scanned_znodes >= SCANNED_ZNODES_MAX
@@ -120,8 +121,8 @@ impl Admission<'_> {
         }
     }
 
-    /// Returns whether a response of the given size is too large to produce now, and must wait until the connection's
-    /// input is next processed by `feed`.
+    /// Returns whether a response is too large to produce now. If so, it is deferred to the next `feed` call for
+    /// the connection.
     pub fn must_defer(&self, bytes: impl FnOnce() -> usize) -> bool {
         self.budget.defers_large && bytes() > SMALL_BYTES
     }
@@ -161,8 +162,8 @@ impl Admission<'_> {
         })
     }
 
-    /// Returns the next connection that may stop waiting for memory, because memory is now available or its
-    /// deadline has passed. Only the first waiting connection is considered.
+    /// Returns the first connection that is waiting for memory, if memory is now available or its deadline has
+    /// passed.
     pub fn next_due_waiter(&self) -> Option<u64> {
         let &(id, deadline_us) = self.budget.waiters.front()?;
         let is_oversized =
@@ -178,9 +179,8 @@ impl Admission<'_> {
     /// Returns the client memory that is not attributed to any single connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
-        // Count watches, version history and proposals as at most three quarters of the budget. Closing
-        // connections does not free that memory, so an overrun would otherwise close every connection in
-        // vain.
+        // Cap this amount at three quarters of the budget. Evicting connections does not free shared memory, so
+        // without the cap, an overrun would evict every connection to no effect.
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 

@@ -55,9 +55,9 @@ impl Ledger {
         self.ranking.largest()
     }
 
-    /// Returns whether a connection is among the largest consumers. Two conditions must hold: its client
-    /// address uses at least half as much as the largest address, and the connection uses at least half as
-    /// much as the largest connection from its own address.
+    /// Returns whether a connection is among the largest consumers. Its address must use at least half as much as
+    /// the top address, and the connection must use at least half as much as the top connection from the same
+    /// address.
     pub fn is_among_largest(&mut self, conn: u64) -> bool {
         self.rank();
         self.accounts.get(conn as u32 as usize).is_none_or(|own| {

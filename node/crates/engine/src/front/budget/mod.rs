@@ -1,15 +1,16 @@
 //! Limits the total memory used by client connections (`client.memory_bytes_max`).
 //!
-//! **Accounting.** Operations do not report their allocations, because that would be easy to forget in new
-//! code. Instead, `Connections::get_mut` marks the connection as changed, and `Front::enforce_budget`
-//! measures the marked connections after every request, response and watch event. The budget is therefore
-//! exceeded by at most one response.
+//! **Accounting.** Usage is measured rather than reported at each allocation, which new code could forget to do.
+//! `Connections::get_mut` marks a connection as changed, and `Front::enforce_budget` measures the marked
+//! connections after every request, response and watch event. The budget can therefore be exceeded by at most one
+//! response.
 //!
 //! **Backpressure comes first** (`admission.rs`): large requests and responses wait while memory is short.
 //!
-//! **Eviction comes second.** While the budget is exceeded, the largest connection of the address with the highest
-//! usage is closed. Size alone would pick a client that is reading one large response over many that read nothing, so
-//! bytes that wait for a client are counted once more for every 100 ms without progress.
+//! **Eviction comes second.** While the budget is exceeded, the engine picks the address with the highest usage and
+//! closes its largest connection. Stalled clients are penalized: their bytes in transfer count one extra time for
+//! every 100 ms without progress. Otherwise a healthy client reading one large response would be evicted before
+//! clients that read nothing.
 //!
 //! | memory | limit | at the limit |
 //! |---|---|---|
@@ -98,8 +99,8 @@ pub struct SocketReport {
 pub struct Charge {
     usage: Usage,
     stalled_periods: usize,
-    /// How long the connection's unsent responses or partial request have gone without freeing any memory, in
-    /// units of `STALL_PERIOD_US`.
+    /// The time since the connection's unsent responses or partial request last shrank, in units of
+    /// `STALL_PERIOD_US`.
     transfer_periods: usize,
     /// How many bytes of the current partial frame had arrived when the client's progress was last recorded.
     received_bytes: usize,
@@ -148,8 +149,8 @@ pub struct Budget {
     ledger: Ledger,
     /// The time of the last tick on the session expiry clock, in units of `STALL_PERIOD_US`.
     period: i64,
-    /// The time from which a lack of progress is measured. Set when a large request or response advances on
-    /// its socket, and when a connection starts waiting for memory while no other is waiting.
+    /// When a large request or response last made progress on any socket. Also reset when the first connection
+    /// starts waiting for memory.
     progress_us: i64,
     /// The connections that are waiting for memory, as (connection ID, deadline), in the order in which they
     /// will be resumed.
@@ -178,7 +179,8 @@ impl Connection {
         let driver_copy =
             if self.state == State::AwaitingDriver { self.last_request_bytes } else { 0 };
         let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + driver_copy;
-        // Count the reads of a slow client separately, so that they cannot take memory away from writes.
+        // If the client is slow, count its queued reads as `blocked` rather than `queued`, so that they do not use
+        // up the memory limit for writes.
         let parked =
             if self.pause == Pause::Responses || self.waits_for_memory { queued } else { 0 };
         Usage {
@@ -211,8 +213,8 @@ impl Budget {
         self.progress_us = now_us;
     }
 
-    /// Records that a write of `session` was applied, regardless of which member received it. Used to detect
-    /// that several sessions are writing concurrently and competing for log throughput.
+    /// Records that a write from `session` was applied, whichever member received it. Writes from several sessions
+    /// indicate contention for log throughput.
     pub const fn note_writer(&mut self, session: i64, now_us: i64) {
         if session != 0 && session != self.last_writer {
             if self.last_writer != 0 {
@@ -247,8 +249,8 @@ impl Budget {
             if freed > 0 || has_progressed {
                 charge.stalled_periods = 0;
             }
-            // A client that has stopped reading appears to make progress until the kernel's socket buffers fill up, so
-            // ignore progress at the start of a transfer.
+            // Ignore progress at the start of a transfer. Until the kernel's socket buffers fill up, even a client
+            // that has stopped reading appears to make progress.
             let is_moving = has_progressed && charge.transfer_periods >= STALLED_PERIODS_MIN;
             if (freed > SMALL_BYTES || is_moving) && !charge.is_released {
                 self.progress_us = now_us;
@@ -289,8 +291,8 @@ impl Budget {
         }
     }
 
-    /// Blocks a connection's requests until memory is available or its deadline passes. Returns false if it was already
-    /// waiting.
+    /// Makes a connection wait until memory is available or its deadline passes. Returns false if the connection
+    /// was already waiting.
     pub fn wait_for_memory(
         &mut self,
         connection: &mut Connection,
@@ -321,8 +323,7 @@ impl Budget {
         self.waiters.pop_front();
     }
 
-    /// Moves overdue connections to the front of the queue of connections waiting for memory. A connection is
-    /// overdue once its waiting deadline has passed.
+    /// Moves connections whose deadline has passed to the front of the queue for memory.
     pub fn prioritize_overdue(&mut self, now_us: i64) {
         self.waiters.make_contiguous().sort_by_key(|&(_, deadline_us)| deadline_us > now_us);
     }

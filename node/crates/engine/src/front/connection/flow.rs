@@ -1,9 +1,9 @@
 //! Flow control: decides when to stop and resume reading from a connection.
 //!
-//! A connection with too many outstanding requests resumes when enough of them complete. A connection is *paused* if
-//! its responses are large or took long to produce. Its I/O thread is then notified once, and calls `feed` again as
-//! soon as the socket can take more output. In both cases the client is waiting for this node, so it does not count as
-//! idle.
+//! Reading stops in two cases. A connection with too many outstanding requests is stopped until enough of them
+//! complete. A connection whose responses are large or slow to produce is *paused*: its I/O thread is notified
+//! once, and calls `feed` again when the socket can take more output. In both cases the client is waiting for this
+//! node, so the client is not considered idle.
 //!
 //! The `full` parameter of these functions is true if the node-wide limit on outstanding requests or batches is
 //! reached.
@@ -14,9 +14,8 @@ use crate::front::config::Config;
 use crate::front::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES};
 
 impl Connections {
-    /// Pauses a connection until its I/O thread next calls `feed` for it, and notifies that thread. A
-    /// connection that is already paused causes no second notification, because each one triggers a `feed`
-    /// call.
+    /// Pauses a connection until the next `feed` call, and notifies its I/O thread. If the connection is already
+    /// paused, the thread is not notified again, because each notification triggers a `feed` call.
     pub fn pause(&mut self, id: u64, pause: Pause) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
         if pause == Pause::Responses {
@@ -53,8 +52,8 @@ impl Connections {
         if connection.state == State::Closed || connection.stopped {
             return;
         }
-        // Even at the node-wide limit on outstanding requests, keep reading from connections that have none, as
-        // ZooKeeper does. Otherwise their pings would have to wait for a slow disk.
+        // At the node-wide limit, keep reading from connections with no outstanding requests, as ZooKeeper does.
+        // Otherwise a slow disk would delay their pings.
         let adds_to_overload = full && connection.outstanding() > 0;
         if adds_to_overload || is_busy(connection, config) || has_backlog(connection) {
             self.stop(id);
@@ -117,8 +116,8 @@ pub fn is_busy(connection: &Connection, config: &Config) -> bool {
         || connection.queued_bytes >= QUEUED_BYTES_MAX
 }
 
-/// Returns whether a connection's load has dropped to half of its flow control limits, so that reading can
-/// resume. Waiting until half avoids constantly stopping and resuming.
+/// Returns whether reading from a connection can resume. Its load must first drop to half of the flow control
+/// limits, which prevents flapping.
 pub fn can_resume_input(connection: &Connection, config: &Config, full: bool) -> bool {
     connection.pause == Pause::None
         && connection.queue.len() <= config.connection_outstanding_max / 2
@@ -132,8 +131,8 @@ fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> b
 
 /// Returns whether the connection already has input that cannot be processed yet, so that reading more would not help.
 const fn has_backlog(connection: &Connection) -> bool {
-    // Clients send a few requests before their session is open. Keep reading during that time, so that a disconnect is
-    // noticed.
+    // Clients may pipeline a few requests before their session is open. Keep reading in that case, so that a
+    // disconnect is still detected.
     let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);
     connection.is_blocked && !(is_starting && connection.input.len() <= SMALL_BYTES)
 }

@@ -19,8 +19,8 @@ pub struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
-    /// Returns the possibly incomplete frame at the start of `input`. Returns `None` if neither the whole frame nor its
-    /// request header has arrived.
+    /// Returns the frame at the start of `input`, which may be incomplete. Returns `None` if the frame is
+    /// incomplete and its request header has not arrived yet.
     pub fn peek(input: &'a [u8], frame_bytes_max: usize) -> Result<Option<Self>, BadLength> {
         let Some((head, tail)) = input.split_first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
         let claimed = i32::from_be_bytes(*head);

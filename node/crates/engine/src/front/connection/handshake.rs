@@ -40,7 +40,7 @@ impl<'a> ConnectRequest<'a> {
 }
 
 /// Returns whether a handshake requests an unsupported protocol version. Such a handshake cannot be decoded
-/// as a normal frame, because its length prefix does not count the extra fields of that version.
+/// normally, because it has extra fields that its length prefix does not cover.
 pub fn is_unsupported_protocol(frame: &[u8]) -> bool {
     Reader::new(frame).i32().is_ok_and(|version| CLICKHOUSE_PROTOCOLS.contains(&version))
 }

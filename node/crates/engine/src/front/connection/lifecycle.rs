@@ -21,8 +21,8 @@ impl Connection {
 
     /// Returns whether the client can be expected to resume its session on another member.
     ///
-    /// ClickHouse never resumes a session. It opens a new one, and its replicated tables are read-only until
-    /// then.
+    /// This is false for ClickHouse, which opens a new session instead of resuming the old one. Its replicated
+    /// tables are read-only until the new session is open.
     fn is_movable(&self) -> bool {
         self.state == State::Open
             && !self.is_clickhouse_client
@@ -83,8 +83,8 @@ impl Connections {
         }
     }
 
-    /// Starts gracefully closing up to `count` more connections. Returns the selected connections that are
-    /// idle, which the caller must close now, and the number of connections that will then remain open.
+    /// Starts gracefully closing up to `count` more connections. Returns (idle, remaining): the connections that
+    /// the caller must close now, and the number still open after that.
     pub fn drain(&mut self, count: usize) -> (Vec<u64>, usize) {
         self.draining = true;
         let (mut idle, mut quota, mut remaining) = (Vec::new(), count, 0);
@@ -107,7 +107,8 @@ impl Connections {
 
     /// Returns up to `count` connections whose clients can move to another member.
     ///
-    /// The oldest come first, so a client that reconnects to this member is not chosen again before all others.
+    /// Connections are returned oldest first. A client that reconnects to this member is therefore the last to be
+    /// chosen again.
     pub fn oldest_movable(&self, count: usize) -> Vec<u64> {
         let movable = self.iter().filter(|connection| connection.is_movable());
         let mut found: Vec<_> = movable.map(|c| (c.metrics.established_us, c.id)).collect();

@@ -46,16 +46,15 @@ pub enum State {
     Closed,
 }
 
-/// The kind of work that a paused connection defers until the next `feed` call. Its I/O thread makes that call as soon
-/// as the socket can take more output, even if no data has arrived.
+/// The work that a paused connection defers until the next `feed` call. The I/O thread calls `feed` as soon as the
+/// socket can take more output, even if no new data has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
     None,
     /// Buffered input is deferred.
     Input,
-    /// Both queued requests and buffered input are deferred. The queued requests do not count as outstanding,
-    /// because they are not waiting for the log. A connection never enters this state while it has a write
-    /// queued.
+    /// Both queued requests and buffered input are deferred. A connection with a queued write never enters this
+    /// state. The queued requests are therefore not waiting for the log, and do not count as outstanding.
     Responses,
 }
 
@@ -151,11 +150,9 @@ pub struct Connection {
     /// Whether the data in `input` is held back by backpressure. False if it is merely waiting for the rest
     /// of a frame.
     pub is_blocked: bool,
-    /// The full size of the first frame in `input`, once the node has started to receive that frame.
-    /// Otherwise 0.
+    /// The full size of the first frame in `input`, or 0 if no memory is reserved for a frame.
     pub receiving_bytes: usize,
-    /// Whether the connection is queued until the client memory budget has space for its next request or
-    /// response.
+    /// Whether the connection is waiting for memory for its next request or response.
     pub waits_for_memory: bool,
     /// Output that has not been handed to the I/O thread yet.
     pub out: Vec<u8>,
@@ -180,8 +177,8 @@ pub struct Connection {
     pub auth: AuthSetId,
     /// The queued requests, in arrival order.
     ///
-    /// Invariant: unless the connection is paused, the first request is always blocked. It is either a write,
-    /// or a request that waits for a read barrier, for memory, or for the Python server.
+    /// Invariant: unless the connection is paused, the first request is waiting for something: the log (if it is a
+    /// write), a read barrier, memory or the Python server.
     pub queue: VecDeque<PendingRequest>,
     /// The estimated size of the responses to the queued reads.
     pub queued_response_bytes: usize,
@@ -190,7 +187,7 @@ pub struct Connection {
     /// The size of this connection's writes in flight, in bytes.
     pub write_bytes: usize,
     pub largest_write_bytes: usize,
-    /// The estimated number of znodes scanned by the writes that this connection has sent since its queue was last
+    /// The estimated number of znodes that this connection's writes need to scan. Reset when its queue becomes
     /// empty.
     pub scanned_znodes: u64,
     /// The size of the most recent request. Used to account for the copy that the Python server holds while
@@ -205,8 +202,8 @@ pub struct Connection {
     pub lease: SessionLease,
     pub metrics: ConnectionMetrics,
     pub traffic: Traffic,
-    /// When a request of this connection last passed the administrator's rate limits. Updated only while at
-    /// least one such limit is set on this node.
+    /// When the administrator's rate limits last admitted a request from this connection. Updated only while this
+    /// node has a rate limit.
     pub admitted_us: i64,
 }
 
@@ -431,8 +428,7 @@ impl Connections {
         self.get(id)?;
         let number = id as u32;
         let slot = &mut self.slots[number as usize];
-        // A connection ID combines a table index with a generation number. Stop reusing an index whose generations are
-        // exhausted, so that no ID is issued twice.
+        // Retire a slot once its generation counter is exhausted, so that no connection ID is issued twice.
         if slot.generation < u32::MAX {
             self.free.push(number);
         }

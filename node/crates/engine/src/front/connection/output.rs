@@ -48,8 +48,8 @@ pub fn put_event(out: &mut Vec<u8>, kind: i32, zxid: i64, path: &str) {
 }
 
 impl Connections {
-    /// Prepares a connection for writing output, and returns it. Gives the connection an output buffer and adds it to
-    /// the list of connections with pending output.
+    /// Returns a connection that is ready for writing output: it has an output buffer and is on the list of
+    /// connections with pending output.
     pub fn output(&mut self, id: u64) -> Option<&mut Connection> {
         let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
         if connection.out.capacity() == 0 {

@@ -1,8 +1,8 @@
 //! Collects client writes into batches of bounded size.
 //!
 //! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow per
-//! connection, so a client that sends one write overtakes the backlog of clients that pipeline thousands. A reconnect
-//! overtakes the whole backlog, because its session expires if it waits too long.
+//! connection, so a single write does not wait behind clients that pipeline thousands. Reconnect requests go to the
+//! front of the queue, because a long wait would let their sessions expire.
 
 use crate::auth::AuthId;
 use crate::entry::{BatchBuilder, BatchId};
@@ -40,8 +40,8 @@ pub struct Batches {
     /// identity list.
     backlog: FairQueue<u64, QueuedWrite>,
     filling: BatchBuilder,
-    /// A nonzero number that identifies the batch being filled. An identity list remembers its index within a
-    /// batch together with this number, so that an index from an earlier batch is not reused.
+    /// A nonzero ID of the batch being filled. Each identity list caches its index in the batch along with this ID,
+    /// so that an index from an earlier batch is recognized as stale.
     epoch: u64,
     bytes_max: usize,
     backlog_bytes: usize,
@@ -99,8 +99,7 @@ impl Batches {
         self.backlog = backlog;
     }
 
-    /// Adds a write to the next batch. Returns false if the client's identity list would have to be added and
-    /// the batch cannot hold any more lists.
+    /// Adds a write to the next batch. Returns false if the batch has no room for the client's identity list.
     fn append(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) -> bool {
         let Some(auth) = self.auth_index(sets, header.auth) else { return false };
         let WriteHeader { conn, session, xid, op, .. } = header;

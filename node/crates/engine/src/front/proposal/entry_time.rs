@@ -1,9 +1,10 @@
-//! Chooses the timestamps of log entries. They follow the wall clock, but do not go backward if it is set back by up to
-//! an hour.
+//! Chooses the timestamps of log entries. Timestamps follow the wall clock, but do not go backward when the clock
+//! is set back by an hour or less.
 //!
-//! Znode timestamps and TTL deadlines come from log entries. The wall clock can be behind the newest entry, if it was
-//! set back or the previous leader's clock was ahead. Using it anyway, as ZooKeeper does, could make a znode appear
-//! older than its parent. Freezing time until the clock catches up would keep TTLs from expiring.
+//! Znode timestamps and TTL deadlines come from log entries. The wall clock can be behind the newest entry, because
+//! the clock was set back or because the previous leader's clock was fast. ZooKeeper uses the wall clock
+//! regardless, which can make a znode appear older than its parent. Freezing entry time until the clock catches up
+//! would stop TTL znodes from expiring.
 //!
 //! Instead, entry time advances at half speed until the wall clock catches up, so a TTL lasts at most twice as long:
 //!
@@ -14,8 +15,8 @@
 //! entry time    50    55    60    99   101
 //! ```
 //!
-//! If the two differ by more than an hour, one clock is clearly wrong, and the wall clock is used. NTP makes the same
-//! distinction: it slews a small error and steps a large one (RFC 5905).
+//! If entry time is more than an hour ahead, it is reset to the wall clock. NTP makes the same distinction: it
+//! slews a small error and steps a large one (RFC 5905).
 
 use crate::machine::BEHIND_MS_MAX;
 
@@ -29,8 +30,8 @@ pub struct EntryTime {
     last_ms: i64,
     /// The monotonic clock reading at the time that `last_ms` was returned.
     at_us: i64,
-    /// The timestamp of the last applied entry, as passed to the previous `now` call. `now` ignores a
-    /// repeated value, so that a timestamp that it rejected as too far in the future is not adopted later.
+    /// The `newest_ms` argument of the previous `now` call. Each value is considered only once, so a timestamp that
+    /// was rejected as too far in the future is not adopted later.
     newest_ms: i64,
 }
 

@@ -1,21 +1,23 @@
 //! Estimates whether more writes are about to join the leader's next entry.
 //!
-//! An entry costs nearly the same whether it holds one write or a hundred, and each completed write is usually followed
-//! by a new one. If an entry is proposed with the first of the new writes, the others need another entry, and the pattern
-//! persists: in one measurement, 30 clients on three nodes averaged only ten writes per entry.
+//! An entry costs nearly the same whether it holds one write or a hundred, and a client usually sends a new write
+//! as soon as its last one completes. If the leader proposes an entry as soon as the first new write arrives, the
+//! rest must wait for another entry. The clients then stay split across entries. In one measurement, 30 clients on
+//! three nodes averaged only ten writes per entry.
 //!
-//! So an entry is *complete* once the queue has refilled, that is, once about as many writes have arrived as have
-//! completed since the previous entry. It does not matter which clients send them. `server/write_path/batchers.py`
-//! limits how long the leader waits for that.
+//! The leader therefore expects one new write, from any client, for each write that has completed since the
+//! previous entry. The next entry is *complete* once most of the expected writes have arrived.
+//! `server/write_path/batchers.py` limits how long the leader waits for them.
 
-/// The fraction (1/N) of the completed writes that need not be replaced, because some clients will not write again soon.
+/// The leader stops waiting when at most `1 / TOLERANCE_PARTS` of the expected writes are missing, because some
+/// clients will not write again soon.
 const TOLERANCE_PARTS: usize = 8;
 
 #[derive(Debug, Default)]
 pub struct ExpectedWrites {
     /// The number of writes that completed since the previous entry.
     completed: usize,
-    /// The number of completed writes that no new write has replaced yet.
+    /// The number of expected writes that have not arrived yet. Each completed write adds one.
     missing: usize,
 }
 
@@ -39,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waiting_ends_when_seven_eighths_of_the_completed_writes_are_replaced() {
+    fn waiting_ends_when_seven_eighths_of_the_expected_writes_have_arrived() {
         let mut expected = ExpectedWrites::default();
         assert!(expected.have_arrived());
         (0..16).for_each(|_| expected.note_completed());
@@ -50,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_arrived_before_a_completion_do_not_replace_it() {
+    fn earlier_writes_do_not_count_toward_the_expected_writes() {
         let mut expected = ExpectedWrites::default();
         expected.note_arrived(5);
         expected.note_completed();

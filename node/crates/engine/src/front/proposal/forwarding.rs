@@ -1,9 +1,11 @@
 //! Numbers this node's batches of writes and tracks them until they are applied.
 //!
 //! The Python server resends every pending batch to each new leader, and the state machine skips duplicates
-//! (`machine/applied_batches.rs`). A batch is therefore lost only if it cannot be delivered, or if another process has
-//! taken over this member ID. In that case every connection with a write in flight is closed. Otherwise its client
-//! would wait indefinitely, or a later write would be applied without the earlier one.
+//! (`machine/applied_batches.rs`). A batch is therefore lost only if it cannot be delivered, or if another process
+//! has taken over this member ID.
+//!
+//! When a batch is lost, every connection with a write in flight is closed. Otherwise a client could wait forever,
+//! or have a later write applied without the earlier one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,8 +20,8 @@ use crate::machine::Machine;
 /// batch is lost, a new run starts and numbering restarts.
 #[derive(Debug, Default)]
 pub struct Numbering {
-    /// The generation of the batch numbering, which increases each time numbering restarts. 0 until the first
-    /// batch of the current generation is numbered.
+    /// The generation of the batch sequence numbers, which increases each time numbering restarts. It is 0 until
+    /// the first batch of the new generation is created.
     run: u32,
     /// The number of batches created since batch numbering last restarted.
     sequence: u64,
@@ -104,9 +106,8 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Start a new batch sequence with a `run` number higher than any known for this member. If the
-            // log already holds a higher number, the state machine ignores these batches and the node tries
-            // again.
+            // Start a new batch sequence, with a `run` higher than any known for this member. If the log turns out
+            // to hold an even higher `run`, the state machine ignores the new batches and this node tries again.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;

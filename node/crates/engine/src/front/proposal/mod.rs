@@ -121,8 +121,8 @@ impl Proposals {
         self.large_write_bytes_max = bytes_max;
     }
 
-    /// Returns the raised size limit for requests of type `op`, which applies to requests larger than
-    /// `frame_bytes_max`. Returns 0 if requests of this type may not exceed `frame_bytes_max`.
+    /// Returns the size limit for requests of type `op` if they are allowed to exceed `frame_bytes_max`, and 0
+    /// otherwise.
     pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
         match op {
             ops::MULTI_READ => config.clickhouse_frame_bytes_max(),

@@ -1,8 +1,8 @@
 //! The leader's queue of batches for the next entry, both its own and those forwarded by followers.
 //!
-//! Members get equal shares of each entry by size, and the batches of each member stay in order. The queue is bounded
-//! by each member's limit on pending batches. The batcher (`server/write_path/batchers.py`) decides when to propose an
-//! entry, and this module reports whether more writes are expected.
+//! Each member gets an equal share of the bytes in an entry, and its batches stay in order. The queue is bounded
+//! because each member limits its own pending batches. This module only reports whether more writes are expected.
+//! The batcher (`server/write_path/batchers.py`) decides when to propose an entry.
 
 use std::collections::BTreeMap;
 
@@ -161,8 +161,9 @@ impl Proposals {
         !(self.batches.is_empty() && self.decisions.is_empty() && self.queue.batches.is_empty())
     }
 
-    /// Returns whether there is anything to propose or forward, and waiting longer is unlikely to enlarge the
-    /// batch: it is full, or the expected writes have arrived. Only the leader expects writes.
+    /// Returns whether there is anything to propose or forward, with no reason to wait for more writes. On the
+    /// leader, the batch must be full or the expected writes must have arrived. A follower does not track expected
+    /// writes.
     pub fn wants_complete_batch(&self) -> bool {
         self.wants_batch()
             && (self.queue.expected_writes.have_arrived()

@@ -3,8 +3,9 @@
 //! Requests that arrive close together share one barrier, identified by a token. The Python server takes the token and
 //! asks Raft for a read index. Once that index is applied, each connection's requests are served in order.
 //!
-//! A request is served early if a later write of its connection is about to be applied. That write was proposed after
-//! the request arrived, so everything the request must see has been applied.
+//! A request does not wait for its barrier if a later write from the same connection is about to be applied. This
+//! is safe: the write was proposed after the request arrived, so all writes that the request must see are already
+//! applied.
 
 use std::collections::VecDeque;
 
@@ -12,8 +13,8 @@ use std::collections::VecDeque;
 /// outstanding requests.
 #[derive(Debug, Default)]
 pub struct Barriers {
-    /// The sequence number (token) of the last read barrier for which a read index was requested. New
-    /// requests wait for the next barrier.
+    /// The token (sequence number) of the newest barrier that has asked Raft for a read index. New requests join
+    /// the next barrier.
     taken: u64,
     has_gathered: bool,
     /// The sequence number (token) of the last completed read barrier. Requests that waited for this barrier

@@ -1,12 +1,14 @@
 //! ClickHouse Keeper's extensions to the ZooKeeper protocol.
 //!
-//! A connection counts as a ClickHouse client once it reads `/keeper/feature_flags` or `/keeper/api_version`, or sends
-//! an operation that only ClickHouse Keeper has. Its multiReads then use ClickHouse's format: an error has no body, and
-//! watches are set. It may also exceed `frame_bytes_max`, because ClickHouse Keeper has no such limit and ClickHouse
-//! does not split its batches (docs/reference/clickhouse.md).
+//! A connection is treated as a ClickHouse client once it reads `/keeper/feature_flags` or `/keeper/api_version`,
+//! or sends a ClickHouse-only operation. For such a client, multiRead follows ClickHouse's rules: errors have no
+//! body, and sub-requests can set watches.
 //!
-//! The znodes under `/keeper` are virtual. They do not appear among the children of the root, and they shadow real
-//! znodes with the same paths, because they must describe this node accurately.
+//! A ClickHouse client may also exceed `frame_bytes_max`. ClickHouse Keeper has no such limit, so ClickHouse does
+//! not split its batches (docs/reference/clickhouse.md).
+//!
+//! The znodes under `/keeper` are virtual and describe this node. They take precedence over real znodes with the
+//! same paths. The virtual `/keeper` is not listed among the children of the root.
 
 use super::ReadContext;
 use crate::front::config::Config;
@@ -123,7 +125,7 @@ impl ReadContext<'_> {
                 Some(data) => (data, Vec::new()),
                 None => return false,
             },
-            // A real `/keeper` znode takes precedence over the virtual one.
+            // Serve the virtual `/keeper` directory only if the tree has no real znode at that path.
             None if below.is_empty()
                 && self.machine.store().at(self.viewer.version).lookup(ROOT).is_none() =>
             {

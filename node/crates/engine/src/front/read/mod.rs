@@ -21,8 +21,7 @@ use crate::machine::{Machine, ReadRequest, Turn, Viewer};
 use crate::ops;
 use crate::store::Version;
 
-/// The cost of decoding a request header and writing a response header, counted toward the work limit of an engine
-/// call.
+/// The fixed cost of a request, in units of work: decoding its header and writing the response header.
 const REQUEST_STEPS: usize = 10;
 
 /// The xid, opcode and arrival time of a request.
@@ -56,8 +55,8 @@ pub struct ReadExecutor<'a> {
 }
 
 impl ReadExecutor<'_> {
-    /// Starts a read or watch operation, and appends as much of the response body to the connection's output
-    /// as the work limit (`turn`) permits. Any unfinished work is stored in `task`.
+    /// Starts a read or watch operation and appends the response body to the connection's output. If the work limit
+    /// `turn` is reached first, the remaining work is saved in `task`.
     pub fn start(
         &mut self,
         op: i32,

@@ -1,11 +1,11 @@
 //! Sends a large response in parts, so that its size is not limited by memory (ADR 16).
 //!
-//! A frame starts with its length, which is unknown until the read is finished. So a suspended read whose response
-//! becomes large runs twice on its pinned version of the state. The first pass discards the output and counts it. The
-//! second pass produces the same bytes, as fast as the client receives them.
+//! A frame starts with its length, but the length is unknown until the read is finished. A read with a large
+//! response therefore runs twice on the same version of the state. The first pass only measures the output. The
+//! second pass produces the same bytes again, as fast as the client receives them.
 //!
-//! Only bytes that the read can no longer change are discarded or sent (see `Task::revisable_bytes`). A list of names
-//! can change until all of them are counted, so one list must fit into `unsent_bytes_max`.
+//! Output is discarded or sent only once it is final (see `Task::revisable_bytes`). A list of names starts with a
+//! count, so the list is not final until it is complete. Each list must therefore fit into `unsent_bytes_max`.
 
 use super::ReadExecutor;
 use super::suspended::SuspendedRead;

@@ -8,7 +8,8 @@
 //!         ▲ only this can be sent
 //! ```
 //!
-//! A connection has more than one suspended read only if its own later write was applied before they finished.
+//! A connection normally has at most one suspended read. It can have several if the client has pipelined a write
+//! behind them, because those reads must all start before the write is applied.
 
 use std::collections::VecDeque;
 
@@ -26,11 +27,10 @@ use crate::store::Version;
 pub struct Suspended {
     reads: VecDeque<SuspendedRead>,
     bytes: usize,
-    /// The memory reserved for the first suspended read: the expected size of its request and response.
-    /// Reserving it up front makes other large reads wait, instead of all growing together until the memory
-    /// budget is exceeded.
+    /// The memory reserved for the request and expected response of the first suspended read. Without this
+    /// reservation, many large reads could start at once and together exceed the memory budget.
     reserved_bytes: usize,
-    /// How long these reads have blocked writes, measured in units of work.
+    /// The units of work spent on these reads while a write was waiting for them to finish.
     overdue_steps: u64,
 }
 
@@ -43,8 +43,8 @@ pub struct SuspendedRead {
     pub(super) version: Option<Version>,
     error: ErrorCode,
     pub(super) delivery: Delivery,
-    /// Output that must be sent before `response`: earlier responses and watch events, and the already finalized part
-    /// of this response if it is streamed.
+    /// The output that must be sent before `response`: earlier responses and watch events. For a streamed response,
+    /// it also holds the part that is ready to send.
     pub(super) before: Vec<u8>,
     pub(super) response: Vec<u8>,
 }

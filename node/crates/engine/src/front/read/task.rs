@@ -1,8 +1,8 @@
 //! The state of a request that may span several engine calls: a single read, a `multiRead` or a `setWatches`.
 //!
-//! A task first reads its result from one fixed version of the tree. It then sets the watches that it had to
-//! postpone because the tree had already moved on. As after a client reconnect, each of those watches fires
-//! immediately if its znode has changed since the version that was read.
+//! A task reads its result from one fixed version of the tree. If writes are applied in the meantime, the task sets
+//! its watches only after the read. As after a client reconnect, such a watch fires immediately if its znode has
+//! changed since the version that was read.
 
 use std::collections::VecDeque;
 
@@ -128,9 +128,11 @@ impl Task {
         &self.events
     }
 
-    /// Completes the response that starts at offset `at`, and adds events for the watches whose znodes
-    /// changed before the watch could be set. For a read, these events follow the response, because a client
-    /// registers its watches only when it receives the response.
+    /// Completes the response that starts at offset `at`, and adds the events of any watches that fired
+    /// immediately.
+    ///
+    /// For `setWatches`, the events precede the response. For a read they follow it, because a client registers a
+    /// watch only when it receives the response.
     pub fn finish(&self, op: i32, error: ErrorCode, out: &mut Vec<u8>, at: usize) {
         end_reply(out, at, error);
         if !self.events.is_empty() {
@@ -270,8 +272,10 @@ impl ReadContext<'_> {
         if let Some((offset, query)) = sub.watch.filter(|_| !task.is_repeated)
             && let Some(watch) = Watch::after(query, outcome.err())
         {
-            // A read of an older version defers its watches to `catch_up`, which reports the changes made since.
-            // Watches on virtual znodes under /keeper are not deferred: those znodes are not in the tree, so
+            // Set the watch now if the read uses the current version of the tree. Otherwise leave it to `catch_up`,
+            // which reports any change since the version that was read.
+            //
+            // Watches on the virtual /keeper znodes are always set now. These znodes are not in the tree, so
             // `catch_up` would report them as deleted.
             if self.viewer.version.is_none() || matches!(sub.read, Ok(None)) {
                 self.watches.add(self.conn, path_at(body, offset), watch.bit());

@@ -1,10 +1,12 @@
-//! Counts sessions by client address, so that near the session limit, the remaining capacity can be reserved
-//! for addresses with few sessions.
+//! Counts sessions by client address. When the ensemble is near its session limit, only addresses with few sessions
+//! may open more.
 //!
-//! A session outlives its connection, so connection limits do not stop a client that reconnects in a loop from using up
-//! all sessions. The address is taken from the log entry, because the connection may be gone by the time the entry is
-//! applied. The counts only decide whether this node proposes a new session, so they are not replicated, and restoring
-//! a snapshot resets them.
+//! Connection limits are not enough: sessions outlive their connections, so a client in a connect loop could use up
+//! all sessions.
+//!
+//! The address comes from the log entry, because the connection may be closed by the time the entry is applied. The
+//! counts only affect which sessions this node proposes. They are not replicated, and restoring a snapshot resets
+//! them.
 
 use std::collections::BTreeMap;
 

@@ -1,20 +1,22 @@
 //! Session leases: a member stops responding to a session before the leader can expire it (ADR 13).
 //!
-//! Receiving heartbeats does not prove that the leader receives this member's reports of client activity. So the leader
-//! acknowledges each report with a grant (`touches.rs`), and a connection is served only until the earlier of two
-//! deadlines:
+//! A member may receive the leader's heartbeats even though its own reports of client activity are being lost. The
+//! leader therefore acknowledges each report with a lease grant (`touches.rs`). A connection is served only until
+//! the earlier of two deadlines:
 //!
 //! ```text
-//! safety         latest acknowledged activity + session timeout - margin
-//! availability   arrival of the latest grant  + grace + a third of the session timeout
+//! safety deadline       = latest acknowledged activity + session timeout - margin
+//! availability deadline = arrival of the latest grant + grace + session timeout / 3
 //! ```
 //!
-//! The first guarantees that an expired session gets no response. The second disconnects the clients of an isolated
-//! member while they still have time to move their sessions to another one.
+//! The margin allows for clock drift between members, and the grace period for a leader election.
 //!
-//! Both are checked whenever a connection's input arrives or its output leaves, so they hold even if no timer runs.
-//! `check_leases` closes idle connections. Times are on this member's monotonic clock, which, unlike the session clock,
-//! keeps running while the process is stopped.
+//! The safety deadline guarantees that an expired session gets no response. The availability deadline disconnects
+//! the clients of an isolated member while they still have time to reconnect to another member.
+//!
+//! Both deadlines are checked on every input and output of a connection, so they do not depend on a timer.
+//! `check_leases` closes idle connections. Deadlines use this member's monotonic clock, which keeps running while
+//! the process is paused. The clock for session timeouts does not.
 
 use std::collections::BTreeSet;
 
@@ -35,8 +37,8 @@ pub struct MemberLease {
     renewed_us: i64,
     /// How long a member of a healthy ensemble may go without a lease renewal, for example during an election.
     grace_us: i64,
-    /// Scheduled lease checks, as (time, connection). Renewing a lease does not reschedule its check. Instead, a check
-    /// that finds the lease still valid schedules the next one.
+    /// The scheduled lease checks, as (time, connection ID). A renewal leaves this schedule unchanged. When a check
+    /// finds that the lease is still valid, it schedules the next check.
     checks: BTreeSet<(i64, u64)>,
 }
 
@@ -45,9 +47,8 @@ pub struct MemberLease {
 pub struct SessionLease {
     /// When the client was last active.
     pub active_us: i64,
-    /// The time of the latest client activity that the leader has acknowledged. Neither this leader nor a
-    /// later one will expire the session until a full session timeout after this time. `None` until the
-    /// session is open, and for read-only clients.
+    /// The time of the latest client activity acknowledged by the leader. No leader will expire the session within
+    /// one session timeout of this time. `None` until the session is open, and for read-only clients.
     pub acknowledged_us: Option<i64>,
     /// Whether the connection is queued for the next report of client activity to the leader.
     pub unreported: bool,

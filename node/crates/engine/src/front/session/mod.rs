@@ -84,8 +84,8 @@ impl Sessions {
         self.tracker.conn(session)
     }
 
-    /// Returns how long a session has been idle, counted from its last activity or from the last restart of
-    /// its timeout. Applies only to sessions without a local connection.
+    /// Returns the idle time of a session that has no connection to this node. The time counts from the client's
+    /// last activity or from the last restart of the session timeout.
     pub fn idle_us(&self, session: i64) -> Option<i64> {
         self.tracker.idle_us(session)
     }
@@ -112,8 +112,8 @@ impl Sessions {
             self.tracker.open(opened.session, opened.timeout_ms);
         }
         let attached = effects.attached.as_ref()?;
-        // Treat a session that moved here from another member as still leased, because that member may serve
-        // the session until it applies this log entry.
+        // If the session has moved away from another member, that member may still hold a lease on it. The previous
+        // member can keep serving the session until it applies this log entry.
         let is_leased_elsewhere = self.lease.required
             && attached.previous_owner.is_some_and(|(origin, _)| origin != config.origin);
         self.tracker.reopen(attached.session, attached.timeout_ms, is_leased_elsewhere);

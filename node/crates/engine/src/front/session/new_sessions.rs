@@ -1,8 +1,9 @@
-//! Limits the number of new sessions that this member has in the log at a time, so that reconnects overtake the rest.
+//! Limits how many requests for new sessions this member has in flight, to give priority to clients that are
+//! reconnecting.
 //!
-//! A reconnecting client loses its session if it waits too long, while a new client only waits. A proposed request
-//! cannot be overtaken, so requests for new sessions wait here, before they are proposed. A client that disconnects
-//! while it waits leaves no session behind.
+//! A delay can cost a reconnecting client its session, but is harmless to a new client. Proposals cannot be
+//! reordered, so requests for new sessions are queued here before they are proposed. If a client disconnects while
+//! it is queued, no session is created.
 
 use std::collections::VecDeque;
 
@@ -12,7 +13,8 @@ use crate::front::limits::NEW_SESSIONS_IN_FLIGHT_MAX;
 /// The connections that have requested a new session.
 #[derive(Debug, Default)]
 pub struct NewSessions {
-    /// The connections whose request is proposed. Completed ones are removed only when their places are needed.
+    /// The connections whose session request has been proposed. Completed requests are removed lazily, when the
+    /// list is full.
     proposed: Vec<u64>,
     /// The requests that are not proposed yet, as (connection, session timeout in ms), oldest first.
     waiting: VecDeque<(u64, i32)>,

@@ -6,8 +6,9 @@
 //! grant  = number u64, (rejected session i64)*
 //! ```
 //!
-//! Ages are relative, so members' clocks need not agree. Transit time can only extend a session, never shorten it. The
-//! leader reports its own sessions to itself in the same way.
+//! The age is the time since the client's last activity, so the members' clocks need not agree. A delayed report
+//! can only extend a session, never shorten it. The leader handles its own sessions in the same way, by reporting
+//! them to itself.
 //!
 //! A session without a connection is reported with a timeout of 0 if its client has just disconnected, and -1 if its
 //! client is reconnecting. Such a record extends the session but renews no lease.
@@ -23,7 +24,7 @@ use crate::front::limits::{
 use crate::jute::{Malformed, Reader, Writer};
 use crate::machine::Machine;
 
-/// The activity of a session that has no connection to this member. The value replaces the timeout in a report.
+/// Why a reported session has no connection to this member. The enum's value is sent in the report's timeout field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Unattached {
     Reconnecting = -1,
@@ -36,16 +37,16 @@ pub struct Touches {
     reports_taken: u64,
     /// Connections with activity since their last report, without duplicates.
     unreported: VecDeque<u64>,
-    /// The earliest time at which any connection with unreported activity reaches the midpoint of its session
-    /// lease. From then on, the next activity report is urgent.
+    /// The time at which the next activity report becomes urgent. This happens when any connection with unreported
+    /// activity has used up half of its session lease.
     urgent_us: Option<i64>,
-    /// The time of the latest unreported activity of each session whose client is reconnecting or has just
-    /// disconnected. Reconnects sort first.
+    /// Unreported activity of sessions whose client is reconnecting or has just disconnected. Maps (kind, session
+    /// ID) to the time of the latest activity. Reconnecting sessions sort first.
     unattached: BTreeMap<(Unattached, i64), i64>,
     /// Reports of client activity that the leader has not acknowledged yet, oldest first.
     in_flight: VecDeque<Report>,
-    /// On the leader: sessions whose expiry is proposed but not yet applied, each with the connection that owned it at
-    /// that time.
+    /// The sessions that this leader has proposed to expire, until the expiry is applied. Each maps to the
+    /// connection that owned the session at the time of the proposal.
     pub(super) expiring: BTreeMap<i64, (u64, u64)>,
 }
 
@@ -54,7 +55,7 @@ struct Report {
     number: u64,
     /// The connections in this report, as (connection, time of its latest activity).
     activity: Vec<(u64, i64)>,
-    /// The records in this report that were taken from `Touches::unattached`.
+    /// The reported sessions that have no connection to this member, in the format of `Touches::unattached`.
     unattached: Vec<((Unattached, i64), i64)>,
 }
 
@@ -92,8 +93,8 @@ impl Sessions {
         }
     }
 
-    /// Records that a client has presented the password of `session`, which extends the session whether or not this
-    /// member accepts the client.
+    /// Records a reconnect attempt with the correct password for `session`. The attempt extends the session even if
+    /// this member then refuses the connection.
     pub fn touch_reconnecting(&mut self, session: i64, now_us: i64, leading: bool) {
         self.tracker.record_reconnect(session, 0);
         if !leading {
@@ -130,15 +131,16 @@ impl Sessions {
         }
         let touches = &mut self.touches;
         touches.reports_taken += 1;
-        // Start report numbers at `origin`, which is random for each process. A lease renewal from before a
-        // restart then cannot match a report from after it.
+        // Offset the report number by `origin`, which is random for each process. This prevents an acknowledgement
+        // sent before a restart from matching a new report.
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
         let records = |report: &Report| report.activity.len() + report.unattached.len();
         let free = TOUCHES_IN_FLIGHT_MAX - touches.in_flight.iter().map(records).sum::<usize>();
         let count = REPORT_SESSIONS_MAX.min(free).min(touches.unreported.len());
-        // Give sessions without a connection their own limit, so that a reconnect storm cannot delay lease renewals.
+        // Sessions without a connection have a separate limit per report, so that a reconnect storm cannot crowd
+        // out the lease renewals of connected clients.
         let unattached: Vec<_> = core::iter::from_fn(|| touches.unattached.pop_first())
             .take(REPORT_SESSIONS_MAX.min(free - count))
             .collect();
@@ -224,8 +226,8 @@ impl Sessions {
     /// Returns whether the leader can safely grant a session lease of `timeout_ms`. This is safe only if the
     /// session cannot expire within `timeout_ms` of the reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
-        // A follower may apply a session's creation before the leader does. Renewing such a session is safe, because
-        // the leader starts the session's timeout only when it applies the creation.
+        // The session may be unknown here because the follower applied its creation first. Renewing its lease is
+        // still safe: on the leader, the session's timeout has not started yet.
         machine.session(session).map_or(session >= machine.next_session_id(), |view| {
             timeout_ms <= view.timeout_ms
                 && self.touches.expiring.get(&session) != Some(&view.owner)

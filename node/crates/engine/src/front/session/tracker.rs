@@ -1,7 +1,7 @@
 //! Tracks session deadlines in a timer wheel.
 //!
-//! The session clock advances by at most one tick interval per tick, so a node that was stalled does not expire
-//! sessions because of the stall.
+//! Timeouts are measured on a separate *session clock*, which advances by at most one tick interval per tick. Time
+//! during which the node was stalled therefore does not count against sessions.
 //!
 //! Sessions with nearby deadlines share a bucket. Activity only records a timestamp. When a bucket is due, sessions
 //! that were active in the meantime move to the bucket of their new deadline.
@@ -33,8 +33,8 @@ struct Entry {
 impl Entry {
     fn deadline_us(&self, touched_us: i64, extended_us: i64) -> i64 {
         let former_lease_us = self.opened_us.max(extended_us) + self.former_lifetime_us;
-        // Attempts to reconnect extend a session by at most one timeout. Otherwise a client that reaches only
-        // members that cannot serve it would hold its locks indefinitely.
+        // Reconnect attempts extend a session by at most one timeout. Without this cap, a client whose attempts are
+        // always refused would hold its locks forever.
         let alive_us = self.reconnecting_us.min(touched_us + self.lifetime_us).max(touched_us);
         former_lease_us.max(alive_us + self.lifetime_us)
     }
@@ -191,9 +191,11 @@ impl SessionTracker {
 
     /// Appends timed-out sessions to `out`, up to the per-tick limits on sessions and ephemeral znodes.
     ///
-    /// `touched` returns the time of a connection's last activity, and `znodes` returns the number of a session's
-    /// ephemeral znodes. A timed-out session stays tracked with a new deadline until `close`, so it is reported again
-    /// if the proposal to expire it is lost.
+    /// `touched` returns the time of a connection's last activity. `znodes` returns the number of a session's
+    /// ephemeral znodes.
+    ///
+    /// A timed-out session gets a new deadline and stays tracked until `close` is called. If the proposal to expire
+    /// the session is lost, a later call returns the session again.
     pub fn expired(
         &mut self,
         touched: impl Fn(u64) -> Option<i64>,

@@ -134,7 +134,7 @@ fn connection_closed_by_the_server_is_recorded_once_with_its_reason() {
 }
 
 #[test]
-fn session_history_is_bounded_and_closed_sessions_do_not_evict_expired_ones() {
+fn bounded_session_history_keeps_expired_sessions_when_many_others_close() {
     let mut node = Node::new();
     let expired = node.client();
     node.tick(110);

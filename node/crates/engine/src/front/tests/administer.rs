@@ -60,7 +60,7 @@ fn closing_a_session_fails_while_writes_are_rejected() {
 }
 
 #[test]
-fn throttled_session_is_rate_limited_without_reordering_or_expiring() {
+fn throttling_delays_requests_but_keeps_their_order_and_the_session() {
     let mut node = Node::new();
     let client = node.client();
     assert_eq!(node.front.throttle(ThrottleTarget::Session(client.session), 10, 60_000), Ok(()));
@@ -68,7 +68,7 @@ fn throttled_session_is_rate_limited_without_reordering_or_expiring() {
     assert_eq!(responses.len(), 10);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
 
-    // Twice the session timeout passes without any input from the client.
+    // Run for twice the session timeout without any input from the client. The session must not expire.
     responses.extend(run(&mut node, 200).remove(&client.conn).unwrap_or_default());
     assert_eq!(statuses(&responses), (1..=210).map(|xid| (xid, OK)).collect::<Vec<_>>());
     assert!(node.front.machine().session(client.session).is_some());
@@ -106,7 +106,7 @@ fn connections_from_one_address_share_a_rate_limit_without_starvation() {
 }
 
 #[test]
-fn throttle_expires_and_releases_delayed_writes() {
+fn delayed_writes_proceed_when_the_throttle_expires() {
     let mut node = Node::new();
     let client = node.client();
     assert_eq!(node.front.throttle(ThrottleTarget::Session(client.session), 1, 500), Ok(()));

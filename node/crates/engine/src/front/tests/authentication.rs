@@ -11,7 +11,7 @@ fn requiring(schemes: &[&str]) -> Node {
 }
 
 #[test]
-fn digest_acl_grants_access_only_if_it_uses_the_configured_hash_algorithm() {
+fn digest_acl_matches_only_with_the_configured_hash_algorithm() {
     for (name, expected) in [("SHA-256", OK), ("SHA1", ErrorCode::NO_AUTH.0)] {
         let digest_algorithm = DigestAlgorithm::from_name(name);
         let mut node = Node::with(Config { digest_algorithm, ..config() });

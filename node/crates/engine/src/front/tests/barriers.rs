@@ -63,7 +63,7 @@ fn sync_waits_for_preceding_write_and_read_barrier() {
     }
 }
 
-/// The read must see all writes that were committed before the session's next write, but not that write itself.
+/// A linearizable read that is pipelined before a write must see all earlier writes, but not the pipelined write.
 #[test]
 fn write_does_not_overtake_an_earlier_pipelined_read() {
     let mut node = strict();

@@ -10,13 +10,13 @@ use super::*;
 const FIXED_BYTES: usize = 256 * 1024;
 const EPHEMERAL: Arguments<'_> = Arguments { flags: 1, ..Arguments::at("") };
 
-/// A test tree under `/t`. It is large enough that a request would exceed the work or memory bounds if it
-/// processed the tree in one engine call or copied it.
+/// A large test tree under `/t`. A request that copies this tree, or processes all of it in one engine call,
+/// exceeds the test's memory or work limit.
 struct Shape {
     /// Builds the tree, and returns the path of a leaf.
     build: fn(&mut Bench) -> String,
-    /// The size of the longest path or value in the tree. The work bound must allow for it, because an engine
-    /// call cannot yield in the middle of one znode.
+    /// The size of the longest path or value in the tree. An engine call always finishes its current znode, so the
+    /// test allows it to exceed the work limit accordingly.
     znode_bytes: usize,
 }
 
@@ -168,9 +168,10 @@ fn connections_fed_in_one_poll_iteration_share_one_work_limit() {
     }
 }
 
-/// The thread that applies writes also runs consensus, so it must leave large responses to the I/O threads.
+/// Many large reads are waiting for a write. The thread that applies the write also runs Raft, so it must serve
+/// only a few of them and leave the rest to the I/O threads.
 #[test]
-fn large_reads_blocked_by_a_write_are_not_all_served_by_the_apply_call() {
+fn apply_serves_only_some_of_the_large_reads_that_waited_for_a_write() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
     bench.fill_children("/t", 1000, Arguments::at(""));
     bench.fill(["/large".into()], Arguments { data: &vec![7; 900_000], ..Arguments::at("") });
@@ -289,7 +290,8 @@ fn watch_lookup_counts_toward_the_work_limit() {
     assert!(steps_to_set(&mut bench, &leaf) >= unwatched + hashed_bytes / 8, "nested watches");
 }
 
-/// A ping gets its response even in the middle of a long write. A read waits for at most one write.
+/// Apply a log entry with ten slow writes. Pings must be answered even in the middle of a write, and a read must
+/// wait only for the current write.
 #[test]
 fn pings_and_reads_are_served_while_a_slow_log_entry_is_applied() {
     let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });

@@ -81,8 +81,8 @@ fn watch_memory_limit_affects_only_the_offending_client() {
     assert_eq!(node.usage(), [0; 4]);
 }
 
-/// When a connection's watches are rejected, the connection must be closed, because clients ignore errors in
-/// the response to `setWatches`.
+/// A client that was evicted for having too many watches reconnects and tries to restore them. It must be
+/// disconnected again, and the other client must keep its watches.
 #[test]
 fn evicted_watcher_cannot_evict_others_by_reconnecting() {
     let mut node = small();

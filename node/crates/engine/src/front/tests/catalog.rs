@@ -6,7 +6,7 @@ use crate::front::SuperuserToken;
 use crate::machine::{Kind, import_record, put_end, put_header};
 use crate::store::Meta;
 
-/// Returns every opcode that `ops.rs` declares, so that a new one cannot be left out.
+/// Returns every opcode declared in `ops.rs`, so that the tests automatically cover new opcodes.
 pub fn opcodes() -> Vec<i32> {
     let declarations = include_str!("../../ops.rs").lines().filter(|line| line.contains("const "));
     let parse = |line: &str| line.split_once(": i32 = ")?.1.split_once(';')?.0.parse().ok();
@@ -188,7 +188,8 @@ impl Bench {
         if op != ops::IMPORT {
             return self.run_as_client(op, body, between_turns);
         }
-        // Import as a separate superuser, so that the main client stays subject to ACLs and receives the events.
+        // Send the import from a separate superuser connection. The main client must remain an ordinary user that
+        // is subject to ACLs and receives the watch events.
         let importer = self.node.client();
         self.node.call(importer, &auth("token", &[1; 16]));
         let client = core::mem::replace(&mut self.client, importer);

@@ -58,7 +58,7 @@ fn keeper_znodes_are_readable_but_not_stored_in_the_tree() {
     assert_eq!(node.front.digest().2, digest);
     assert_eq!(node.call(client, &set(2, "/keeper", b"x")).error, ErrorCode::NO_NODE.0);
 
-    // Clients can create real znodes at these paths, but reads still return the virtual feature flags znode.
+    // Real znodes can be created under `/keeper`, but they must not hide the virtual feature flags znode.
     for path in ["/keeper", "/keeper/feature_flags", "/keeper/mine"] {
         assert_eq!(node.call(client, &create(3, path, b"own")).error, OK);
     }
@@ -171,7 +171,8 @@ fn clickhouse_multi_read_sets_requested_watches() {
     }
 }
 
-/// The response carries protocol version 0, so a client that asked for compression reconnects without it.
+/// The rejection must carry protocol version 0. This tells a ClickHouse client that asked for compression to
+/// reconnect without compression.
 #[test]
 fn unsupported_clickhouse_protocol_versions_are_rejected() {
     for (version, added) in [(10, 0), (11, 1), (12, 2)] {
@@ -185,8 +186,8 @@ fn unsupported_clickhouse_protocol_versions_are_rejected() {
     }
 }
 
-/// Returns the start of a handshake for protocol `version`. As in ClickHouse, the length prefix does not
-/// count the `added` bytes of that version's extra fields.
+/// Returns the first bytes of a ClickHouse handshake for protocol `version`. Newer versions have `added` extra
+/// bytes, which ClickHouse leaves out of the length prefix.
 fn version_of(version: i32, added: usize) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_i32(45);

@@ -12,8 +12,8 @@ use crate::store::Version;
 
 /// The paths that generated requests use, parents first.
 ///
-/// They include quotas on `/zookeeper`. Such a quota also counts the quota znodes themselves, so any
-/// dependence on the order of deletions shows up in the resulting state.
+/// The last few paths set a quota on `/zookeeper` itself. That quota also counts the quota znodes, so it exposes
+/// bugs that depend on the order of deletions.
 const PATHS: &[&str] = &[
     "/a",
     "/a/b",
@@ -53,7 +53,7 @@ struct Step {
     /// separate requests.
     outer: Option<i32>,
     parts: Vec<(i32, Arguments<'static>)>,
-    /// Whether to take a snapshot, or retain the current version of the state, before this operation.
+    /// Whether the test takes a snapshot (or pins the current version of the state) before running this operation.
     is_marked: bool,
 }
 
@@ -99,8 +99,8 @@ fn run(bench: &mut Bench, step: &Step, mut between_turns: impl FnMut(&mut Node))
     outputs.collect()
 }
 
-/// Sorts the output of requests that list or delete a session's ephemeral znodes, because their order is unspecified,
-/// as in ZooKeeper. Returns all other output unchanged.
+/// Makes the output of a request comparable between runs. Sorts it if the request lists or deletes ephemeral
+/// znodes, because the order of those znodes is unspecified.
 fn normalized(op: i32, mut output: Vec<u8>) -> Vec<u8> {
     if matches!(op, ops::GET_EPHEMERALS | ops::CLOSE_SESSION | ops::EXPIRE_SESSIONS) {
         output.sort_unstable();
@@ -152,7 +152,8 @@ fn check_restores(history: &[Step]) {
         }
         let expected = run(&mut live, step, |_| {});
         if step.is_marked {
-            // The snapshot is read out after the operation has been applied, which exercises copy-on-write.
+            // The snapshot began before the operation but is serialized only now. Copy-on-write must keep the
+            // operation's changes out of it.
             replica.node.front.machine = restored(&mut live.node.front.machine);
         }
         assert_eq!(run(&mut replica, step, |_| {}), expected, "{step:?}");
@@ -207,8 +208,8 @@ fn quota_statistics_do_not_depend_on_the_order_of_deletion() {
     };
     let [.., quota, _, limits, data] = *PATHS else { unreachable!() };
     for last in [ops::REMOVE_RECURSIVE, ops::CLOSE_SESSION] {
-        // After the restore, the two members reuse freed znode IDs in opposite orders, which must not affect the
-        // results.
+        // After the restore, the two members assign freed znode IDs in opposite orders. Their quota statistics must
+        // still match.
         check_restores(&[
             step(ops::DELETE, limits, false),
             step(ops::DELETE, data, false),

@@ -1,8 +1,8 @@
 //! Randomized tests of three nodes that share one log, with duplicated and lost batches, leader changes, session moves,
 //! snapshot installs and restarts.
 //!
-//! Every client creates its own znodes, each exactly once. That exposes any write that is applied twice, reordered
-//! within its connection, or acknowledged but not applied.
+//! Each write creates a unique znode. This lets the tests detect a write that is applied twice, applied out of
+//! order, or acknowledged but lost.
 
 mod clients;
 mod content;

@@ -20,7 +20,7 @@ struct Socket {
     is_closed: bool,
 }
 
-/// A node that holds the znode `/big`, with simulated sockets that call the engine as the I/O threads do.
+/// A test fixture: a node that stores the znode `/big`, and simulated client sockets in place of the I/O threads.
 struct World {
     node: Node,
     sockets: BTreeMap<u64, Socket>,
@@ -194,7 +194,7 @@ fn every_watcher_receives_a_large_event_or_is_disconnected() {
 }
 
 #[test]
-fn one_response_may_use_most_of_the_memory_budget() {
+fn single_response_may_use_most_of_the_memory_budget() {
     let mut world = World::new();
     let names = (0..17).flat_map(|at| create(1, &format!("/{at}{}", "x".repeat(BIG)), b""));
     let input: Vec<u8> = names.chain(read(2, ops::GET_CHILDREN, "/", false)).collect();
@@ -234,7 +234,7 @@ fn single_write_is_committed_ahead_of_other_clients_pipelined_writes() {
 }
 
 #[test]
-fn writes_in_flight_per_client_are_limited_only_if_another_client_writes() {
+fn pipelined_writes_are_throttled_only_when_another_client_is_writing() {
     for (is_contended, expected) in [(false, 30), (true, 10)] {
         let mut node = Node::with(Config { batch_bytes_max: 10_000, ..config() });
         let (hog, other) = (node.client(), node.client());

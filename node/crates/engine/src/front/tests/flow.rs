@@ -214,8 +214,8 @@ fn slow_commits_do_not_expire_sessions() {
     assert!(node.front.wants_batch());
 }
 
-/// Reading a response must count as session activity, because the node may not read the client's pings while
-/// large responses are unsent.
+/// A node stops reading a client's pings while large responses are waiting to be sent. Receiving those responses
+/// must therefore count as session activity.
 #[test]
 fn client_that_only_reads_responses_keeps_its_session_alive() {
     for touches in [true, false] {
@@ -253,7 +253,7 @@ fn expensive_reads_are_split_across_several_engine_calls() {
     assert_eq!(xids(&responses), (1..=10).collect::<Vec<_>>());
     assert!((20..100).contains(&feeds), "{feeds}");
 
-    // Reads that are followed by a write must still be split across several calls.
+    // Expensive reads must be split across several engine calls even if a write is pipelined behind them.
     let frames = [set(1, "/a", b""), counts.repeat(10), set(2, "/a", b"")].concat();
     assert_eq!(node.feed(client.conn, &frames), []);
     assert_eq!(node.front.connections.outstanding(), 1 + 100);

@@ -43,7 +43,8 @@ fn each_node_responds_only_to_its_own_clients() {
     assert_eq!(statuses(&follower.feed(remote.conn, &get(2, "/near"))), [(2, OK)]);
 }
 
-/// The quota enforcement setting is stored in the entry, so that differently configured members stay consistent.
+/// The leader records its quota enforcement setting in each log entry, so members with a different setting still
+/// apply the entry identically.
 #[test]
 fn leader_decides_whether_quotas_are_enforced() {
     let mut strict = Node::with(config());
@@ -94,7 +95,7 @@ fn duplicate_batch_is_applied_once() {
 }
 
 #[test]
-fn follower_builds_no_batch_while_its_pending_batches_are_at_the_size_limit() {
+fn follower_stops_building_batches_when_too_many_bytes_are_pending() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     follower.feed(client.conn, &create(1, "/a", b""));
@@ -182,7 +183,7 @@ pub fn copy_state(from: &mut Node, to: &mut Node) {
 }
 
 #[test]
-fn snapshot_install_completes_the_pending_batches_that_it_contains() {
+fn pending_batch_completes_when_an_installed_snapshot_includes_it() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let client = client_of(&mut follower, &mut leader);
     for xid in 1..=3 {
@@ -317,8 +318,8 @@ fn member_id_cannot_change_after_the_first_batch() {
     assert_eq!(node.front.machine().progress(9).sequence, 2);
 }
 
-/// The abandoned batch has sequence number 1, like the batch that replaces it, so the sequence number alone
-/// cannot tell them apart.
+/// The abandoned batch and its replacement both have sequence number 1. Applying the abandoned batch must not
+/// complete the request in the new one.
 #[test]
 fn abandoned_batch_is_not_mistaken_for_the_next_batch() {
     let mut node = Node::new();

@@ -53,7 +53,7 @@ fn every_member_reports_the_member_and_client_address_of_a_session() {
 }
 
 #[test]
-fn session_detail_reports_counts_paths_and_identities_without_password_hashes() {
+fn session_detail_lists_znodes_and_identities_but_no_password_hashes() {
     let mut node = Node::new();
     let [idle, client] = [(); 2].map(|()| node.client());
     node.call(client, &auth("digest", b"bob:secret"));

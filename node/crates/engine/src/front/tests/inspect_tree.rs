@@ -6,7 +6,7 @@ use crate::machine::{
     ChildCursor, ChildPage, ChildQuery, InspectError, Kind, Usage, UsageScan, put_end, put_header,
 };
 
-/// A child count large enough that one call cannot examine all children within its work limit.
+/// Enough children that a scan of all of them exceeds the work limit of one engine call.
 const MANY: usize = 30_000;
 
 fn create_all(node: &mut Node, client: Client, paths: impl IntoIterator<Item = String>) {
@@ -52,8 +52,8 @@ fn remaining_names(
     }
 }
 
-/// Runs a usage scan of the subtree at `path`, and calls `between` between consecutive steps. Returns the result and
-/// the number of steps.
+/// Runs a usage scan of the subtree at `path` to completion, one step at a time. The callback `between` runs
+/// between steps. Returns the result and the number of steps.
 fn scan(
     node: &mut Node,
     path: &str,
@@ -132,7 +132,7 @@ fn forged_cursor_is_rejected_or_lists_only_children_of_the_requested_znode() {
 }
 
 #[test]
-fn inspection_enforces_acls_and_masks_digests_for_callers_without_admin_permission() {
+fn inspection_enforces_acls_and_masks_digests_for_non_admins() {
     let (mut node, client) = with_children(1);
     let bob = create_private(&mut node, client, "/q/private", 1);
     let machine = node.front.machine();

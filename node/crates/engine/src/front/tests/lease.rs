@@ -32,7 +32,8 @@ fn renew(follower: &mut Node, grant: &[u8]) {
     assert_eq!(follower.front.renew_leases(grant, follower.now_us), Ok(true));
 }
 
-/// The follower never ticks, as if its event loop were stalled, and its clock runs 1% slow.
+/// The follower's activity reports stop reaching the leader. Its lease must end before the session expires, even
+/// though its timers never fire and its clock runs 1% slow.
 #[test]
 fn follower_stops_responding_before_the_leader_expires_the_session() {
     for timeout_ms in [100, 130, 1000, 4000, 40_000] {
@@ -159,7 +160,7 @@ fn reconnect_with_a_shorter_timeout_does_not_expire_the_session_early() {
 }
 
 #[test]
-fn leader_restored_from_a_snapshot_expires_a_session_only_after_its_lease() {
+fn leader_restored_from_a_snapshot_honors_existing_session_leases() {
     let (mut leader, mut follower, client) = leased(10_000);
     for timeout_ms in [5000, 2000] {
         let conn = leader.front.connect("::1", 1);
@@ -203,7 +204,7 @@ fn single_member_ensemble_does_not_need_a_lease() {
 }
 
 #[test]
-fn lease_check_examines_idle_connections_once_per_third_of_the_timeout() {
+fn lease_checks_do_not_scan_idle_connections_on_every_tick() {
     let mut pair = Pair::new();
     let clients = [(); 100].map(|()| pair.client(1, 0, [0; 16]));
     let [leader, follower] = &mut pair.0;

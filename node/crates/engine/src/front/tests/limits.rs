@@ -1,5 +1,5 @@
-//! Tests that reaching a limit throttles or rejects only the responsible connection, and that this connection
-//! recovers afterwards.
+//! Tests that a limit throttles or rejects only the connection that reached it, and that the connection recovers
+//! afterwards.
 
 use super::super::limits::{BATCHES_WAITING_MAX, SMALL_BYTES};
 use super::*;

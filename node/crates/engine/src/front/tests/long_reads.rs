@@ -7,7 +7,8 @@ use crate::machine::{EventKind, put_end, put_error, put_header};
 
 const VALUE_BYTES: usize = 100_000;
 
-/// Returns a node on which listing `/t` with its data takes several engine calls, and a second client.
+/// Returns a test node and a second client. The node's `/t` subtree is large enough that listing it with its data
+/// takes several engine calls.
 pub fn with_tree(config: Config) -> (Bench, Client) {
     let mut bench = Bench::new(config);
     bench.fill_children("/t", 40, Arguments { data: &vec![7; VALUE_BYTES], ..Arguments::at("") });
@@ -67,8 +68,8 @@ fn multi_read_watches_fire_for_changes_during_the_read() {
     assert_eq!(events(&bench.node.commit()[&bench.client.conn]), [(3, "/t/3")]);
 }
 
-/// The large value is written after the reads were queued, so admission control cannot predict the size of their
-/// responses.
+/// A client pipelines 40 reads of a large znode and then deletes it. The delete must be applied before the reads
+/// finish, and every read must still return the data.
 #[test]
 fn pipelined_write_does_not_wait_for_a_long_read() {
     let mut bench = Bench::new(config());

@@ -164,7 +164,7 @@ pub fn create_body(path: &str, flags: i32, ttl_ms: Option<i64>) -> Vec<u8> {
     body
 }
 
-/// The expected codes are those of ZooKeeper with extended types disabled.
+/// The expected error codes match those of a ZooKeeper server with extended types disabled.
 #[test]
 fn ttl_creates_are_rejected_when_ttl_is_disabled() {
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
@@ -189,7 +189,7 @@ fn ttl_creates_are_rejected_when_ttl_is_disabled() {
 }
 
 #[test]
-fn multi_with_a_ttl_create_reports_its_first_failure_when_ttl_is_disabled() {
+fn multi_reports_its_first_failing_operation_when_ttl_is_disabled() {
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
     let client = node.client();
     let (no_node, not_tried) = (ErrorCode::NO_NODE.0, ErrorCode::RUNTIME_INCONSISTENCY.0);
@@ -246,7 +246,7 @@ fn errors(response: &Reply) -> Vec<i32> {
 }
 
 #[test]
-fn entry_from_another_process_produces_no_client_response() {
+fn entry_from_another_process_does_not_complete_a_local_request() {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &create(1, "/a", b""));
@@ -260,7 +260,8 @@ fn entry_from_another_process_produces_no_client_response() {
     assert_eq!(other.apply(&own).len(), 1);
 }
 
-/// Also checks that other clients are served between two requests of the same log entry.
+/// Apply a multi in small steps while another client reads. The reader must see all of the multi's changes or none
+/// of them.
 #[test]
 fn partially_applied_multi_is_never_visible() {
     let mut node = Node::with(Config { apply_steps_max: 1, ..config() });

@@ -41,8 +41,8 @@ impl Trio {
         assert_eq!(self.leader().queue_batch(member, number, &batch), Ok(()));
     }
 
-    /// Returns the (member ID, sequence number) of each batch in the next log entry. Sequence numbers start
-    /// at 2, because each member used its first batch to open a session.
+    /// Builds the next log entry and returns its batches as (member ID, sequence number). Sequence numbers start at
+    /// 2, because batch 1 of each member opened a session.
     fn entry(&mut self) -> Vec<(u32, u64)> {
         let payload = self.leader().take_entry(1).unwrap_or_default();
         let batches = Entry::decode(&payload).map(|entry| entry.batches).unwrap_or_default();
@@ -50,7 +50,7 @@ impl Trio {
     }
 }
 
-/// Sharing an entry lets one fsync cover the writes of all members.
+/// Combining the batches lets a single fsync cover the writes of all members.
 #[test]
 fn batches_from_all_members_are_combined_into_one_log_entry() {
     let mut trio = Trio::new(10_000);
@@ -68,7 +68,8 @@ fn batches_from_all_members_are_combined_into_one_log_entry() {
     assert!(!trio.leader().wants_batch());
 }
 
-/// Duplicates occur because a follower resends its pending batches over the same peer connection after a term change.
+/// After a term change, a follower resends its pending batches over the same connection. The leader must ignore the
+/// duplicates.
 #[test]
 fn resent_batch_is_queued_once() {
     let mut trio = Trio::new(10_000);
@@ -91,7 +92,8 @@ fn batches_after_a_gap_or_malformed_batch_are_rejected() {
     assert_eq!(trio.entry(), [(2, 2)]);
 }
 
-/// After reconnecting, the follower resends all of its pending batches, so any that stayed queued would be duplicates.
+/// A follower resends all pending batches when it reconnects. The leader must drop the queued copies to avoid
+/// proposing them twice.
 #[test]
 fn closing_a_peer_connection_discards_the_batches_queued_from_that_peer() {
     let mut trio = Trio::new(10_000);
@@ -127,7 +129,7 @@ fn new_leader_proposes_its_own_pending_batches_first() {
 }
 
 #[test]
-fn leader_waits_until_the_applied_writes_of_all_members_are_replaced() {
+fn leader_waits_for_as_many_new_writes_as_the_last_entry_completed() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     follower.front.set_leader(false, 1);
     let remote = client_of(&mut follower, &mut leader);
@@ -160,7 +162,7 @@ fn full_batches_do_not_starve_internal_requests() {
 }
 
 #[test]
-fn small_batch_is_proposed_ahead_of_the_backlog_of_another_member() {
+fn small_batch_overtakes_another_members_backlog() {
     let mut trio = Trio::new(10_000);
     for number in 2..10 {
         trio.forward(2, number, 9000);

@@ -124,7 +124,8 @@ fn config_watch_event_requires_read_permission() {
     assert_eq!(events.keys().collect::<Vec<_>>(), [&root.conn]);
 }
 
-/// Changes to `/zookeeper/config` have no zxid, so the node cannot tell whether a reconnecting client missed one.
+/// Changes to `/zookeeper/config` have no zxid, so the node cannot tell whether a reconnecting client missed one. A
+/// restored watch on this znode therefore always fires.
 #[test]
 fn config_watch_fires_after_a_reconnect() {
     let mut node = Node::new();

@@ -73,7 +73,7 @@ fn reconnect_with_a_wrong_password_does_not_extend_the_session() {
 }
 
 #[test]
-fn member_without_the_cluster_secret_reports_no_reconnect() {
+fn reconnect_is_not_reported_to_the_leader_before_bootstrap() {
     let mut node = Node { front: Front::new(config()), index: 0, now_us: 1 };
     node.front.set_leader(false, 1);
     let password = node.front.machine().password(100);
@@ -115,7 +115,7 @@ fn reconnect_is_reported_again_if_its_report_is_lost() {
 }
 
 #[test]
-fn reconnects_that_exceed_one_report_are_sent_in_the_next() {
+fn reconnects_that_do_not_fit_in_one_activity_report_go_in_the_next() {
     let mut follower = Node::member(2);
     follower.front.set_leader(false, follower.now_us);
     for session in 1..=REPORT_SESSIONS_MAX as i64 + 3 {
@@ -196,7 +196,7 @@ fn retried_reconnect_does_not_overtake_the_abandoned_one() {
 }
 
 #[test]
-fn new_sessions_beyond_the_limit_in_flight_wait_behind_reconnects() {
+fn reconnect_overtakes_new_sessions_that_exceed_the_in_flight_limit() {
     let mut node = Node::new();
     let moving = node.client();
     let conns = request_new_sessions(&mut node, NEW_SESSIONS_IN_FLIGHT_MAX + 3);
@@ -238,7 +238,7 @@ fn waiting_new_sessions_are_closed_once_writes_are_rejected() {
 }
 
 #[test]
-fn connection_beyond_the_limit_can_resume_a_session_but_not_open_one() {
+fn connection_over_the_connection_limit_may_only_resume_a_session() {
     let mut node = Node::new();
     let client = node.client();
     node.front.disconnect(client.conn);

@@ -7,7 +7,8 @@ use super::*;
 use crate::store::Store;
 use crate::store::tests::names_of_one_chain;
 
-/// Each process uses a different hash key, and a snapshot does not contain hash chains.
+/// Create paths whose hashes collide on one node. They must not collide on a node with another hash key, even after
+/// it restores the first node's snapshot.
 #[test]
 fn paths_that_collide_under_one_hash_key_do_not_collide_under_another() {
     let names = names_of_one_chain(&Store::new(ORIGIN), 50);
@@ -79,8 +80,8 @@ fn assert_isolated(stream: &[u8], chunk: usize) {
     assert_eq!(node.call(witness, &create(9, "/witness", b"")).error, OK);
 }
 
-/// Generates a correctly framed request whose body consists of small integers, which the decoder is likely to
-/// accept as field lengths.
+/// Generates a correctly framed request with a random body. The body bytes are small numbers, so that the decoder
+/// is more likely to accept them as field lengths.
 fn small_request() -> impl Strategy<Value = Vec<u8>> {
     (-15_i32..110, prop::collection::vec(0_u8..8, 0..60))
         .prop_map(|(op, body)| request(1, op, &body))

@@ -1,4 +1,4 @@
-//! Tests for SASL authentication. Each test supplies the result of token verification itself.
+//! Tests for SASL authentication. Tokens are not actually verified: each test injects the verification result.
 
 use super::super::SaslStep;
 use super::super::limits::SASL_TOKEN_BYTES_MAX;
@@ -90,7 +90,7 @@ fn oversized_sasl_user_name_fails_authentication() {
     assert_eq!(statuses(&responses), [(1, ErrorCode::AUTH_FAILED.0)]);
 }
 
-/// ZooKeeper without SASL also sends a null token, and clients would hang on any other response.
+/// This matches ZooKeeper with SASL disabled. Clients hang if they receive anything other than a null token.
 #[test]
 fn sasl_request_gets_a_null_token_when_sasl_is_disabled() {
     let mut node = Node::new();
@@ -131,7 +131,8 @@ fn sasl_acl_is_valid_only_when_sasl_is_enabled() {
     }
 }
 
-/// `SASL_TOKEN_BYTES_MAX` is the maximum size of a Kerberos ticket, so a token of exactly that size must be accepted.
+/// A token of exactly `SASL_TOKEN_BYTES_MAX` bytes, the largest Kerberos ticket, must be accepted. One more byte
+/// must close the connection.
 #[test]
 fn oversized_sasl_token_closes_the_connection_without_being_queued() {
     let mut node = Node::with(Config { sasl_enabled: true, frame_bytes_max: 1 << 20, ..config() });
@@ -142,7 +143,8 @@ fn oversized_sasl_token_closes_the_connection_without_being_queued() {
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 
-/// Also checks that `take_sasl_events` reports the closed connection, whichever side closes it.
+/// The token must be freed whether the client or the server closes the connection. `take_sasl_events` must report
+/// both closed connections.
 #[test]
 fn closing_a_connection_frees_its_queued_sasl_token() {
     let mut node = open();

@@ -61,7 +61,8 @@ fn wrong_password_or_unknown_session_is_reported_as_expired() {
     assert_eq!(statuses(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
 }
 
-/// A client can be ahead if the ensemble was restored from an older backup. It can still open a new session.
+/// After the ensemble is restored from a backup, a client may have seen a higher zxid than the ensemble has. Such a
+/// client cannot resume its session, but may open a new one.
 #[test]
 fn client_ahead_of_the_ensemble_gets_session_expired() {
     let mut node = Node::new();

@@ -6,8 +6,8 @@ use super::*;
 
 const BUDGET: usize = 4 << 20;
 
-/// Returns a configuration with a small memory budget and an equally small unsent output limit. This
-/// resembles the defaults in a container with little memory.
+/// Returns a configuration that limits both the memory budget and the unsent output to `BUDGET`, like a node in a
+/// small container.
 fn small() -> Config {
     Config { unsent_bytes_max: BUDGET, memory_bytes_max: BUDGET, ..config() }
 }
@@ -59,8 +59,8 @@ fn streamed_response_matches_the_buffered_response() {
     assert_eq!(bench.node.front.metrics.reads_streamed, 2);
 }
 
-/// The watch on `/t/0` is set when the read starts. The read's other two watches are set only after the first
-/// pass, which measures the length of the response.
+/// Modify three watched znodes while a large multiRead is in progress. The response must not show the changes, and
+/// all three watch events must follow it.
 #[test]
 fn streamed_response_is_isolated_from_concurrent_writes() {
     let (mut bench, other) = with_tree(small());
@@ -125,8 +125,8 @@ fn response_too_large_to_stream_fails_without_evicting_clients() {
     assert_eq!(bench.node.front.metrics.connections_shed, 0);
 }
 
-/// Simulates ClickHouse replicas that restart together. Their responses add up to twice the memory budget,
-/// and half of the reads are pipelined behind a write.
+/// Simulate ClickHouse replicas that restart together and send large reads, half of them pipelined behind a write.
+/// All reads must complete, although the responses add up to twice the memory budget.
 #[test]
 fn concurrent_oversized_reads_all_complete() {
     const MEMORY_BYTES: usize = 16 << 20;

@@ -147,7 +147,7 @@ fn session_moves_to_another_node_and_keeps_its_ephemeral_znodes() {
 }
 
 #[test]
-fn lagging_node_catches_up_before_it_accepts_or_rejects_an_unknown_session() {
+fn lagging_node_catches_up_before_validating_an_unknown_session() {
     let [mut leader, mut follower] = [1, 2].map(Node::member);
     let first = leader.front.connect("::1", 1);
     leader.feed_raw(first, &connect_request(0, [0; 16], 10_000));

@@ -91,7 +91,7 @@ fn watch_event_precedes_a_later_read_response() {
 }
 
 #[test]
-fn read_of_a_missing_znode_sets_a_watch_only_if_it_is_an_exists_request() {
+fn only_exists_sets_a_watch_on_a_missing_znode() {
     let mut node = Node::new();
     let client = node.client();
     let frames = [
@@ -149,7 +149,8 @@ fn persistent_and_recursive_watches_fire_repeatedly() {
     assert_eq!(events(&responses), expected);
 }
 
-/// A watcher without read permission keeps its watch, because removing the watch would reveal that the event occurred.
+/// A watcher without read permission gets no event. It also keeps its watch, because a missing watch would reveal
+/// that the znode has changed.
 #[test]
 fn watch_event_requires_read_permission() {
     let mut node = Node::new();

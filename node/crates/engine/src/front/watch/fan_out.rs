@@ -1,9 +1,10 @@
 //! Sends watch events, and limits how many events one write may send.
 //!
-//! Reads wait while a write sends its events, and there can be very many: deleting a subtree of 100,000 znodes with 300
-//! recursive watchers sends 30 million events, which takes seconds. The write cannot be rejected, because other members
-//! do not know about this member's watches. So the connections that receive many events are closed, and their clients
-//! reconnect.
+//! Reads are blocked while a write sends its events. This can take seconds: deleting a subtree of 100,000 znodes
+//! with 300 recursive watchers produces 30 million events.
+//!
+//! The write cannot be rejected, because watches are not replicated and the other members apply it regardless.
+//! Instead, this member closes the connections that receive many events, and their clients reconnect.
 
 use super::Watches;
 use crate::front::connection::Connections;
@@ -29,8 +30,8 @@ impl EventCount {
 }
 
 impl Watches {
-    /// Fires the watches on `path`, and records which watchers receive the event: those for which `may_read`
-    /// returns true. Returns the amount of work spent on finding the watchers.
+    /// Fires the watches on `path`, and stores the watchers that pass `may_read` as the event's recipients. Returns
+    /// the units of work spent on the lookup.
     pub fn select_recipients(
         &mut self,
         kind: EventKind,

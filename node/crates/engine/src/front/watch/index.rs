@@ -1,4 +1,4 @@
-//! Finds a watched path by its hash.
+//! A hash index of watched paths that grows incrementally.
 //!
 //! A standard hash map rehashes all keys when it grows, which stalls the member for 0.2 s at a million watches. This
 //! table uses linear hashing, like the store's index: each insertion splits at most one bucket.

@@ -1,8 +1,8 @@
 //! The watches of this node's connections: one-shot, persistent and recursive.
 //!
-//! Each watched path has a list of watchers, sorted by connection. ZooKeeper keeps separate data and child
-//! tables. Here, one table holds a bit for each kind of watch. A deletion fires both data and child watches,
-//! and so finds each connection only once.
+//! Each watched path has one list of watchers, sorted by connection, with a bit for each kind of watch. ZooKeeper
+//! uses separate tables for data and child watches. With a single list, a deletion that fires both kinds visits
+//! each connection only once.
 
 pub mod fan_out;
 pub mod index;
@@ -36,8 +36,8 @@ pub const RECURSIVE: u8 = 8;
 pub const DATA_TABLE: u8 = DATA | PERSISTENT | RECURSIVE;
 const CHILD_TABLE: u8 = CHILD | PERSISTENT;
 
-/// Returns two bit masks: the kinds of watches that an event fires on its own path, and the one-shot kinds that it
-/// removes.
+/// Returns two bit masks of watch kinds: those that `event` fires on the changed path, and those that are removed
+/// after firing.
 const fn kinds_of(event: EventKind) -> (u8, u8) {
     match event {
         EventKind::Created | EventKind::DataChanged => (DATA_TABLE, DATA),
@@ -83,8 +83,8 @@ pub struct Watches {
     by_conn: KeyedMap<u64, ConnectionWatches>,
     /// Closed connections, each with the paths whose watches have not been removed yet.
     disconnected: Vec<(u64, BTreeSet<u32>)>,
-    /// The number of recursive watches by path length. Only ancestors with these lengths are looked up, because hashing
-    /// every ancestor of a deep path would take quadratic time.
+    /// Maps a path length to the number of recursive watches on paths of that length. Firing an event skips
+    /// ancestors of any other length, because hashing every ancestor of a deep path would take quadratic time.
     recursive_lengths: BTreeMap<usize, usize>,
     data_table_count: usize,
     child_table_count: usize,
@@ -98,8 +98,8 @@ pub struct Watches {
     /// The number of watches rejected for lack of memory.
     rejected: u64,
     ledger: Ledger,
-    /// Connections whose watches were evicted to free memory for other clients. They must be closed so that their
-    /// clients notice.
+    /// The connections whose watches were evicted to free memory. They must be closed, or their clients would wait
+    /// forever for events.
     evicted: Vec<u64>,
     /// The connections that receive the watch event that is currently being sent.
     recipients: Vec<u64>,
@@ -180,14 +180,15 @@ impl Watches {
         self.count(conn, number, before, after);
     }
 
-    /// Makes space for `more` bytes of new watches for `conn`. If the unreserved watch memory is full, uses
-    /// the reserve and then evicts the largest consumers. Returns false if there is no space and `conn` is
-    /// itself among the largest consumers.
+    /// Finds `more` bytes of memory for a new watch of `conn`, and returns whether it succeeded.
+    ///
+    /// Any connection may use the first `unreserved` bytes of watch memory. Beyond that, the largest consumers are
+    /// refused. Other connections may use the remaining memory, and evict the largest consumers when it runs out.
     fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
         let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
         self.ledger.set(conn, own + more);
-        // Reclaim memory from the watches of closed connections, but only as much as the new watch needs, to keep this
-        // call short.
+        // Free the leftover watches of closed connections. To keep this call short, stop as soon as the new watch
+        // fits.
         let target = unreserved.max(self.bytes);
         let has_space = loop {
             while self.bytes + more > target && !self.disconnected.is_empty() {
@@ -224,8 +225,11 @@ impl Watches {
         had
     }
 
-    /// Collects the distinct recipients of an event, and removes the one-shot watches that it fires. A connection
-    /// without read permission keeps its watch, because removing it would reveal the event.
+    /// Collects the connections that must receive an event, without duplicates, and removes the one-shot watches
+    /// that fired.
+    ///
+    /// A connection without read permission is skipped and keeps its watch. Removing the watch would reveal that
+    /// the znode has changed.
     ///
     /// Returns the amount of work spent on the search, so that the caller can count it toward the work limit.
     pub fn fire(
@@ -310,8 +314,10 @@ impl Watches {
         }
     }
 
-    /// Removes a bounded number of a closed connection's watches, and leaves the rest to `sweep`. Until they are swept,
-    /// `fire` may still return the connection's ID, which is harmless because IDs are never reused.
+    /// Removes a bounded number of a closed connection's watches, and leaves the rest to `sweep`.
+    ///
+    /// Until the sweep, `fire` may still return the ID of the closed connection. This is harmless, because
+    /// connection IDs are never reused.
     pub fn disconnect(&mut self, conn: u64) {
         self.ledger.set(conn, 0);
         if let Some(watching) = self.by_conn.remove(&conn) {
@@ -509,8 +515,8 @@ fn kinds_in(watchers: &[Watcher], conn: u64) -> u8 {
     found.map_or(0, |at| watchers[at].kinds)
 }
 
-/// Adjusts the watch counter `own` by `is - was`. `all` counts how many such counters are nonzero, and is
-/// updated if `own` becomes zero or nonzero.
+/// Updates the watch count `own` of one path or connection by `is - was`. Also maintains `all`, the number of paths
+/// or connections with a nonzero count.
 fn recount(own: &mut u32, all: &mut usize, was: u32, is: u32) {
     let before = *own;
     *own = before + is - was;

@@ -136,7 +136,8 @@ fn many_watches_of_a_closed_connection_are_removed_incrementally() {
     assert_eq!((watches.watch_count(), watches.by_path.is_empty()), (0, true));
 }
 
-/// Simulates a client that reconnects and sets its watches faster than the periodic `sweep` could remove the old ones.
+/// A client reconnects and sets its watches repeatedly, with no `sweep` in between. Adding the new watches must
+/// free those of the closed connections.
 #[test]
 fn watches_of_closed_connections_do_not_accumulate() {
     let mut watches = watches();

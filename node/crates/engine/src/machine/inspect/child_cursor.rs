@@ -1,9 +1,10 @@
 //! A pagination cursor for a znode's children that stays valid across writes.
 //!
-//! Client reads pin a version of the tree, which costs memory for as long as they run. A user who pages
-//! through a list can pause for hours, so this cursor pins nothing. It identifies the next child by slot and
-//! czxid. If that child is deleted, the cursor restarts at the first child and skips all children created
-//! before the deleted one. This works because siblings are stored in creation order.
+//! A user can pause for hours between pages, so the cursor does not pin a version of the tree as client reads do.
+//! Instead, it stores the ID and czxid of the next child.
+//!
+//! If that child is deleted, the cursor restarts at the first child and skips all children with a lower czxid. This
+//! works because siblings are stored in creation order.
 
 use core::fmt;
 use core::str::FromStr;
@@ -18,10 +19,10 @@ const SKIP_NONE: i64 = i64::MIN;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChildCursor {
     id: NodeId,
-    /// The creation zxid of the child, which distinguishes it from a later znode that reuses its slot.
+    /// The child's czxid, used to detect that the child was deleted and its ID reused by another znode.
     czxid: i64,
-    /// Children with a czxid below this value were already visited and are skipped. Set when the cursor has to restart
-    /// at the first child, because the child that it pointed to was deleted.
+    /// After a restart from the first child, children with a lower czxid are skipped because they were already
+    /// visited. The cursor restarts when the child that it points to is deleted.
     skip_below: i64,
 }
 

@@ -12,8 +12,8 @@ use super::{Machine, acl, path};
 use crate::auth::AuthId;
 use crate::store::{NodeId, Znode};
 
-/// The work limit for one call, in units of `Meter` steps. This takes 1 to 3 ms, depending on how many znodes are in
-/// the CPU cache.
+/// The work limit for one inspection call, in `Meter` steps. A call that reaches the limit takes 1 to 3 ms,
+/// depending on CPU cache hits.
 const STEPS_MAX: u64 = 100_000;
 /// The limit on the total size of the child names in one page. No more children are added once it is reached.
 const PAGE_BYTES_MAX: usize = 256 * 1024;

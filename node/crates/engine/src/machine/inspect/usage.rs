@@ -202,8 +202,8 @@ impl UsageScan {
         None
     }
 
-    /// Revalidates the cursor at the top of the scan's stack. A write since the last step may have deleted
-    /// that znode or its next child.
+    /// Repairs the scan's position after intervening writes, which may have deleted the znode being scanned or its
+    /// next child.
     fn revalidate_top(&mut self, store: &Store) {
         if let Some(Frame { tally, next, .. }) = self.stack.last_mut() {
             let cursor = next.filter(|_| tally.exists(store));

@@ -56,7 +56,7 @@ fn try_remove_ignores_a_nonempty_znode_a_missing_znode_or_a_wrong_version() {
 }
 
 #[test]
-fn check_not_exists_and_check_stat_fail_only_if_their_condition_is_false() {
+fn check_not_exists_and_check_stat_evaluate_their_conditions() {
     let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let mut absent = |path, version| world.send(ops::CHECK_NOT_EXISTS, &versioned(path, version));
@@ -205,7 +205,7 @@ fn child_listing_filters_ephemerals_and_can_include_stats_and_data() {
 }
 
 #[test]
-fn listing_child_details_fails_without_read_permission_on_a_child() {
+fn listing_children_with_stats_or_data_requires_read_permission_on_each_child() {
     let mut world = World::new();
     assert_eq!(world.create("/p"), ErrorCode::OK);
     let closed = create("/p/closed", b"", &[(31 - 1, "world", "anyone")], 0);

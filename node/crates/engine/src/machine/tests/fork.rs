@@ -6,7 +6,7 @@ use crate::machine::sessions::id_at;
 
 const OTHER: ClusterIdentity =
     ClusterIdentity { cluster_id: [8; CLUSTER_ID_BYTES], secret: [6; SECRET_BYTES] };
-/// 2026-01-01T00:00:00Z.
+/// The current time in these tests: 2026-01-01T00:00:00Z.
 const NOW_MS: i64 = 1_767_225_600_000;
 
 fn populated() -> World {
@@ -60,7 +60,7 @@ fn cluster_forks_of_one_state_at_different_times_get_distinct_zxid_epochs() {
 }
 
 #[test]
-fn cluster_fork_clears_the_applied_batch_table() {
+fn cluster_fork_forgets_the_last_applied_batch_of_each_member() {
     let mut world = populated();
     assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_eq!(world.machine.progress(1), LastApplied::default());

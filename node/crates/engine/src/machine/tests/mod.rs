@@ -20,7 +20,8 @@ use crate::jute::Writer;
 pub const ANYONE: &[(i32, &str, &str)] = &[(31, "world", "anyone")];
 
 impl Machine {
-    /// Runs a read one step at a time. `options` are the fields of the request after the path.
+    /// Runs a read request to completion, yielding as often as possible. `options` holds the encoded request fields
+    /// that follow the path.
     pub(crate) fn query(
         &self,
         op: i32,
@@ -69,8 +70,7 @@ pub struct World {
     /// The options, such as quota enforcement, with which every entry is applied.
     pub rules: Rules,
     pub apply_steps_max: usize,
-    /// The number of times that the state machine has yielded in the middle of a request. At each yield, the
-    /// fixture also writes one chunk of any snapshot in progress.
+    /// Counts how often the state machine has yielded in the middle of a request.
     pub turns: usize,
     pub snapshot: Vec<u8>,
 }

@@ -151,7 +151,7 @@ fn create_flags_determine_the_znode_type_in_a_multi() {
 }
 
 #[test]
-fn multi_on_a_connection_that_does_not_own_the_session_fails_with_session_moved() {
+fn multi_on_a_stale_connection_fails_with_session_moved() {
     let mut world = World::new();
     world.conn = 2;
     assert_eq!(

@@ -97,10 +97,10 @@ fn hard_quotas_reject_writes_only_if_the_log_entry_enables_enforcement() {
     assert_eq!(world.set("/a/b", b"12"), ErrorCode::QUOTA_EXCEEDED);
 }
 
-/// Every znode scanned by a quota recount counts toward the size limit of the multi that caused it. The count
-/// is reset for the next write.
+/// Creating a quota's statistics znode rescans the quota's subtree. Each scanned znode counts toward the multi's
+/// size limit, so a multi that recreates the statistics znode too often fails. Later writes are unaffected.
 #[test]
-fn multi_fails_if_its_quota_recounts_scan_too_many_znodes() {
+fn multi_fails_if_recomputing_quota_statistics_scans_too_many_znodes() {
     let mut world = limited(b"count=1,bytes=1");
     world.rules.enforces_quotas = false;
     for number in 0..1_999 {
@@ -176,7 +176,7 @@ fn nested_quotas_both_count_the_inner_subtree() {
 }
 
 #[test]
-fn hard_quota_of_an_ancestor_also_applies_inside_a_nested_quota() {
+fn hard_quota_of_an_ancestor_applies_to_a_subtree_with_its_own_quota() {
     let mut world = limited(b"countHardLimit=2");
     assert_eq!(world.create("/a/b"), ErrorCode::OK);
     create_quota(&mut world, "/a/b");

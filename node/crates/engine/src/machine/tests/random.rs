@@ -67,7 +67,7 @@ fn observe(world: &mut World) -> String {
     let effects = &world.effects;
     let mut text = format!("{effects:?}");
     assert_eq!(world.machine.tree.digest, world.machine.tree.compute_digest());
-    // ACL IDs are local to each machine, so mask them.
+    // The same ACL can have a different ID on each state machine, so mask the IDs before comparing.
     for event in &effects.events {
         text = text.replace(&format!("acl: {}", event.acl), "acl");
     }
@@ -130,8 +130,8 @@ fn hash_seed_does_not_affect_responses_snapshots_or_digests() {
     }
 }
 
-/// Checks that yielding during a request does not change its outcome, and that a snapshot in progress includes none of
-/// the request's changes.
+/// Applies the same random requests to two state machines, one of which yields as often as possible. The results
+/// must match. A snapshot that began before a request must not include that request's changes.
 #[test]
 fn request_applied_incrementally_has_the_same_outcome_as_in_one_step() {
     let mut turns = 0;

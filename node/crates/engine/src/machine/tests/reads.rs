@@ -162,7 +162,7 @@ fn get_ephemerals_filters_by_session_and_prefix() {
 }
 
 #[test]
-fn reading_the_config_znode_returns_the_locally_set_configuration() {
+fn config_znode_returns_the_configuration_set_on_this_member() {
     let mut world = World::new();
     world.machine.set_config(b"server.1=h");
     assert_eq!(world.data("/zookeeper/config").as_deref(), Some(&b"server.1=h"[..]));
@@ -181,7 +181,7 @@ fn czxid_mzxid_and_pzxid_record_creation_data_change_and_child_change() {
 }
 
 #[test]
-fn work_counted_for_a_read_grows_with_the_znodes_and_acl_entries_it_visits() {
+fn read_cost_grows_with_the_number_of_znodes_and_acl_entries_visited() {
     let mut world = World::new();
     let long: Vec<String> = (0..1000).map(|number| format!("u{number}:p")).collect();
     let list: Vec<_> = long.iter().map(|id| (31, "digest", id.as_str())).collect();
@@ -219,7 +219,7 @@ fn work_counted_for_a_read_grows_with_the_znodes_and_acl_entries_it_visits() {
 }
 
 #[test]
-fn response_size_estimate_depends_only_on_what_the_read_returns() {
+fn response_size_estimate_ignores_data_that_the_read_does_not_return() {
     let mut world = World::new();
     let user = format!("{}:hash", "u".repeat(5_000));
     let request = create("/large", &vec![0; 500_000], &[(31, "digest", &user)], 0);

@@ -71,7 +71,8 @@ fn snapshot_restore_reproduces_the_state_for_any_chunk_size() {
     }
 }
 
-/// Returns a snapshot's content without framing, as (other records, znode records).
+/// Strips the frame headers from a snapshot. Returns two concatenated payloads: everything except the znodes, and
+/// the znodes.
 fn unframed(bytes: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let (mut reader, mut rest, mut znodes) = (Reader::new(bytes), Vec::new(), Vec::new());
     while let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) {

@@ -66,7 +66,7 @@ fn create_and_delete_update_stat_of_znode_and_parent() {
 }
 
 #[test]
-fn sequential_suffix_counts_all_creates_and_wraps_around() {
+fn sequence_number_counts_all_created_children_and_wraps_around() {
     let mut world = World::new();
     assert_eq!(world.create("/q"), ErrorCode::OK);
     assert_eq!(world.create_as("/q/n-", 2), "/q/n-0000000000");

@@ -12,8 +12,8 @@ fn fill(store: &mut Store, prefix: &str, count: usize) -> Vec<NodeId> {
     (0..count).filter_map(insert).collect()
 }
 
-/// Returns a store that was filled and then thinned out by deletes in random order. A znode remains if `keep` returns
-/// true for its insertion index.
+/// Builds a fragmented store by inserting `COUNT` znodes and deleting some of them in random order. The nth znode
+/// is kept if `keep(n)` is true.
 fn thinned(keep: fn(usize) -> bool) -> Store {
     let (mut store, mut random) = (Store::new(1), Random(1));
     let mut ids: Vec<_> = fill(&mut store, "n", COUNT).into_iter().enumerate().collect();

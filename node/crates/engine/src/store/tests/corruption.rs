@@ -7,8 +7,8 @@ use crate::jute::Writer;
 use crate::store::slots::{NIL, NODES_MAX, Slot, Slots};
 use crate::store::{Corrupt, NodeId};
 
-/// Corrupt records must never cause a panic. They must either be rejected or yield a valid tree, which is
-/// possible when a flipped bit merely changes a value.
+/// Restoring corrupt records must never panic. The restore usually fails, but a flipped bit that only changes a
+/// stored value may go undetected. In that case the result must still be a valid tree.
 #[test]
 fn corrupt_snapshot_records_are_rejected_or_yield_a_valid_tree() {
     let mut pair = ModelPair::new(9);

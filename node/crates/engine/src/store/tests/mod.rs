@@ -354,8 +354,7 @@ fn hash_collisions_between_znode_names_depend_on_the_seed() {
     assert!(other.longest_chain() < 10);
 }
 
-/// Returns `count` names that fall into the same hash chain of this store's index when used as children of
-/// the root.
+/// Returns `count` names for children of the root that all collide in this store's hash index.
 pub fn names_of_one_chain(store: &Store, count: usize) -> Vec<String> {
     let names = (0..).map(|number| format!("{number:016x}"));
     names.filter(|name| store.index.chain_of(0, name.as_bytes()) == 0).take(count).collect()

@@ -20,13 +20,13 @@ const BLOCKS_PER_TRIM: usize = 20;
 
 pub struct Inserts {
     random: Random,
-    /// The deduplication blocks of the inserts that wait for a block number.
+    /// The deduplication block ID of each insert that is waiting for a block number.
     allocating: VecDeque<String>,
     committing: VecDeque<LogEntry>,
     /// The deduplication blocks of the committed inserts, oldest first.
     blocks: VecDeque<String>,
     unmerged_parts: Vec<String>,
-    /// The result of the previous merge, which the next merge includes.
+    /// The part produced by the previous merge. It is an input to the next merge.
     merged_part: Option<String>,
     merges: u64,
 }
@@ -49,7 +49,8 @@ impl Inserts {
         let path = block_path(paths, &block);
         let lock = format!("{}/block_numbers/all/block-", paths.table);
         outbox.multi(Step::AllocateBlock, Some(scheduled), |multi| {
-            // Creating and deleting a znode is how a multi checks that it does not exist.
+            // Check that the deduplication block does not exist by creating and deleting it. The create fails the
+            // multi if the block exists.
             multi.add(Op::Create(&path, b"", CreateMode::Persistent));
             multi.add(Op::Delete(&path));
             multi.add(Op::Create(&lock, b"", CreateMode::EphemeralSequential));

@@ -6,7 +6,8 @@ use crate::wire;
 
 const HEADER: &str = "format version: 4\ncreate_time: 2026-01-01 00:00:00\nsource replica: ";
 
-/// Instructs every replica to add `part`, by merging `merged_parts` or, if there are none, by fetching it.
+/// An entry of the replication log, which tells every replica to add `part`. A replica builds the part by merging
+/// `merged_parts`, or fetches it if `merged_parts` is empty.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LogEntry {
     pub source_replica: usize,

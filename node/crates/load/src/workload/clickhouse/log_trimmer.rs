@@ -11,7 +11,7 @@ const TRIM_THRESHOLD: usize = 40;
 
 #[derive(Default)]
 pub struct LogTrimmer {
-    /// The sorted indexes of the entries that were in the log when it was last listed, and are not deleted.
+    /// The sorted indexes of the log entries from the latest listing, minus those deleted since.
     log: Vec<u64>,
     /// The entries before this index are deleted, although an older listing may still contain them.
     deleted_before: u64,
@@ -39,7 +39,8 @@ impl LogTrimmer {
             _ => (),
         }
         self.is_busy = false;
-        // A full log pauses inserts, so no watch event would trigger the next attempt.
+        // Retry immediately if the log is full. Inserts are paused then, so no watch event would trigger another
+        // trim.
         self.start_if_longer_than(LOG_ENTRIES_MAX - 1, paths, outbox);
     }
 
@@ -55,9 +56,10 @@ impl LogTrimmer {
         }
     }
 
-    /// Deletes the entries before the smallest of the log pointers in `reply`. Returns false if there are none.
+    /// Deletes the log entries that every replica has copied, according to the log pointers in `reply`. Returns
+    /// false if there is nothing to delete.
     fn delete(&mut self, paths: &Paths, outbox: &mut Outbox, reply: &Reply<'_>) -> bool {
-        // A replica's pointer is empty until its first round.
+        // A replica that has not read the log yet has an empty pointer. Treat it as 0.
         let parse = |value| text(value).ok().and_then(|text| text.parse().ok()).unwrap_or(0);
         let pointer: u64 = reply.values.iter().copied().map(parse).min().unwrap_or(0);
         let copied = self.log.partition_point(|index| *index < pointer);

@@ -59,7 +59,7 @@ impl Paths {
     }
 }
 
-/// Returns the znodes of the empty tables, parents first.
+/// Returns the paths of the znodes that each table and replica needs before the run, parents first.
 pub fn directories(root: &str, connections: usize) -> Vec<String> {
     let mut all = Vec::new();
     for connection in 0..connections {

@@ -1,7 +1,8 @@
-//! Follows the table's log.
+//! Simulates how a ClickHouse replica processes its table's replication log.
 //!
-//! A watch event starts a round: list the log, read the new entries, copy them to the replica's queue, look up the
-//! replicas to fetch from, and execute each entry with one multi. Events during a round cause one more round.
+//! A watch event on the log starts a round of processing. The replica lists the log, reads the new entries and
+//! copies them to its queue. It then looks up the replicas to fetch parts from, and executes each entry with one
+//! multi. If more events arrive meanwhile, another round follows.
 
 use std::io;
 
@@ -36,7 +37,8 @@ impl Replication {
         }
     }
 
-    /// Reads the new entries. `log` holds the sorted indexes of all entries.
+    /// Requests the next batch of log entries that this replica has not queued yet. `log` holds the sorted indexes
+    /// of all entries.
     pub fn on_log_listed(&mut self, paths: &Paths, outbox: &mut Outbox, log: &[u64]) {
         let new = &log[log.partition_point(|index| *index < self.pointer)..];
         self.needs_another_round |= new.len() > ENTRIES_PER_ROUND;
@@ -119,7 +121,7 @@ impl Replication {
         for (entry, queue_path) in self.entries.drain(..).zip(self.queue_paths.drain(..)) {
             self.executing += 1;
             outbox.multi(Step::ExecuteEntry, None, |multi| {
-                // The replica that inserted a part already has it.
+                // Create the part's znode, unless this replica inserted the part and therefore already has it.
                 if is_fetched(&entry, paths) || !entry.merged_parts.is_empty() {
                     let part = paths.part(&entry.part);
                     multi.add(Op::Create(&part, PART_HEADER, CreateMode::Persistent));
@@ -138,7 +140,7 @@ impl Replication {
     }
 }
 
-/// Returns whether the entry is an insert at another replica.
+/// Returns whether this replica must fetch the entry's part, because another replica inserted it.
 fn is_fetched(entry: &LogEntry, paths: &Paths) -> bool {
     entry.merged_parts.is_empty() && entry.source_replica != paths.replica
 }

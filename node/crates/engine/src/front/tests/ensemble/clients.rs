@@ -9,8 +9,8 @@ use super::world::{NODES, Rng, World};
 const OUTSTANDING_MAX: usize = 12;
 const LINKS_MAX: usize = 8;
 
-/// A request that awaits its response. It records the highest zxid of any write that was acknowledged before
-/// the request was sent.
+/// A request that is waiting for its response. `acknowledged_zxid` is the newest write that any client had seen
+/// acknowledged at the time of sending, and is used to detect stale reads.
 pub struct SentRequest {
     xid: i32,
     op: i32,

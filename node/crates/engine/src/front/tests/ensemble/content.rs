@@ -1,4 +1,4 @@
-//! Helpers to compare snapshots independently of each node's slot assignment.
+//! Helpers for comparing the contents of snapshots from different nodes, ignoring internal znode IDs.
 
 use super::super::*;
 
@@ -14,8 +14,8 @@ pub fn snapshot(node: &mut Node) -> Vec<u8> {
     }
 }
 
-/// Returns a snapshot's non-znode sections, and its znode records by path. Slot numbers differ between nodes, so they
-/// are dropped.
+/// Parses a node's snapshot into a form that can be compared across nodes: the non-znode sections, and the znode
+/// records keyed by path. Internal znode IDs differ between nodes and are omitted.
 pub fn records(node: &mut Node) -> (Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>) {
     let (bytes, mut others, mut znodes) = (snapshot(node), Vec::new(), BTreeMap::new());
     let mut reader = Reader::new(&bytes);

@@ -140,8 +140,8 @@ impl World {
         }
     }
 
-    /// Completes a node's oldest read barrier. If more than two are pending, skips the oldest and completes the next
-    /// one, to check that a later barrier also releases the requests of an earlier one.
+    /// Completes the oldest read barrier of node `at`. If more than two are pending, completes the second oldest
+    /// instead, which must release the requests of both.
     pub fn grant(&mut self, at: usize) {
         if self.tokens[at].len() > 2 {
             self.tokens[at].pop_front();
@@ -213,8 +213,8 @@ impl World {
 
     /// Runs the ensemble without faults until every request is complete.
     pub fn settle(&mut self) {
-        // Open a session on every node to produce one more batch, because a lost batch is detected only when a later
-        // batch is applied.
+        // A node notices a lost batch only when a later one is applied. Open a session on every node to force
+        // another batch.
         (0..NODES).for_each(|at| self.open_link(at, 0, [0; 16]));
         for _ in 0..4 {
             for at in 0..NODES {
