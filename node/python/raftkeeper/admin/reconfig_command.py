@@ -6,9 +6,11 @@
 Only the first peer port is used, and the client address is ignored. A request lists either the
 joining and leaving servers, or the complete new membership.
 
-Member IDs are allocated by the log, so a joining server must use the next ID (see
-`/zookeeper/config`) and must be running with an empty data directory. Only the leader executes
-requests. They have a short timeout, because the client's pings are queued behind them.
+Member IDs are assigned in sequence, so a joining server must use the next free ID (see `/zookeeper/config`). It
+must already be running, with an empty data directory.
+
+Only the leader executes reconfig requests. The timeout is short, because the client's pings are blocked until the
+request completes.
 
 Safety:
 
@@ -142,8 +144,8 @@ def _member_id(text: str) -> int:
 TIMEOUT_S = 2.5
 """The time limit for a reconfig request.
 
-A client that gets no response disconnects after two thirds of its session timeout. This limit is
-shorter than that even for the default minimum session timeout.
+A client disconnects after two thirds of its session timeout without a response. The request must time out before
+that, even with the default minimum session timeout.
 """
 
 CATCH_UP_POLL_S = 0.05
@@ -234,8 +236,8 @@ class ReconfigCommand:
         for server in request.joining:
             index = await self._add_or_update(server, known.get(server.id), index)
         await self._wait_for_catch_up(voters)
-        # With `index` as the expected config index, the request fails if another membership change
-        # was committed concurrently.
+        # Pass `index` as the expected config index, so that the request fails if another membership change was
+        # committed meanwhile.
         await self._changes.set_members(
             voters, is_learner.keys() - voters, index, timeout_s=TIMEOUT_S
         )
@@ -258,7 +260,14 @@ class ReconfigCommand:
                 check_address(server.address)
                 node = await self._changes.identify_node(server.address, self._cluster_id)
                 if node.member_id != (server.id if member else NO_MEMBER):
-                    raise ReconfigError(f"the node at {server.address} is not server.{server.id}")
+                    found = f"is member {node.member_id}" if node.member_id else "has no member ID"
+                    expected = (
+                        f"member {server.id}" if member else "a node with an empty data directory"
+                    )
+                    raise ReconfigError(
+                        f"cannot use {server.address} for server.{server.id}: the node there {found}, "
+                        f"but {expected} is required; check the address"
+                    )
 
     async def _add_or_update(self, server: Joining, known: MemberView | None, index: int) -> int:
         """Add or update a member to match `server`, and return the resulting config index."""
