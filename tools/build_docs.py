@@ -1,8 +1,8 @@
 """Build the documentation site into build/docs/site with Zensical (`make docs`).
 
-The documents are written to be read in the repository, and link to files outside docs/. This script
-therefore stages them in their repository layout, and adds a page for each linked source file and
-directory. Every link is then internal, and Zensical's strict mode fails on a broken one.
+The documents are written to be read in the repository, so they link to files outside docs/. This script copies them
+to a staging directory with the same layout, and adds a page for each linked source file or directory. All links
+then point within the site, so Zensical's strict mode can detect broken ones.
 
 The navigation is read from docs/README.md, so that the index and the site cannot differ.
 """
@@ -25,7 +25,10 @@ LIST_MARKER = re.compile(r" *(?:[-*]|\d+\.) +")
 REMOTE_RESOURCE = re.compile(
     r'<(?:script|img|link)\b[^>]*(?:src|href)="(?:https?:)?//[^"]*"|class="mermaid"'
 )
-"""A pattern that matches HTML that loads a resource from another host, as the theme's Mermaid support would."""
+"""Matches HTML that loads a resource from another host.
+
+This includes Mermaid diagrams, for which the theme would load a remote resource.
+"""
 
 IMAGES = {".svg", ".png"}
 COLLECTIONS = ("docs/runbook", "docs/adr")
@@ -95,8 +98,8 @@ class Staging:
 def indent_lists(text: str) -> str:
     """Indent the content of list items by four spaces per nesting level.
 
-    GitHub accepts content that is aligned with the text after the list marker. Zensical would end
-    the list at such content, and restart the numbering at the next item.
+    GitHub only requires the content to line up with the text after the list marker. Zensical requires four spaces.
+    With less, it ends the list and restarts the numbering at the next item.
     """
     lines: list[str] = []
     columns = [0]  # for each open list item, the column at which its content starts

@@ -13,7 +13,8 @@ import threading
 from pathlib import Path
 from typing import IO
 
-# Offsets from the first client port, so that ensembles on different ports do not collide.
+# The other ports are offsets from the first client port. Choosing a different client port therefore moves all of
+# them, so that several ensembles can run at once.
 PEER_PORT_OFFSET = 2888 - 2181
 HTTP_PORT_OFFSET = 8080 - 2181
 CONSOLE_PORT_OFFSET = 8090 - 2181

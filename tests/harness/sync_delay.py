@@ -13,7 +13,7 @@ class SyncDelay:
     """An adjustable fsync delay, shared by all processes that were started with `environment`."""
 
     control_file: Path
-    """The file whose size in bytes is the delay in milliseconds."""
+    """The file that controls the delay. Each byte of its size adds one millisecond."""
 
     @property
     def environment(self) -> dict[str, str]:
@@ -26,7 +26,7 @@ class SyncDelay:
         subprocess.run(command, check=True, timeout=BUILD_DEADLINE_S)
 
     def set(self, delay_ms: int) -> None:
-        """Change the delay, including that of calls that are already waiting."""
+        """Change the delay. The change also applies to fsync calls that are already waiting."""
         with self.control_file.open("ab") as file:
             file.truncate(delay_ms)
 

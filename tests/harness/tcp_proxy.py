@@ -1,7 +1,7 @@
 """A user-space TCP proxy that injects delay, bandwidth limits, resets and stalls, in one or both directions.
 
-It needs neither root nor netem. Changes apply to existing and future connections. It cannot simulate packet loss, for
-which a frozen direction is the closest substitute. It runs on the test's event loop.
+The proxy runs on the test's event loop, and needs neither root nor netem. Changes apply to both existing and new
+connections. It cannot simulate packet loss; freeze one direction instead.
 """
 
 import asyncio

@@ -23,7 +23,8 @@ def docker_engine() -> Iterator[Engine]:
 def build_image(docker_engine: Engine) -> Callable[[str], str]:
     """Return a function that builds a Dockerfile target once and returns the image name.
 
-    Call it from a session-scoped fixture, because it may download a base image.
+    Call the function from a session-scoped fixture. A build may download a base image, and network access may be
+    unavailable during a test.
     """
     images.make_wheels()
 

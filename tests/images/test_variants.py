@@ -37,7 +37,7 @@ READINESS_CHECKS = (
 
 @dataclass(frozen=True)
 class Variant:
-    """The paths, user and variables of the original ZooKeeper image that a RaftKeeper image replaces."""
+    """Describes a ZooKeeper image that RaftKeeper can replace: its paths, user and variables."""
 
     target: str
     mounts: tuple[str, ...]
@@ -92,7 +92,10 @@ class Deployment:
     run_container: Callable[..., str]
 
     def create_volumes(self) -> str:
-        """Start an idle root container with a new set of volumes, and return its ID for `--volumes-from`."""
+        """Create a new set of volumes, held by an idle container that runs as root.
+
+        Return the container's ID, for use with `--volumes-from`.
+        """
         mounts = [f"--volume={path}" for path in self.variant.mounts]
         return self.run_container("--user=0", *mounts, "--entrypoint=sleep", self.image, "infinity")
 
@@ -255,7 +258,7 @@ def test_sasl_users_work_with_a_custom_entrypoint_script(deployment: Deployment)
     deployment.stop(node)
 
 
-def test_new_ensemble_requires_the_peer_secret_and_forms_once_it_is_set(
+def test_new_ensemble_forms_only_once_the_peer_secret_is_set(
     deployment: Deployment,
 ) -> None:
     volumes = {number: deployment.create_volumes() for number in (1, 2, 3)}
@@ -295,7 +298,7 @@ def test_member_with_a_lost_volume_is_replaced_as_documented(deployment: Deploym
     deployment.eventually(empty, "zkCli.sh get /a")
 
 
-def test_ensemble_converts_zookeeper_data_only_after_a_source_member_is_chosen(
+def test_ensemble_converts_zookeeper_data_only_from_a_chosen_member(
     deployment: Deployment, tmp_path: Path
 ) -> None:
     with Ensemble(tmp_path, server=ZooKeeper) as old:

@@ -90,7 +90,10 @@ class World:
         self.lose_change = False
         self.deleting = False
         self.unreachable_ticks = 0
-        """The remaining ticks in which the operator can reach no member, as after the admin token is regenerated."""
+        """While this countdown is positive, the operator cannot reach any member.
+
+        This models an outage such as a regenerated admin token.
+        """
         self.rejected_actions: set[str] = set()
         """Backoff key prefixes. The modeled API server rejects any action whose key starts with one of them."""
         self.drifted: tuple[DriftedObject, ...] = ()

@@ -31,7 +31,10 @@ WARM_UP_WINDOWS = 2
 GROWTH_MIB_MAX = 4
 GROWTH_DESCRIPTORS_MAX = 4
 FAILED_RATIO_MAX = 0.01
-"""The tolerated fraction of failed operations. An overloaded machine may cause an election, which fails a few."""
+"""The fraction of operations that may fail.
+
+An overloaded machine can trigger an election, which makes a few operations fail.
+"""
 
 
 class Sample(NamedTuple):

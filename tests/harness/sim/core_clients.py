@@ -14,7 +14,10 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 CALM_WRITES = 5
-"""The number of writes that must be acknowledged after the last fault."""
+"""The number of writes that must be acknowledged after the faults have ended.
+
+This shows that the ensemble has recovered.
+"""
 
 
 class CoreClients:

@@ -43,7 +43,7 @@ class ObservedEngine:
     def __getattr__(self, name: str) -> Any:
         value = getattr(self._engine, name)
         if callable(value):
-            setattr(self, name, value)  # later lookups of a method skip this slow path
+            setattr(self, name, value)  # cache the method, so that later lookups skip `__getattr__`
         return value
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
@@ -88,7 +88,8 @@ class ObservedEngine:
         index, zxid, digest = self._engine.digest()
         meta = SnapshotMeta(index=index, term=0, zxid=zxid, membership=b"", cluster_id=CLUSTER_ID)
         self._machine.world.checks.restored(self._machine, meta, digest)
-        # A restore after startup loads a snapshot from another member, which repairs any divergence.
+        # After startup, a restore can only be of another member's snapshot. That replaces the local state and
+        # repairs any divergence.
         if hasattr(self._machine.node, "driver"):
             self._machine.is_diverged = False
             self._machine.world.checks.replaced(self._machine)

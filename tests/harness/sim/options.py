@@ -1,8 +1,9 @@
 """The parameters of one simulation, all derived from its seed.
 
-Each kind of fault is disabled in about half of the seeds, because constant faults hide bugs that
-need a quiet period. The names of the random streams and the order of draws determine what each seed
-does, so changing them invalidates the seeds that tests have recorded.
+Each kind of fault is disabled in about half of the seeds, because some bugs appear only during a quiet period.
+
+Renaming a random stream or reordering its draws changes what each seed does. That invalidates the seeds recorded in
+tests.
 """
 
 from dataclasses import dataclass, fields, replace
@@ -37,9 +38,9 @@ class FaultIntervals:
     change: int = 0
     snapshot: int = 0
     leader_fault: int = 0
-    """The mean interval between crashes, partitions or stalls that target the leader."""
+    """The mean interval between faults that target the leader (crashes, partitions and stalls)."""
     slow: int = 0
-    """The mean interval between slow disks, bandwidth limits or CPU throttling."""
+    """The mean interval between slowdowns (slow disks, bandwidth limits and CPU throttling)."""
     full_disk: int = 0
     rot: int = 0
     rollback: int = 0
@@ -92,7 +93,7 @@ class Options:
     compare_every: int
     """The number of log entries between comparisons of the members' state digests. 0 disables comparisons."""
     apply_steps_max: int
-    """The maximum work that the engine does to apply entries in one event loop iteration.
+    """The maximum number of steps that the engine spends applying entries in one event loop iteration.
 
     With a small value, applying one entry takes several iterations.
     """
@@ -147,8 +148,8 @@ def draw_options(seed: int) -> Options:
         payload_bytes_max=rng.pick([20, 200, RECORD_BYTES_MAX]),
         snapshot_every=rng.pick([15, 40, 120]),
         tail_entries=rng.pick([0, 5, 40]),
-        # These two options use a separate random stream, so that they do not change the other
-        # options of recorded seeds.
+        # Draw these two options from a separate random stream, so that recorded seeds keep the same values for all
+        # other options.
         tail_bytes=catching_up.pick([2_000, 20_000, 1 << 20]),
         catch_up_bytes_per_s=catching_up.pick([0, 1 << 20, 16 << 20]),
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),
@@ -174,7 +175,10 @@ def _draw_comparing(rng: RandomStream) -> tuple[int, int]:
 
 
 def _add_disk_faults(intervals: FaultIntervals, seed: int, voters: int) -> FaultIntervals:
-    """Add the disk fault intervals, drawn from separate random streams so that they do not change other faults."""
+    """Return `intervals` with the disk faults added.
+
+    They use separate random streams, so that they do not affect the other faults.
+    """
     rng = RandomStream(seed).stream("options of disk faults")
     return replace(
         intervals,

@@ -45,7 +45,10 @@ class Releases:
             self._world.loop.after(delay_us, self._update, machine)
 
     def pending(self) -> str:
-        """Describe what the upgrade is waiting for, or return '' once the new level and addresses are committed."""
+        """Describe what the upgrade is waiting for, or return '' if it is complete.
+
+        It is complete once the new feature level and client addresses are committed.
+        """
         leader = self._world.leader()
         core = leader.node.core if leader is not None and leader.node is not None else None
         if core is None:

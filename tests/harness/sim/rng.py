@@ -50,8 +50,9 @@ class RandomStream:
         return self.bits(8 * count).to_bytes(count, "little") if count else b""
 
     def twister(self) -> random.Random:
-        """Return a `random.Random` for `FaultyFiles`, which uses only `random()`.
+        """Return a standard `random.Random` for use by `FaultyFiles`.
 
-        That method gives the same sequence in every Python version.
+        This is reproducible, because `FaultyFiles` calls only `random()`, whose output is the same in every Python
+        version.
         """
         return random.Random(self.bits(62))

@@ -25,7 +25,10 @@ IN_FLIGHT_MAX = 6
 PATHS = ["/a", "/b", "/c", "/d"]
 QUEUE = "/q"
 CALM_RESPONSES = 8
-"""The number of responses that each session must receive after the last fault."""
+"""The number of responses that each session must receive after the faults have ended.
+
+This shows that the ensemble has recovered.
+"""
 
 
 class Session:
@@ -67,7 +70,10 @@ class Session:
         self._poll()
 
     def _poll(self) -> None:
-        """Run one client step: connect, leave an unresponsive node, or send requests. Then schedule the next step."""
+        """Take the client's next action, and schedule the following one.
+
+        The client connects, disconnects from an unresponsive node, or sends requests.
+        """
         world = self._world
         world.loop.after(1 + self._rng.below(2 * POLL_US), self._poll)
         now_us = world.loop.now_us

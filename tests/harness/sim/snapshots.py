@@ -8,8 +8,8 @@ def receive_snapshot(
 ) -> SnapshotMeta | None:
     """Store a received snapshot and return its metadata, or None if it is corrupt or the disk is too full.
 
-    If `whole` is False, simulate an interrupted transfer: store only half of the snapshot, so that
-    the next attempt can resume, and return None.
+    If `whole` is False, simulate an interrupted transfer and return None. Only half of the snapshot is stored, and
+    the next attempt can resume from there.
     """
     try:
         incoming = store.receive(index, term, len(data))

@@ -4,8 +4,8 @@
       1234567  m2      becomes         leader of term 3, log 17
       1234890  m2>m1   Append          term=3 prev_index=16 …      (`m2x>m1` if the message was lost)
 
-`m2` is machine 2, whatever its member ID. `--` marks network, fault, client and administrator events. Rows are
-formatted only when they are read.
+`m2` means machine 2, which need not have member ID 2. The source `--` is used for network, fault, client and
+administrator events. Rows are formatted lazily.
 """
 
 import hashlib

@@ -1,7 +1,7 @@
 """The top level of a simulation: machines, network, clients, administrator, faults and checkers.
 
-`run` injects faults, ends them, and waits for progress. It raises SimFailure unless every invariant holds and the
-ensemble recovers.
+`World.run` injects faults for a while, repairs them, and waits for the ensemble to recover. It raises SimFailure if
+an invariant is violated or the ensemble does not recover.
 """
 
 from collections.abc import Callable
@@ -42,7 +42,10 @@ append.
 """
 CALM_STEP_US = 100_000
 RESET_PER_MILLE = 800
-"""The probability, in thousandths, that a peer notices a process exit through a connection reset, not a timeout."""
+"""The probability, in thousandths, that a peer gets a connection reset when a process exits.
+
+Otherwise the connection times out.
+"""
 
 
 class Clients(Protocol):
@@ -61,7 +64,10 @@ class Clients(Protocol):
         """Handle a process exit."""
 
     def read_done(self, token: int, index: int | None) -> None:
-        """Handle a linearizable read on the Raft core that was served at `index`, or that failed if `index` is None."""
+        """Handle the completion of a linearizable read.
+
+        `index` is the log index at which the read was served, or None if the read failed.
+        """
 
 
 class World:
@@ -190,7 +196,7 @@ class World:
         while reason := pending():
             if self.loop.now_us >= deadline_us:
                 self.fail(Kind.LIVENESS, "progress", reason)
-            # Keep restarting stopped processes, because one may detect an injected fault and exit after the
+            # Keep restarting stopped processes. A process may detect an injected fault late, and exit after the
             # fault phase has ended.
             for machine in self.machines:
                 machine.start()

@@ -13,7 +13,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 FOREVER_US = (1 << 62) - 1
-"""The completion time recorded for an operation without a response, which may take effect at any later time."""
+"""The completion time of an operation that got no response.
+
+It acts as infinity, because the operation may take effect at any later time.
+"""
 NO_RESPONSE = 1
 """The error code of an operation without a response. Real error codes are negative."""
 NONE = -1

@@ -18,10 +18,16 @@ from .recorder import ROOT
 from .workload import CLIENT_PORT, Nodes
 
 TIMEOUT_MS = 4_000
-"""The probes' session timeout. It is the server's default minimum, so that sessions expire during the longer faults."""
+"""The session timeout of the probes.
+
+It is the lowest that the server allows by default, so that the longer faults make sessions expire.
+"""
 PAUSE_S = 0.1
 RESPONSE_DEADLINE_S = 15.0
-"""The response timeout. It is longer than any SIGSTOP pause, so that a resumed node's first responses are checked."""
+"""How long a probe waits for a response.
+
+This outlasts any SIGSTOP pause, so the probe can check the first responses from a node that has just resumed.
+"""
 
 
 class LeaseChecker:

@@ -13,7 +13,10 @@ from harness.session import ResumableSession, ViolationError
 from raftkeeper.client import wire
 
 CLOCK_MARGIN_S = 0.5
-"""A margin for the time between the server receiving a request and the client receiving the response."""
+"""Tolerance for early expiry.
+
+The server restarts a session's timer when a request arrives, slightly before the client receives the response.
+"""
 
 
 @dataclass(slots=True)

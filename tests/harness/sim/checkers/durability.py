@@ -43,7 +43,9 @@ class DiskState:
     These entries still count toward quorums, because the member keeps voting as if it had them.
     """
     waiting: deque[tuple[int, int]] = field(default_factory=deque)
-    """The (index, term) of entries, and of log resets after a snapshot, that are not yet known to be durable.
+    """The (index, term) of each write that is not yet known to be durable.
+
+    A write is either a log entry or a log reset after a snapshot.
 
     Any prefix of these pending writes may survive a crash.
     """

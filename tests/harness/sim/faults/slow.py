@@ -14,7 +14,10 @@ SYNC_DELAYS_US = (30_000, 150_000, 400_000)
 BYTES_PER_S = (4_000, 20_000)
 """The bandwidth limits of slow links. At the lower limit, sending a full batch takes two election timeouts."""
 CPU_PERIODS_US = (100_000, 400_000)
-"""CPU throttling periods: the kernel's cgroup default, and a longer period whose pauses exceed the election timeout."""
+"""CPU throttling periods.
+
+The first is the cgroup default. The second is long enough to pause a process for more than an election timeout.
+"""
 CPU_QUOTA_PERCENT = 25
 
 
