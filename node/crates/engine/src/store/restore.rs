@@ -290,16 +290,17 @@ impl Store {
         blocks.clear();
         blocks.extend(blocks_from(first).take(BATCH as usize));
         let siblings = blocks.len();
-        blocks.iter().for_each(|&block| self.arena.prefetch(block));
+        for &block in &*blocks { self.arena.prefetch(block); }
         for at in 0..siblings {
             if let Some(links) = block::links(self.arena.get(blocks[at])) {
                 blocks.extend(blocks_from(links.first).take(PREFETCHED_CHILDREN));
             }
         }
-        blocks[siblings..].iter().for_each(|&block| self.arena.prefetch(block));
+        for &block in &blocks[siblings..] { self.arena.prefetch(block); }
     }
 }
 
+#[expect(clippy::needless_bitwise_bool, reason = "a loop without branches can be vectorized")]
 fn is_valid_name(name: &[u8]) -> bool {
     // Fast path: almost all names are ASCII.
     let is_plain = name.iter().fold(true, |plain, &byte| plain & byte.is_ascii() & (byte != b'/'));

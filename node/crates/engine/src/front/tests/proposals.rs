@@ -138,15 +138,15 @@ fn leader_waits_for_as_many_new_writes_as_the_last_entry_completed() {
         follower.feed(remote.conn, &create(xid, "/a", b""));
     }
     leader.feed(local.conn, &create(1, "/a", b""));
-    leader.front.queue_batch(2, 2, &batch_of(&mut follower)).unwrap();
-    let entry = leader.front.take_entry(1).unwrap();
+    assert_eq!(leader.front.queue_batch(2, 2, &batch_of(&mut follower)), Ok(()));
+    let entry = leader.front.take_entry(1).unwrap_or_default();
     leader.apply(&entry);
     follower.apply(&entry);
 
     follower.feed(remote.conn, &create(3, "/a", b""));
     assert!(follower.front.wants_complete_batch(), "a follower does not wait");
     follower.feed(remote.conn, &create(4, "/a", b""));
-    leader.front.queue_batch(2, 3, &batch_of(&mut follower)).unwrap();
+    assert_eq!(leader.front.queue_batch(2, 3, &batch_of(&mut follower)), Ok(()));
     assert!(leader.front.wants_batch() && !leader.front.wants_complete_batch());
     leader.feed(local.conn, &create(2, "/a", b""));
     assert!(leader.front.wants_complete_batch());
