@@ -287,12 +287,11 @@ def log_not_restarted(replace: Replace) -> None:
 
 @mutation("a corrupt block in the middle of the log is treated as a torn last block")
 def corruption_treated_as_torn_block(replace: Replace) -> None:
-    def treat_as_torn(self: LogScan, segment: Segment, data: bytes, offset: int) -> None:
-        rest = data[offset:].rstrip(b"\0")
-        if rest:
-            self._image.torn = (segment, offset, offset + len(rest))
+    def treat_as_torn(self: LogScan, segment: Segment) -> None:
+        rest = self._files.read(segment.fd, segment.size - segment.end, segment.end).rstrip(b"\0")
+        self._image.torn = (segment, segment.end, segment.end + len(rest))
 
-    replace(LogScan, "_check_rest", treat_as_torn)
+    replace(LogScan, "_check_invalid_rest", treat_as_torn)
 
 
 @mutation("a log that ends before its durable mark is treated as complete")
