@@ -75,6 +75,20 @@ async def test_member_can_reply_to_a_peer_that_is_not_in_its_member_list() -> No
 
 
 @on_uvloop
+async def test_node_that_knows_no_members_accepts_links_from_a_large_ensemble() -> None:
+    """A joining node must accept the leader even if all other members connect first."""
+    newcomer = await PeerNode(1).serve()
+    members = [await PeerNode(number).serve() for number in range(2, 34)]
+    try:
+        newcomer.set_peers()
+        for member in members:
+            member.set_peers(newcomer)
+        await async_wait_until(lambda: all(member.is_up(newcomer) for member in members))
+    finally:
+        await stop(newcomer, *members)
+
+
+@on_uvloop
 async def test_peer_shutdown_is_reported_once_as_a_connection_reset() -> None:
     async with linked_pair() as (one, two):
         await two.transport.stop()
