@@ -42,7 +42,8 @@ def save(figure: Figure, path: Path) -> None:
     if path.suffix != ".svg":
         figure.savefig(path)
         return
-    # Omit the date and fix the ID salt, so that the same results produce an identical SVG file.
+    # By default, Matplotlib writes the date and random element IDs into an SVG file. Omit the date and use a
+    # constant salt for the IDs, so that the same results produce an identical file.
     with mpl.rc_context({"svg.hashsalt": "raftkeeper"}):
         figure.savefig(path, metadata={"Date": None})
     path.write_text("".join(f"{line.rstrip()}\n" for line in path.read_text().splitlines()))

@@ -14,7 +14,8 @@ _LIBC = ctypes.CDLL(None)
 
 def cpu_seconds(*pids: int) -> float:
     """Return the total user and system time of the processes."""
-    # Read the CPU clocks, because the 10 ms resolution of /proc is too coarse for short samples.
+    # Use each process's CPU-time clock. The times in /proc have a resolution of 10 ms, which is too coarse for
+    # short samples.
     return sum(time.clock_gettime(_cpu_clock(pid)) for pid in pids)
 
 
@@ -36,7 +37,8 @@ def _name(thread: Path, pid: int) -> str:
 
 
 def _cpu_seconds(directory: Path) -> float:
-    # The command name can contain any character, so parse from its closing parenthesis.
+    # The second field of the stat file is the command name in parentheses, which may contain spaces. Split only the
+    # text after the last closing parenthesis.
     fields = (directory / "stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / _TICKS_PER_SECOND
 

@@ -104,7 +104,8 @@ def measure_node(
             result = _measure_restarts("RaftKeeper", node, znodes)
             if baseline is not None and znodes <= BASELINE_ZNODES_MAX:
                 yield _measure_baseline(baseline, node, znodes)
-            # A second snapshot of a large tree takes long, and would give almost the same result.
+            # The snapshot above was measured before the tree reached its full size. Snapshots are slow, so measure
+            # again only if the first one covered less than 95% of the znodes.
             if in_snapshot < 0.95 * znodes:
                 snapshot = _take_snapshot(node, znodes)
             yield replace(result, memory=memory, snapshot=snapshot)
@@ -116,7 +117,9 @@ def measure_zookeeper(directory: Path, znodes: int) -> TreeResult:
     heap_gib = max(4, znodes * MEMORY_BYTES_PER_ZNODE["zookeeper"] // GIB)
     with servers.make("zookeeper", directory, java_heap=f"{heap_gib}g") as peer:
         empty = processes.resident_bytes(peer.pid)
-        # ZooKeeper counts a multi as one transaction, so multis would postpone its snapshots and slow its restart.
+        # Create the znodes one per request rather than in multis. ZooKeeper takes snapshots based on the
+        # transaction count, and a multi counts as one. With multis, it would take fewer snapshots and have more log
+        # to replay on restart.
         load.preload(peer, znodes=znodes, value_bytes=VALUE_BYTES, root=ROOT)
         memory = Memory(
             empty, processes.resident_bytes(peer.pid), servers.live_heap_bytes(peer.pid)
@@ -283,7 +286,7 @@ def main() -> None:
     def record(result: TreeResult) -> None:
         print(f"[{time.monotonic() - started:6.1f} s] {result}", flush=True)
         results.append(result)
-        # Write the page after each result, so that an interrupted run keeps the smaller sizes.
+        # Rewrite the report after each result, so that the results so far are saved if the run is interrupted.
         arguments.output.write_text(render(results, notes, described))
 
     sizes = list(feasible("raftkeeper", arguments.millions))

@@ -21,7 +21,7 @@ def work(member: int) -> None:
     while core.may_have_ready:
         ready = core.ready()
         network.extend(ready.messages)
-        core.persisted(ready.number)  # a real node fsyncs the hard state and entries first
+        core.persisted(ready.number)  # a real node must fsync before this call
         network.extend(ready.messages_after_persist)
         for entry in ready.committed:
             if entry.kind == EntryKind.BATCH:

@@ -15,8 +15,8 @@ TARGET = Path(__file__).parent.parent / "charts/raftkeeper-operator/files/dashbo
 PANELS_PER_ROW = 3
 COLUMNS = 24
 HEIGHT = 8
-# Label selectors for the metrics of one cluster. The ServiceMonitor adds the `raftkeeper_cluster`
-# label.
+# Label selectors that match one cluster's node metrics and operator metrics. The ServiceMonitor adds the
+# `raftkeeper_cluster` label to the node metrics.
 NODE = '{namespace="$namespace",raftkeeper_cluster="$cluster"}'
 OPERATOR = '{namespace="$namespace",cluster="$cluster"}'
 

@@ -13,8 +13,8 @@ import threading
 from pathlib import Path
 from typing import IO
 
-# The other ports are offsets from the first client port. Choosing a different client port therefore moves all of
-# them, so that several ensembles can run at once.
+# All ports are computed as offsets from the first node's client port. To run several ensembles at once, give each
+# one a different client port.
 PEER_PORT_OFFSET = 2888 - 2181
 HTTP_PORT_OFFSET = 8080 - 2181
 CONSOLE_PORT_OFFSET = 8090 - 2181
@@ -58,7 +58,8 @@ def main() -> int:
     print(f"  export RAFTKEEPER_SERVERS={clients}")
     print(f"  export RAFTKEEPER_ADMIN_ENDPOINTS={endpoints}")
     print(f"  export RAFTKEEPER_ADMIN_TOKEN_FILE={shlex.quote(str(token_file))}", flush=True)
-    # Run the console as a separate process, so that it outlives any node. It exits when stdin closes.
+    # Run the web console as a separate process, so that it stays up when a node stops. The console exits when its
+    # stdin is closed.
     command = [sys.executable, "-m", "raftkeeper", "console", "--exit-with-stdin"]
     command += ["--port", str(first + CONSOLE_PORT_OFFSET), "--server", clients]
     command += ["--endpoints", endpoints, "--token-file", str(token_file)]

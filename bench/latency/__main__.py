@@ -26,7 +26,8 @@ def main() -> None:
     output = REPOSITORY / (arguments.output or default_output)
     directory = REPOSITORY / arguments.directory
     directory.mkdir(parents=True, exist_ok=True)
-    # Describe the machine first, so that the load average and the commit exclude the effects of this run.
+    # Record the environment before the benchmark starts. The benchmark raises the load average and writes its
+    # results into the working tree, and the report would reflect both.
     environment = _describe_environment(directory, arguments.baseline)
     baseline = _interpreter(arguments.baseline) if arguments.baseline else None
     started = time.monotonic()

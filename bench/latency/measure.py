@@ -52,8 +52,8 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
     for case in part.cases:
         if case.rtt_ms != rtt_ms:
             rtt_ms = case.rtt_ms
-            # Let the systems adapt to the new round-trip time. They share one proxy, so all of them adapt during
-            # each run and the warm-up time can be split among them.
+            # Warm up the systems at the new round-trip time. All systems share one delaying proxy, so the idle ones
+            # also adapt while another is under load. The warm-up time can therefore be divided among them.
             for system in systems:
                 system.run(case, _load(case, NEW_RTT_WARM_UP_S / len(systems)))
         samples = _sample(part, case, systems)
@@ -74,7 +74,7 @@ def _sample(part: Part, case: Case, systems: Sequence[System]) -> dict[str, list
     samples: dict[str, list[Measurement]] = {system.name: [] for system in systems}
     for turn in range(samples_per_system(part, len(systems))):
         for system in systems:
-            # The same seed gives each system the same arrival times.
+            # Use the same seed for every system, so that all of them receive requests on the same random schedule.
             samples[system.name].append(system.run(case, replace(applied, seed=turn)))
     return samples
 

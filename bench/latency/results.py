@@ -40,8 +40,8 @@ def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
     results = [sample.result for sample in samples]
     offered = median(one.offered for one in results)
     shortfall = median(one.offered - one.completed for one in results)
-    # A random number of operations is still in flight when a sample ends. Allow for this noise, so that a small
-    # sample is not mistaken for saturation.
+    # Operations that are still in flight when a sample ends count as not completed, and their number varies
+    # randomly. Tolerate this noise, or a system could be reported as saturated just because the sample is small.
     tolerance = max((1 - SUSTAINED_SHARE) * offered, 3 * math.sqrt(offered))
     return Summary(
         per_second=median(one.per_second for one in results),

@@ -116,7 +116,8 @@ def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[li
             stack.enter_context(proxy)
         for system in systems:
             stack.enter_context(system.ensemble)
-            # The data is discarded, so a graceful shutdown would only take time.
+            # Kill the members on exit. Their data is deleted afterward, so a graceful shutdown would only waste
+            # time.
             stack.callback(system.ensemble.kill)
             load.prepare(system.target(), tls=system.tls)
         yield systems

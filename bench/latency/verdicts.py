@@ -44,7 +44,8 @@ def _evaluate_case(case: Case, ours: Summary, theirs: Summary) -> Iterator[Verdi
         "ZooKeeper had errors": theirs.errors,
     }
     note = ", ".join(text for text, applies in notes.items() if applies)
-    # A good ratio does not count if RaftKeeper did not serve the load.
+    # RaftKeeper passes only if it kept up with the load without errors, however well its numbers compare with
+    # ZooKeeper's.
     served = ours.per_second > 0 and not ours.saturated and not ours.errors
 
     def at_most(metric: str, value: float, reference: float, limit: float) -> Verdict:

@@ -106,8 +106,8 @@ class WanProxy(Lifetime):
         while not self._closing:
             time.sleep(TICK_S)
             now = time.monotonic()
-            # Subtract the one tick that polling adds. On average, data waits half a tick to be read and half a tick
-            # to be sent.
+            # Delay the data by half the round-trip time. Polling already adds one tick on average (half before the
+            # data is read and half before it is sent), so subtract that tick.
             due = now + self.rtt_ms / 2000 - TICK_S
             for key, _ in self._selector.select(0):
                 assert isinstance(key.fileobj, socket.socket)
@@ -127,7 +127,8 @@ class WanProxy(Lifetime):
             try:
                 far = socket.create_connection((HOST, port), CONNECT_DEADLINE_S)
             except OSError:
-                # Retry, because a ZooKeeper leader may open its port after its followers connect.
+                # A ZooKeeper follower may connect to the proxy before the leader has opened its port. Keep retrying
+                # until the deadline.
                 if now < deadline:
                     self._accepted.append((near, port, deadline))
                 else:

@@ -67,7 +67,7 @@ def _is_current(name: str, asset: Asset) -> bool:
 
 
 def _download(requirement: str, directory: Path) -> Path:
-    # Only wheels are accepted, because downloading a source distribution runs its code.
+    # Accept only wheels, because pip runs a source distribution's build code even when it only downloads it.
     options = ["--quiet", "--disable-pip-version-check", "--no-deps", "--only-binary=:all:"]
     command = [sys.executable, "-m", "pip", "download", *options, "--dest", str(directory)]
     if subprocess.run([*command, requirement], check=False).returncode != 0:

@@ -68,7 +68,8 @@ def test_console_works_on_a_secured_cluster_and_without_a_quorum(
             return pod["status"]["phase"] in {"Succeeded", "Failed"}
 
         ensemble.wait("the pod to stop after the plugin was killed", has_stopped)
-    # Restart the operator, because the namespace cannot be deleted until the cluster's finalizer has run.
+    # The operator was scaled to zero above. Start it again to remove the cluster's finalizer, or the test namespace
+    # could not be deleted.
     operator.scale(2)
 
 
@@ -98,5 +99,5 @@ def open_console(
         finally:
             plugin.terminate()
             plugin.wait(TIMEOUT_S)
-            with suppress(ProcessLookupError):  # a killed plugin leaves kubectl behind
+            with suppress(ProcessLookupError):  # kill any kubectl process that outlived the plugin
                 os.killpg(plugin.pid, signal.SIGKILL)

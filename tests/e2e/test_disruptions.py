@@ -25,8 +25,8 @@ CREATORS = 8
 def test_node_drain_during_an_upgrade_disrupts_one_member_at_a_time(
     ensemble: Ensemble, load: Load, provider: Provider, next_image: str
 ) -> None:
-    # Use a unique cluster name, because the pod selector of the node drain applies to all
-    # namespaces.
+    # The drain below selects pods by cluster name in all namespaces. Use a unique name, so that it does not evict
+    # the pods of other tests.
     ensemble = Ensemble(ensemble.api, ensemble.namespace, "drained", ensemble.image)
     ensemble.apply()
     ensemble.wait_settled(3)

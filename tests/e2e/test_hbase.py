@@ -60,8 +60,8 @@ def test_hbase_with_kerberos_survives_a_key_rotation_and_a_rollout(
     server.put("first", 100, 200)
     assert pod_uids(ensemble) == pods
 
-    # After the restart, HBase reconnects with cached tickets for the old key, which must still be
-    # accepted.
+    # After the members restart, HBase reconnects with cached tickets that were issued for the old key. The members
+    # must still accept those tickets.
     ensemble.restart()
     server.create("second")
     server.get("first", 0, 200)

@@ -75,7 +75,7 @@ def test_clickhouse_inserts_survive_import_from_zookeeper(
         ensemble.wait_settled(5)
         inserter.wait_for_progress()
 
-        # Stop the leader's zone if possible, but never the zone of the only ClickHouse pod.
+        # Stop the leader's zone, unless the only ClickHouse pod runs there. In that case, stop another zone.
         spared = server.zone()
         members = sorted(ensemble.members(), key=lambda member: member.role != "leader")
         zone = next(member.zone for member in members if member.zone != spared)
@@ -103,7 +103,7 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
 ) -> None:
     bootstrap = example_bootstrap("import-from-volumes.yaml")
     bootstrap["import"]["volumes"]["members"].reverse()  # list the stale member first
-    bootstrap["import"]["volumes"]["supplementalGroups"] = [2000]  # wrong group, fixed later
+    bootstrap["import"]["volumes"]["supplementalGroups"] = [2000]  # wrong group ID, corrected below
     ensemble.apply(bootstrap=bootstrap, networkPolicy={"enabled": True})
     ensemble.wait_for_import("ReadyForCutOver")
 
@@ -126,8 +126,8 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
         lambda: "in use by zookeeper-0, zookeeper-1" in ensemble.status()["import"]["message"],
     )
     source.scale(0)
-    # The wrong group usually makes the import fail. It can still succeed if the provisioner creates world-readable
-    # volumes.
+    # The wrong `supplementalGroups` value usually makes the ZooKeeper volumes unreadable, so the import fails. The
+    # import can still succeed if the storage provisioner creates world-readable volumes.
     ensemble.wait(
         "the import to fail or complete",
         lambda: ensemble.status()["import"]["phase"] in {"Failed", "Completed"},
@@ -141,8 +141,8 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     ensemble.wait("the Service to have endpoints", lambda: len(service_addresses(ensemble)) == 3)
     assert cli(ensemble.host, "get", "/early") == "on a majority"
 
-    # Delete and recreate the cluster. Its retained volumes show that the import has completed, so the import must
-    # not run again.
+    # Delete the cluster and recreate it on the same volumes. The volumes already hold the imported data, so the
+    # import must not run again and overwrite the newer write.
     cli(ensemble.host, "set", "/early", "after the cut-over")
     ensemble.delete()
     bootstrap["import"]["cutOver"] = True

@@ -9,12 +9,12 @@ from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider
 from e2e.load import Load
 
-# These tests crash the operator after each of about twenty actions. Every restart takes several seconds, so the
-# timeouts must be long.
+# These tests crash the operator after every action that it takes, about twenty times in all. Each restart takes
+# several seconds, so the timeouts must be long.
 SCALE_TIMEOUT_S = 420
 ROLLOUT_TIMEOUT_S = 420
-# The minimum number of operator restarts to expect. The failpoint crashes the operator after every action, so a
-# lower count means that the failpoint did not fire.
+# The minimum number of operator restarts to expect. The tests set a failpoint that crashes the operator after every
+# action, so fewer restarts mean that the failpoint is not working.
 SCALE_RESTARTS_MIN = 4
 ROLLOUT_RESTARTS_MIN = 4
 

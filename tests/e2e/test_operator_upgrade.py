@@ -8,8 +8,8 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.framework.operator_release import Operator
 
 QUEUE_TIMEOUT_S = 600
-# Set fsGroup explicitly to keep the volumes writable. With `userIds: Platform`, the platform is expected to set it,
-# but the test cluster does not.
+# With `userIds: Platform`, the operator expects the Kubernetes platform to set each pod's fsGroup. The test cluster
+# does not do that, so set fsGroup here to keep the volumes writable.
 OWN_VOLUMES = {"spec": {"securityContext": {"fsGroup": 10_001}}}
 
 

@@ -115,7 +115,8 @@ def test_backup_succeeds_although_a_sidecar_never_exits(ensemble: Ensemble, api:
         )
         ensemble.wait_settled(1)
         make_backup(ensemble, "once", VOLUME)
-        # The backup pod stays pending until its PersistentVolumeClaim exists.
+        # The backup's PersistentVolumeClaim does not exist yet, so the backup pod stays pending and can be
+        # inspected.
         selector = "raftkeeper.io/backup=once,team=data"
         (pod,) = ensemble.wait("the backup's pod", lambda: api.list("pods", namespace, selector))
         assert pod["metadata"]["annotations"]["example.test/mesh"] == "off"

@@ -6,8 +6,8 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
 CLIENTS = 90
-# Maximum allowed difference in connection count between members. The operator aims for 6. It may give up before
-# reaching that, because the Service sends reconnecting clients to random members.
+# Maximum allowed difference in connection count between members. The operator aims for a difference of 6, but may
+# give up earlier, because the Service sends each reconnecting client to a random member.
 SPREAD_MAX = 15
 TIMEOUT_S = 400
 
@@ -40,7 +40,8 @@ def test_client_connections_are_rebalanced_after_a_rollout(
         assert max(counts) - min(counts) <= SPREAD_MAX, counts
         return counts
 
-    # Ignore sessions that expired during the rollout, because test_rollout.py covers those.
+    # Count only the sessions that expire during rebalancing. Expiries during the rollout are covered by
+    # test_rollout.py.
     expired_before = load.report().counts["expired"]
     ensemble.change(disruption={"rebalanceClients": True})
     balanced = ensemble.wait("the connections to even out", even, TIMEOUT_S)

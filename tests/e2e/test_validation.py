@@ -47,7 +47,7 @@ def check_case(api: Api, namespace: str, number: int, case: dict[str, Any]) -> s
     }
     try:
         if "from" in case:
-            # Pause the cluster, because this test needs no pods.
+            # Validation needs no pods, so create the cluster in the paused state.
             paused = {"paused": True} if kind == "raftkeeperclusters" else {}
             api.create(kind, namespace, {**body, "spec": {**paused, **case["from"]}})
             if case.get("bootstrapped") and (

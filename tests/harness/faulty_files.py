@@ -252,8 +252,8 @@ class FaultyFiles:
                 names = directory.torn(rng)
             after._directories[path] = _Directory(dict(names), dict(names))
         for old, new, inode in self._moves:
-            # A rename across directories is atomic, so the file must survive in at least one of the
-            # two directories.
+            # A rename across directories is atomic, so a crash cannot lose the file. If the new name did not
+            # survive the crash, restore the old name.
             if after._directories[new.parent].seen.get(new.name) is not inode:
                 directory = after._directories[old.parent]
                 for names in (directory.durable, directory.seen):

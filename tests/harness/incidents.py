@@ -308,7 +308,7 @@ class Incidents:
         lock = client.Lock(path)
 
         def acquire() -> None:
-            with suppress(KazooException):  # `cancel` ends the wait with an exception
+            with suppress(KazooException):  # raised when the attempt to lock is cancelled
                 lock.acquire()
 
         thread = threading.Thread(target=acquire)

@@ -231,9 +231,9 @@ class Node:
         if response:
             self.responses.append(response)
         if self.engine.pending_work:
-            self.disk.is_due = True  # clients and the disk share one wakeup eventfd
+            self.disk.is_due = True  # client requests use the same wakeup as disk jobs
 
-    # Running the node's event loop
+    # Methods that run the node's event loop
 
     def wake(self) -> bool:
         """Process pending socket data, disk jobs and callbacks once. Return whether there was any work."""

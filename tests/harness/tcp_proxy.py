@@ -89,8 +89,8 @@ class TcpProxy:
     def refuse(self) -> None:
         """Close the listening socket, so that new connections are refused."""
         if self._listener is not None and self._accepting is not None:
-            # Cancel the accept task before closing the listener, because the listener's descriptor
-            # may be reused.
+            # Cancel the accept task first. Once the listener is closed, a new socket may reuse its file descriptor,
+            # and the task must not keep waiting on that descriptor.
             self._accepting.cancel()
             self._listener.close()
             self._listener = None

@@ -277,7 +277,8 @@ def test_new_ensemble_forms_only_once_the_peer_secret_is_set(
         assert deployment.wait_until_serving(member) in {"leader", "follower"}
     deployment.eventually(members[2], "zkCli.sh create /a x || zkCli.sh get /a")
 
-    # A recreated container has a new ID and host name.
+    # Recreate member 1's container. The member must rejoin under its configured address, although the container has
+    # a new ID and host name.
     deployment.stop(members[1])
     members[1] = deployment.start_member(1, volumes[1], SECRET)
     deployment.eventually(members[1], "zkCli.sh get /a")

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from tree import ROOT, files, lines_of, name_of, tracked
 
-# Paths that the documentation mentions but that are not in the repository, with the reason.
+# Paths that the documentation may mention although they are not in the repository. Each value explains why the path
+# is absent.
 UNTRACKED_PATHS = {
     "operator/__init__.py": "must not exist",
     "build/e2e/": "written by the end-to-end tests",

@@ -79,4 +79,4 @@ def test_server_modules_have_no_import_cycle(monkeypatch: pytest.MonkeyPatch) ->
     layers = tuple(f"raftkeeper.{layer}" for layer in ("raft", "storage", "server", "admin"))
     modules = [module for module in graph.modules if module.startswith(layers)]
     imports = {module: graph.find_modules_directly_imported_by(module) for module in modules}
-    TopologicalSorter(imports).prepare()  # raises CycleError, which lists the modules
+    TopologicalSorter(imports).prepare()  # raises CycleError if there is an import cycle

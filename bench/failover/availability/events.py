@@ -109,7 +109,8 @@ _DISRUPTIONS = {
     "leader-disk": Event("Hung disk on the leader", partial(_on_leader, _hang_disk), 1),
 }
 EVENTS = _DISRUPTIONS | {
-    # Each disruption leaves one member without clients, so count one rebalancing per disruption.
+    # A member loses its clients in every disruption, and they do not return on their own. Assume that each
+    # disruption is followed by one rebalancing.
     "rebalance": Event(
         "Rebalancing of clients",
         partial(_on_follower, _rebalance),

@@ -58,7 +58,7 @@ def test_budget_uses_the_worst_repetition_of_writes_or_reads() -> None:
         "| Rolling upgrade | 10 s | 3.0 / 10.0 | 2.0 / 6.0 | 0.0 / 0.0 | 0.0 / 0.0 | 1 of 9 |"
         in page
     )
-    # The example year has 12 upgrades and 2 crashes of the leader.
+    # The totals assume a year with 12 rolling upgrades and 2 leader crashes.
     assert "| **Total** |  | **128 s** | **80 s** | **0 s** | **0 s** |" in page
     assert "| Availability |  | 99.99959% |" in page
 

@@ -32,8 +32,9 @@ def main() -> int:
             from raftkeeper.cli.serve import main as run
         else:
             if sys.argv[1:2] == ["server"]:
-                # Block SIGHUP until the node is ready to reload its configuration. The console process inherits the
-                # signal mask, so a SIGHUP to the whole process group does not kill the console.
+                # SIGHUP would kill the node until its reload handler is installed, so block the signal for now. The
+                # web console's process inherits the signal mask, so a SIGHUP to the whole process group does not
+                # kill the console either.
                 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
             from raftkeeper.cli.main import main as run
         return run()

@@ -14,7 +14,7 @@ from typing_extensions import disjoint_base
 
 __version__: str
 
-# The engine, which processes client requests
+# The engine that processes client requests.
 
 @final
 class Engine:
@@ -94,7 +94,8 @@ class Engine:
                 requests IMPORT_STATUS.
         """
 
-    # Client connections without a `ClientServer`, for the simulator, tests and tools
+    # Methods that serve client connections without sockets or a `ClientServer`. The simulator, tests and tools use
+    # them.
     def connect(self, address: str, now_us: int) -> int:
         """Register a client connection and return its ID, which is unique within this process.
 
@@ -544,7 +545,7 @@ class Engine:
     def fail_sasl(self, conn: int, now_us: int) -> None:
         """Send an authentication failure and close the connection."""
 
-# Inspecting a running member
+# Types for inspecting the state of a running member.
 
 _Identities: TypeAlias = Sequence[tuple[str, str]]
 """Verified (scheme, ID) pairs for ACL checks. Empty for an anonymous caller; ("super", "") bypasses ACLs."""
@@ -1035,7 +1036,7 @@ def describe_entry(payload: bytes) -> dict[str, Any]:
         EngineError: The payload is malformed or has an unsupported version.
     """
 
-# Replaying the log in tools
+# Log replay, which the history commands use to rebuild a past state.
 
 @final
 class Replay:

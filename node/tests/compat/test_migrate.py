@@ -14,7 +14,7 @@ from tests.integration.migration_process import MigrationProcess, read_tree
 
 from harness.cluster import RaftKeeper, Server, ServerProfile
 
-# The timeout allows for downloading the ZooKeeper releases on the first run.
+# Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 SETTINGS = ServerProfile(min_session_timeout_ms=4_000, super_digest=SUPER_DIGEST)

@@ -54,8 +54,8 @@ def test_non_incremental_reconfig_validates_the_member_list(kind: str) -> None:
         four = dict.fromkeys(("server.1", "server.2", "server.3", "server.4"), "participant")
         assert outcome("") == four
         assert outcome("\n".join([*member_lines, "version=1"]), version()) == four
-        # Changing the leader's role would make ZooKeeper drop client connections, so change member 2. It is not the
-        # leader, because the highest ID wins the election.
+        # Turn a follower into an observer. Use a follower because ZooKeeper drops client connections when the
+        # leader's role changes. Member 2 is a follower, since the highest ID wins the election.
         observer = member_lines[1].replace("participant", "observer")
         assert outcome(",".join([member_lines[0], observer, *member_lines[2:]])) == {
             **four,

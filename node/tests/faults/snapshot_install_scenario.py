@@ -121,8 +121,8 @@ class InstallingRun(MemberRun):
         self.core.step(SnapshotOffer(2 + self.core.term % 2, 1, self.core.term, index))
         self.process_ready()
         meta, content = snapshot_file(index)
-        # After a crash, recovery may take its term from the snapshot file. Add that term to the ledger so that the
-        # check accepts it.
+        # After a crash, the test checks that the recovered term is one that the ledger has recorded. Recovery may
+        # take the term from the snapshot file, so record that term too.
         self.ledger.issued_hard_states.add(HardState(meta.term, 0))
         self.ledger.states.setdefault(index, state_at(index))
         receipt = self.data.snapshots.receive(index, meta.term, len(content))

@@ -135,8 +135,8 @@ def run_peer(data: bytes) -> None:
         if isinstance(message, ForwardedBatch):
             _, number, batch = message
             node = populated_node()
-            # A fuzzed batch could forge writes from this node's own clients, which makes the node stop by design.
-            # Disconnect those clients first.
+            # A fuzzed batch may contain writes that claim to come from this node's own clients. The node
+            # deliberately stops if it applies such a forged write, so disconnect its clients first.
             for row in list(node.engine.connections()):
                 node.engine.disconnect(row["conn"])
             node.engine.queue_batch(2, number, batch)
@@ -152,8 +152,8 @@ def peer_seeds() -> Iterator[bytes]:
     batch = follower.engine.next_batch(1 << 20)
     assert batch is not None
     config = Entry(1, 1, EntryKind.CONFIG, Membership.of(voters=[1, 2]).encode())
-    # Leave out the sample `ForwardedBatch` and `Touches` messages, whose placeholder payloads the
-    # engine would reject. Valid ones are added below.
+    # `ON_THE_WIRE` has a sample of each message. Its `ForwardedBatch` and `Touches` samples have placeholder
+    # payloads that the engine would reject, so replace them with valid ones.
     messages = [
         one for one, _ in ON_THE_WIRE if not isinstance(one, ForwardedBatch | codec.Touches)
     ]

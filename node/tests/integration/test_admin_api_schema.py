@@ -17,8 +17,8 @@ from raftkeeper.client import admin_routes as routes
 
 pytestmark = pytest.mark.slow
 
-# Do not require schema-valid requests to succeed: they may name an unknown member, for example. Allow statuses 502
-# to 504, which the API documents for timeouts and bad addresses.
+# Schemathesis settings. A request that matches the schema may still fail, for example by naming an unknown member,
+# so allow 4xx responses. Also allow 502 to 504, which the API documents for timeouts and bad addresses.
 SETTINGS = """
 [checks]
 enabled = false

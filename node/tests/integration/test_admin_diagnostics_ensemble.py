@@ -31,8 +31,8 @@ def test_admin_api_reports_peer_state_and_keeps_responding_without_a_quorum(
 
         wait_until(lambda: advertised() == addresses, "the member knows every admin address")
         for route in (routes.STATUS, routes.MEMBERS):
-            # The typed model must declare every field of the raw response. Decoding would silently drop any
-            # undeclared field.
+            # Decoding a response into its typed model silently drops any field that the model does not declare.
+            # Compare with the raw response to check that none was dropped.
             assert admin(route).keys() == admin.client.ask(admin.endpoint, "GET", route.path).keys()
         with kazoo_client(ensemble.hosts(other)) as client:
             client.create("/owned", ephemeral=True)

@@ -160,8 +160,9 @@ def test_open_loop_latency_includes_the_wait_behind_a_stalled_request(
     def count_slow(counts: dict[int, int]) -> int:
         return sum(count for ns, count in counts.items() if ns > 100_000_000)
 
-    # Hundreds of requests came due during the stall, but only one was sent. Latency from the scheduled time must
-    # count them all as slow, unlike latency from the send time.
+    # Hundreds of requests were scheduled while the node was paused, but only one could be sent. `result.latency` is
+    # measured from the scheduled time, so it must count them as slow. `result.steps` is measured from the send
+    # time, so it must not.
     assert (
         count_slow(dict(result.latency.counts)) > 200 > count_slow(dict(result.steps["get"].counts))
     )

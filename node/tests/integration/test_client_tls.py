@@ -151,7 +151,8 @@ def test_mutual_tls_rejects_missing_and_untrusted_certificates(
         connect(node, client).create("/in")
         untrusted = CertificateAuthority(tmp_path / "other").issue("client", tmp_path / "no.pem")
         for certificate in (None, untrusted):
-            # With TLS 1.3, the client sees the rejection only on its first read.
+            # With TLS 1.3, the client's handshake succeeds even if the server rejects its certificate. The error
+            # appears on the first read, so send a command.
             with pytest.raises((ssl.SSLError, ConnectionError)):
                 send_ruok(node, node.authority.client_context(certificate))
         wait_until(lambda: node.metric("unsuccessful_handshake") == 2)

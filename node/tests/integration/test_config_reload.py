@@ -87,8 +87,7 @@ def test_sighup_is_deferred_during_startup_but_tty_hangup_stops_the_node(
     file, temporary = tmp_path / "node.toml", tmp_path / "tmp"
     temporary.mkdir()
     os.mkfifo(file)
-    # Shadow the json module, so that the node fails if any of its Python processes imports from the current
-    # directory.
+    # The node must not import modules from its working directory. Put a json.py there that exits if it is imported.
     (tmp_path / "json.py").write_text("raise SystemExit('imported from the current directory')")
     screen, terminal = pty.openpty()
     node = subprocess.Popen(
@@ -100,7 +99,8 @@ def test_sighup_is_deferred_during_startup_but_tty_hangup_stops_the_node(
     )
     os.close(terminal)
     try:
-        # The configuration file is a FIFO, so opening it blocks until the node starts reading it.
+        # The configuration file is a FIFO, so this open() blocks until the node starts reading it. The SIGHUP below
+        # therefore arrives during startup.
         with file.open("w"):
             file.unlink()
             file.touch()

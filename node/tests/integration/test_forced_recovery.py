@@ -209,8 +209,8 @@ def test_recovery_setting_keeps_one_member_and_resets_the_others(
             node.launch()
         wait_until(lambda: ensemble.nodes[3].readiness()[0] == 200, "the survivor is ready")
         (recovered,) = ensemble.nodes[3].events("ensemble.recovered")
-        # Recovery expires the client's session. Wait for one more write, which means that the client has opened a
-        # new session.
+        # Forced recovery expires the client's session. Wait until the client has opened a new one, which shows as
+        # one more acknowledged write.
         load.wait_for(len(load.acknowledged) + 1)
         assert check_load(load, load.client, int(recovered["zxid"], 16)) >= WRITES // 2
         for number in (1, 2):

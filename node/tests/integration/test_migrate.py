@@ -184,7 +184,7 @@ def test_migration_resumes_after_the_tool_and_target_leader_are_killed(
         client_of(source) as old,
     ):
         populate(old)
-        for depth in range(1, 200):  # Each level of the tree needs a separate import request.
+        for depth in range(1, 200):  # Slow the import down: each level takes one request.
             old.create("/deep" * depth, b"x")
         with MigrationProcess(source, ensemble.hosts()) as migration:
             with client_of(ensemble.hosts()) as new:

@@ -148,7 +148,8 @@ def test_node_recovers_from_older_data_if_the_newest_snapshot_is_corrupt(
                 node.four_letter("csnp")
                 wait_until(lambda: len(node.events("snapshot.taken")) > number)  # noqa: B023
         node.kill()
-        # Corrupt the trailer, so that the node has loaded every chunk by the time it detects the corruption.
+        # Cut off the last byte of the newest snapshot. The node then detects the corruption only after it has
+        # loaded every chunk.
         newest = max((node.data_directory / "snapshots").glob("*.snap"))
         newest.write_bytes(newest.read_bytes()[:-1])
         node.start()

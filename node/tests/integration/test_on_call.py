@@ -77,7 +77,8 @@ class Terminal:
 
     def expect(self, text: str) -> None:
         def has_appeared() -> bool:
-            # Force a full redraw. An incremental update skips unchanged characters, which splits words.
+            # Send SIGWINCH to force a full redraw. An incremental redraw skips unchanged characters, so `text`
+            # might never appear in the output in one piece.
             self.process.send_signal(signal.SIGWINCH)
             while select.select([self._controller], [], [], 0)[0]:
                 self.output += os.read(self._controller, 65536)
@@ -208,8 +209,9 @@ def test_session_close_requires_confirmation_and_releases_the_held_lock(
         assert cli.json("session", "close", lock.holder, "--yes")["closed"]["id"] == lock.holder
         assert holders() == [lock.waiters[0]]
         assert "An administrator closed the session" in cli.text("session", "show", lock.holder)
-    # The waiters have since closed their sessions normally. `terminated=True` must skip those newer records and
-    # return the session that the administrator closed.
+    # Leaving the `with` block closed the waiters' sessions normally, so they are now the most recently ended
+    # sessions. With `terminated=True`, the query must skip them and return the session that the administrator
+    # closed.
     terminated = staged.diagnostics.ended_sessions(terminated=True, limit=1).sessions
     assert [session.id for session in terminated] == [lock.holder]
     assert f"{lock.holder} from 127.0.0.1 was closed by an administrator" in cli.text("events")
@@ -331,7 +333,7 @@ def test_top_updates_live_and_honors_no_color(staged: Incidents, cli: Cli, no_co
         terminal.press("4")
         terminal.expect("LATENCY")
         terminal.press("q")
-        terminal.expect("\x1b[?1049l")  # leaves the alternate screen
+        terminal.expect("\x1b[?1049l")  # the escape sequence for leaving the alternate screen
         assert terminal.process.wait() == 0
     assert (b";32" in terminal.output) == (not no_color)
 

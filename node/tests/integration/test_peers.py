@@ -267,7 +267,8 @@ async def test_discovery_identifies_a_reachable_peer_and_returns_none_otherwise(
 @on_uvloop
 async def test_invalid_handshake_closes_only_its_own_connection(data: bytes) -> None:
     async with linked_pair() as (one, two):
-        # The counter may not be zero here: a handshake can fail when both nodes dial at the same time.
+        # Record the current number of failed handshakes. It may not be zero, because a handshake can fail when both
+        # nodes dial at the same time.
         failed = one.transport.metrics.handshakes_failed
         reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
         writer.write(data)
@@ -396,7 +397,7 @@ async def test_sigkill_resets_the_link_but_sigstop_does_not() -> None:
         await async_wait_until(lambda: one.transport.is_up(2))
         process.send_signal(signal.SIGSTOP)
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await asyncio.sleep(0.2)  # Verify that the stopped peer is not reported as lost.
+        await asyncio.sleep(0.2)  # Allow time for a false "lost" event to appear.
         assert one.events == [("up", 2)]
         process.kill()
         await async_wait_until(lambda: one.events[1:])

@@ -382,8 +382,8 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
         with owner_client(ensemble.hosts(1, 2)) as client:
             client.retry(client.ensure_path, "/early")
             early = client.retry(client.set, "/early", b"original").mzxid
-            # The tail of the log is kept for lagging followers. Write more than the tail holds, so that the first
-            # segment can be compacted.
+            # Compaction keeps the last `tail_bytes` of the log for lagging followers. Write more than that, so that
+            # the first segment can be compacted.
             for _ in range((StorageOptions().tail_bytes + SEGMENT_BYTES) // VALUE_BYTES + 4):
                 client.retry(client.set, "/early", bytes(VALUE_BYTES))
 

@@ -23,7 +23,8 @@ def start_fleet(*servers: Node, first: int = 0) -> LoadFleet:
     fleet = LoadFleet(
         servers=[server.address for server in servers],
         first_server=first,
-        # Vary the address, so that concurrent tests do not compete for local ports.
+        # Derive the source address from the server's port, so that concurrent tests use different addresses and do
+        # not compete for local ports.
         source=f"127.2.{servers[0].port % 256}.1",
         clients=CLIENTS,
         session_timeout_s=40,
@@ -45,7 +46,8 @@ def test_clients_resume_their_sessions_on_the_remaining_members(
     with Ensemble[Node](tmp_path) as ensemble:
         index = (ensemble.leader() - (role == "leader")) % 3
         fleet = start_fleet(*ensemble.members, first=index)
-        # A client whose first attempt failed has opened its session on another member.
+        # Count the clients on the member that is about to fail. Every client tries that member first, but a client
+        # whose attempt failed has connected to another one.
         moving = CLIENTS - fleet.status()["failed_attempts"]
         assert moving > 0
         getattr(ensemble.members[index], fault)()

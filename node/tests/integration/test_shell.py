@@ -123,8 +123,8 @@ def in_terminal(*words: str, history: Path) -> Iterator[tuple[Terminal, "subproc
         "PROMPT_TOOLKIT_NO_CPR": "1",
         "RAFTKEEPER_SHELL_HISTORY": str(history),
     }
-    # `setsid --ctty` gives the command a controlling terminal, so that Ctrl-C sends SIGINT. `env`
-    # resets SIGINT in case the test runner ignores it.
+    # `setsid --ctty` gives the command a controlling terminal, so that Ctrl-C sends SIGINT. The command would
+    # inherit an ignored SIGINT from the test runner, so `env` restores the default handling.
     command = [
         "env",
         "--default-signal=INT",

@@ -285,7 +285,7 @@ class Model:
                 return log[index - 1].voters, index
         return self._initial_voters, 0
 
-    # The rules of ADR 27
+    # Rules for sending and using commit offers (ADR 27)
 
     def _send_offers(self, state: State) -> State:
         """Make each leader send the highest commit offers allowed by conditions 1 to 3 of ADR 27."""
@@ -360,7 +360,8 @@ class Model:
         """
         for me, member in enumerate(state.members):
             lacks_entry = member.log[: len(state.committed)] != state.committed
-            # The +1 is the entry that every new leader appends, even if there are no writes.
+            # A granted read waits until the log reaches its index. If this member is elected and no writes follow,
+            # its log grows by only one entry: the one that every new leader appends.
             strands_read = len(member.log) + 1 < state.granted
             if (lacks_entry or strands_read) and self._can_win(state, me):
                 raise Violation(

@@ -305,8 +305,8 @@ class KeeperModel:
 
     def _delete(self, values: Mapping[str, Any], _: int, ids: Sequence[Id], events: Any) -> Body:
         path = values["path"]
-        # ZooKeeper does not fully validate the path of a delete. Other invalid paths fail with
-        # NONODE.
+        # For a delete, ZooKeeper rejects only the paths checked here with BADARGUMENTS. Any other malformed path is
+        # looked up as usual and fails with NONODE.
         if "/" not in path or "\0" in path or path in SPECIAL:
             raise RequestError(BAD_ARGUMENTS)
         self._require_permission(self._node(parent_of(path)), DELETE, ids)

@@ -88,7 +88,8 @@ def driver_of(machine: Machine) -> Driver:
         pytest.param("follower", True, 8, id="follower-mute-mtu"),
         pytest.param("follower", False, 8, id="follower-deaf-mtu"),
         pytest.param("leader", True, 8, id="leader-mute-mtu"),
-        # A leader that cannot receive large messages keeps its quorum, so that case has its own test below.
+        # The case of a leader that cannot receive large messages is missing here, because that leader keeps its
+        # quorum. The next test covers it.
     ],
 )
 def test_lock_holder_disconnects_before_losing_its_lock(

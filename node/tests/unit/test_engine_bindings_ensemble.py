@@ -91,8 +91,8 @@ class Ensemble:
         """Commit the follower's oldest batch through the leader."""
         taken = self.follower.engine.next_batch(BYTES_MAX)
         assert taken is not None
-        # Simulate a reconnect. On a new connection, the leader cannot detect that a batch is
-        # missing.
+        # Some tests drop a batch, and the leader would then reject the next batch as out of order. Simulate a
+        # reconnect, which makes the leader forget which batch number it expects.
         self.leader.engine.discard_queued_batches(2)
         self.leader.engine.queue_batch(2, *taken)
         return self.commit(self.leader.engine.take_entry(NOW_MS))

@@ -58,8 +58,8 @@ def test_every_spec_field_has_a_maximum_size(resource: CustomResource) -> None:
             unbounded.append(path)
         if "additionalProperties" in node and "maxProperties" not in node:
             unbounded.append(path)
-    # Skip the pod template fields. The FORBIDDEN_POD_FIELDS need no size limit, because validation always rejects
-    # them.
+    # Exempt the fields under the pod templates' `spec`. The ones without a size limit are the FORBIDDEN_POD_FIELDS,
+    # which validation always rejects.
     assert [
         path
         for path in unbounded
@@ -156,8 +156,8 @@ def test_every_validation_rule_has_an_e2e_case() -> None:
         fragment for fragment in expected if not any(fragment in message for message in messages)
     ] == []
     uncovered = [text for text in messages if not any(fragment in text for fragment in expected)]
-    # Messages about operator-managed pod fields are exempt, because a single test case covers all
-    # of them.
+    # Each operator-managed pod field has its own copy of the same validation rule. One test case is enough for all
+    # of them, so exempt their messages.
     assert [
         text
         for text in uncovered

@@ -30,7 +30,8 @@ def test_longest_names_fit_in_a_dns_label() -> None:
     names = Names("a" * 40, "default")
     zone = "z" * 11
     assert len(names.pod(zone, 8)) <= 63
-    # The controller-revision-hash label appends 11 characters to the StatefulSet name.
+    # Kubernetes builds the controller-revision-hash label value by appending 11 characters to the StatefulSet name,
+    # and label values are limited to 63 characters too.
     assert len(names.stateful_set(zone)) + 11 <= 63
     assert len(names.members_service) <= 63
 

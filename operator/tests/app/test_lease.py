@@ -73,7 +73,8 @@ def test_expired_lease_is_taken_over(api: FakeApi, monkeypatch: pytest.MonkeyPat
         {
             "kind": "Lease",
             "metadata": {"namespace": "ns", "name": "operator"},
-            # Expiry is measured with the operator's local clock, so this very old renewTime must be ignored.
+            # A Lease expires only after this replica has seen it unchanged for its full duration. The very old
+            # renewTime must not make it expire sooner.
             "spec": {"holderIdentity": "dead", "leaseDurationSeconds": 1, "renewTime": "1999"},
         }
     )

@@ -47,7 +47,7 @@ def test_unexpandable_storage_class_is_reported() -> None:
     state = want(healthy_cluster(), storage_bytes=2 * GIB)
     plan = decide(change_volume(state, "data-x-0", expandable=False))
     assert (plan.action, plan.reason) == (None, "VolumeNotExpandable")
-    # The message must not suggest reverting the volume size, because the CRD rejects a decrease.
+    # The CRD rejects a decrease in volume size, so the message must explain that the increase cannot be reverted.
     assert "cannot be reverted" in plan.message
     assert "new cluster" in plan.message
     assert "allowVolumeExpansion" in plan.message

@@ -94,7 +94,7 @@ class FakeApi:
     async def _close(self) -> None:
         assert self._runner is not None
         await self._runner.cleanup()
-        # Cancel the remaining tasks, because watches of killed clients may still be open.
+        # A client that was killed may have left a watch open. Cancel all remaining tasks to end such watches.
         others = asyncio.all_tasks() - {asyncio.current_task()}
         for task in others:
             task.cancel()

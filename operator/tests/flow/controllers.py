@@ -18,7 +18,7 @@ from tests.flow.keepers import Disk, KeeperServers, Node
 from raftkeeper_operator.api import labels
 
 SPACE = "ns"
-# Use a loopback subnet per process, so that parallel test runs do not conflict.
+# Give each test process its own loopback subnet, so that parallel test runs do not bind the same addresses.
 NETWORK = f"127.{10 + os.getpid() % 200}.{os.getpid() // 200 % 250}"
 
 
@@ -28,8 +28,8 @@ class Controllers:
     def __init__(self, api: FakeApi, servers: KeeperServers) -> None:
         self.api = api
         self.servers = servers
-        # Start the simulated clock at the current time, because OpenSSL validates certificates against the real
-        # clock.
+        # The operator issues certificates using the simulated clock, but OpenSSL validates them against the real
+        # clock. Start the simulated clock at the current time, so that the two clocks agree.
         self.now_ms = time.time_ns() // 1_000_000
         self._uids: dict[str, str] = {}
         self.disks: dict[str, Disk] = {}

@@ -49,8 +49,8 @@ async def test_cluster_bootstraps_after_the_cluster_domain_is_corrected(world: W
 async def test_forced_recovery_updates_addresses_after_a_domain_change(
     world: World,
 ) -> None:
-    # Keep the simulated clock behind the real clock, or OpenSSL would reject the renewed
-    # certificate as not yet valid.
+    # After the domain change, the operator reissues the members' certificate using the simulated clock. Keep that
+    # clock behind real time, or OpenSSL would reject the certificate as not yet valid.
     world.controllers.now_ms -= 3 * 3_600_000
     await world.settle("")
     world.domain = world.keepers.domain = "new.test"
@@ -65,7 +65,7 @@ async def test_forced_recovery_updates_addresses_after_a_domain_change(
     ] * 3
 
 
-async def test_claim_without_labels_is_adopted_if_it_holds_a_member(world: World) -> None:
+async def test_unlabeled_pvc_with_member_data_is_adopted(world: World) -> None:
     await world.settle("")
     claim = world.controllers.of("persistentvolumeclaims")["data-zoo-1"]
     claim["metadata"]["labels"] = {}

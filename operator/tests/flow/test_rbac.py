@@ -80,8 +80,8 @@ async def test_operator_uses_every_rbac_permission_it_is_granted(world: World) -
     world.controllers.bad_images.add(image.replace("1.0.0", "1.0.9"))
     world.want(version="1.0.9")
     await world.settle("")
-    # This step must come last. The simulated clock is now ahead of the real clock, so OpenSSL rejects the new
-    # certificate as not yet valid.
+    # Run this after every step that connects to the members. The operator reissues the certificate using the
+    # simulated clock, which is ahead of real time, so OpenSSL rejects it as not yet valid.
     lose_certificate(world)
     await world._start("")((SPACE, "zoo"))
     await restore_another(world)
@@ -133,7 +133,7 @@ async def restore_another(world: World) -> None:
     spec = {"bootstrap": {"restore": {"backupName": "none"}}}
     meta = {"namespace": SPACE, "name": "zoo"}
     world.api.objects.by_key.pop(("raftkeeperclusters", SPACE, "zoo"))
-    # Delete the retained volumes, or the operator would adopt them instead of restoring the backup.
+    # Delete the old cluster's volumes. Otherwise, the operator would adopt them instead of restoring the backup.
     for claim in world.controllers.of("persistentvolumeclaims"):
         world.api.objects.by_key.pop(("persistentvolumeclaims", SPACE, claim))
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}

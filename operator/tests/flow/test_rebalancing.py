@@ -17,7 +17,8 @@ async def test_clients_are_rebalanced_only_while_enabled(world: World) -> None:
     await world.settle("")
     assert [node.clients for node in nodes] == [35, 0, 55]
     world.want(disruption={})
-    # Restart the operator, so that the failpoint takes effect.
+    # The next `settle()` should crash the operator after every action. That failpoint is set only at startup, so
+    # force a restart by "upgrading" the operator to the same version.
     world.upgrade_operator(world.operator_version)
     starts = world.starts
     await world.settle()

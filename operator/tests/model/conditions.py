@@ -22,8 +22,8 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
     """Check the conditions computed from a fresh observation. Unknown conditions are skipped."""
     for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
         known = PREDICATES.get(ConditionType(kind))
-        # Skip cluster ID mismatches. The operator reports Ready=False for them even if the unexpected ensemble is
-        # serving clients.
+        # If the pods belong to a different ensemble, the operator reports Ready=False even while they serve
+        # clients. The predicate would disagree with that, so skip cluster ID mismatches.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:
             continue
         if reason in {Reason.IMPORTING, Reason.IMPORT_FAILED}:  # checked in tests/model/imports.py

@@ -101,8 +101,8 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
         if late:
             raise Rejected("the volume belongs to a member")
         raise InvariantViolation(f"volume {claim.name} of member {disk.member_id} is deleted")
-    # The Retain policy protects a volume only if its pod has no member. A voter whose disk is lost
-    # needs a new volume regardless of the policy.
+    # The Retain policy applies only after the pod's member has left the ensemble. If the member is still a voter
+    # and has lost its disk, its volume must be replaced regardless of the policy.
     slot = claim.name.partition("-")[2]
     is_free = not any(member.pod == slot for member in ensemble.members)
     is_retained = is_free and world.desired.when_scaled is WhenScaled.RETAIN and not late

@@ -242,7 +242,7 @@ class Run:
         else:
             raise InvariantViolation("the cluster cannot be deleted")
         self.world.delete_cluster_and_apply_again()
-        self.seen.clear()  # the operator has not observed the new object yet
+        self.seen.clear()  # earlier observations describe the deleted cluster
 
     def _lose_volume(self, name: str, number: int) -> None:
         """Delete a claim and its pod, unless that would cause quorum loss."""
@@ -253,8 +253,8 @@ class Run:
         intact = self._count_intact()
         if claim is None or world.ensemble.before is not None or intact - 1 <= len(voters) // 2:
             return
-        # Do not lose a volume during a forced recovery, because the survivor may hold the only remaining copy
-        # of the data.
+        # During a forced recovery, the surviving member may hold the only copy of the data, so do not delete any
+        # volume.
         if self._is_recovering():
             return
         claim.terminating = True
@@ -366,21 +366,23 @@ class Run:
             if stuck and not self.can_start(world.desired.revision):
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             elif stuck and steps % 50 == 49:
-                # The upgrade is still stuck, so switch to a new revision at the leader's feature level.
+                # The upgrade is stuck even though the requested revision can start. Request a new revision that
+                # supports the leader's feature level.
                 want(world, revision=fitting(self.leaders_level(), steps + 10))
             if (
                 plan.reason in {"PermanentQuorumLoss", "RecoveryRejected"}
                 and world.majority_is_gone()
             ):
                 self.force()
-            # Request a new revision if the earlier faults caused a rollback.
+            # After a rollback, the cluster no longer runs the revision in the spec. Request a new revision, so that
+            # the cluster can converge.
             if plan.reason == "RolledBack":
                 want(world, revision=fitting(world.level_in_use, steps + 10))
             if steps % 50 == 49 and not quiet and not self.can_start(world.desired.revision):
-                # Replace a revision that cannot start, even if the plan reports a different
-                # problem.
+                # The plan may report another problem while the requested revision cannot start. Check for this
+                # periodically, and request a working revision.
                 want(world, revision=fitting(world.level_in_use, steps + 10))
-            # Simulate the user deleting the retained volume, as the plan asks.
+            # The plan is waiting for the user to delete a retained volume, so simulate that deletion.
             if plan.reason == "VolumeRetained":
                 world.kube.claims[plan.target].terminating = True
             is_done = plan.idle or (world.rejected_actions and plan.reason == "ActionBackOff")

@@ -44,8 +44,8 @@ class WorldWithClients(World):
 
     def tick(self) -> None:
         super().tick()
-        # Ignore pods that became ready during this tick. Such a pod may have restarted within the
-        # tick, which would have disconnected its clients.
+        # A pod that became ready during this tick may have just restarted, which disconnects its clients. Treat the
+        # pod as not ready, so that those clients reconnect elsewhere.
         ready = [pod for pod in self.kube.pods.values() if 0 < pod.ready_since_ms < self.now_ms]
         uids = {pod.uid for pod in ready}
         for client in self.clients:

@@ -212,8 +212,8 @@ class World:
             pods = [running.get(address.partition(".")[0]) for address in addresses]
             if addresses[0].partition(".")[0] != pod.name:
                 continue
-            # A node must not bootstrap if a peer already belongs to an ensemble. The node does not try again until
-            # it restarts.
+            # If a peer already belongs to an ensemble, this pod must not bootstrap a second one. The pod gives up
+            # on bootstrapping until it restarts.
             others = [other for other in pods if other and other is not pod]
             if any(self.claim_of(p).disk.member_id and self.is_operational(p) for p in others):
                 pod.may_bootstrap = ""
@@ -556,8 +556,8 @@ class World:
         stopping = [pod for pod in pods if pod.stateful_set == name and pod.ordinal >= replicas]
         intact = {claim.uid for claim in claims if not claim.terminating}
         self.kube.stateful_set_with(name, seen).replicas = replicas
-        # Skip the check below if the operator scales to zero before it learns that the ensemble has bootstrapped.
-        # No data is lost, because the volumes are kept.
+        # Stopping a voter is normally a violation. However, the operator may scale to zero before it learns that
+        # the ensemble has bootstrapped. Allow that case, because the volumes are kept and no data is lost.
         unexpected = not self.previous.cluster_id and not (self.kube.bootstrap or {})["cluster_id"]
         for pod in stopping if replicas or not unexpected else ():
             voter = any(m.pod == pod.name and m.votes for m in self.ensemble.members)

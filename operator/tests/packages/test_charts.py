@@ -104,7 +104,7 @@ def test_chart_versions_match_the_operator_version() -> None:
 
 def test_rbac_roles_cover_exactly_the_resource_kinds_the_operator_uses() -> None:
     roles = granted("operator.rules") | granted("operator.clusterRules")
-    # Exclude Leases, because they have their own role in the operator's namespace.
+    # Exclude Leases. Access to them is granted by a separate Role in the operator's namespace.
     known = {f"{each.group}/{each.plural}" for each in resources.ALL} - {
         "coordination.k8s.io/leases"
     }

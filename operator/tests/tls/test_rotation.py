@@ -174,8 +174,8 @@ def test_members_keep_trusting_each_other_while_a_lost_ca_is_replaced(tmp_path: 
     lost = start + PROPAGATION_MS
     ca = renew_authority({}, leaf, "c", lost)
     assert leaf_due(leaf, ca, NAMES).renew_ms == 0, "the bundle must be updated with the new CA"
-    # Simulate an operator restart between writing the CA Secret and the leaf Secret, which delays the bundle
-    # update.
+    # Simulate an operator that restarts after saving the new CA, but before adding it to the trust bundle in the
+    # leaf Secret. The propagation delay must count from the bundle update.
     seen = lost + PROPAGATION_MS // 2
     waiting = renew_leaf(leaf, ca, [*NAMES, "new"], seen)
     assert waiting[CERTIFICATE] == leaf[CERTIFICATE]

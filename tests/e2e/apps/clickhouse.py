@@ -22,7 +22,8 @@ PACKAGES = ("clickhouse-server", "tini")
 START_TIMEOUT_S = 120
 ROWS = 100
 REPLICAS = ("first", "second")
-# Timeout for inserting one batch during a rolling restart, which may include a session expiry.
+# Timeout for inserting one batch. During a rolling restart, an insert may have to wait for ClickHouse's session to
+# expire.
 INSERT_TIMEOUT_S = 120
 SESSION_TIMEOUT_MS = 15_000
 # Pause between batches, so that ClickHouse's background merges keep up with the new data parts.

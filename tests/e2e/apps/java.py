@@ -11,7 +11,7 @@ PACKAGES = ("openjdk-17-jre-headless", "tini")
 FETCH_TIMEOUT_S = 600
 COMPILE_TIMEOUT_S = 120
 
-# These JVMs run only briefly, so optimize for startup time rather than peak performance.
+# JVM options that favor fast startup over peak performance, because the tests' Java programs are short-lived.
 QUICK = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 

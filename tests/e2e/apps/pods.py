@@ -6,7 +6,7 @@ from e2e.framework.api import Object
 from e2e.framework.provider import Provider
 from e2e.framework.shell import run
 
-# Hadoop and Kerberos require a user name, so use Debian's `nobody` account.
+# Hadoop and Kerberos fail if the user ID has no user name, so run as Debian's `nobody` account.
 USER = 65534
 
 

@@ -31,8 +31,8 @@ MEASURED_S = 120
 SETTLE_S = 30
 HIBERNATED_TIMEOUT_S = 600
 
-# Prints the operator's resource usage from inside its pod. PID 1 is tini, so the operator process is found by its
-# command line.
+# A script that runs inside the operator's pod and prints the operator's resource usage. PID 1 is tini, so the
+# script finds the operator process by its command line.
 USAGE_SCRIPT = """
 import json, os
 for pid in filter(str.isdecimal, os.listdir("/proc")):

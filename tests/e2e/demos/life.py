@@ -31,9 +31,9 @@ from e2e.load import Load
 NAMESPACE = "life"
 RECORDING = REPOSITORY / "build" / "e2e" / "life.json"
 SAMPLE_INTERVAL_S = 0.5
-# Total writes per second, high enough that a stall is visible in the chart.
+# Total writes per second. The rate is high enough for any stall to be visible in the chart of the recording.
 RATE = 200
-# Pause between commands, so that the chart also shows the steady state.
+# Pause between kubectl commands, so that the recording also shows the steady state.
 PAUSE_S = 6
 SETTLED_TIMEOUT_S = 300
 

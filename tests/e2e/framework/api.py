@@ -179,7 +179,8 @@ class Api:
             except (http.client.HTTPException, OSError):
                 self._local.connection = None
                 connection.close()
-                # The server may have closed an idle connection, so retry once.
+                # If the connection was reused, the server may have closed it while it was idle. In that case, retry
+                # once on a new connection.
                 if fresh or attempt == 2:
                     raise
                 continue

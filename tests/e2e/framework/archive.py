@@ -58,8 +58,8 @@ def renamed(source: Path, target: Path, name: str) -> None:
     """Copy an image under a new name. The upgrade tests use the copy as the next version."""
     with tarfile.open(source) as original, tarfile.open(target, mode="w") as tar:
         for entry in original:
-            # Newer Docker engines also record the image name in an OCI index. Drop the index so
-            # that the name in manifest.json is used.
+            # Newer Docker engines also write an OCI index, which contains the old image name. Drop the index, so
+            # that the new name in manifest.json is used.
             if entry.name in {"index.json", "repositories", "oci-layout"}:
                 continue
             content = original.extractfile(entry)

@@ -17,7 +17,7 @@ CLUSTER_LABEL = "raftkeeper.io/cluster"
 KIND = "raftkeeperclusters"
 # Use a long timeout, because starting three members can take a minute on two busy CPUs.
 READY_TIMEOUT_S = 180
-# Timeout for adding or restarting one member, including the operator's delays.
+# Timeout for adding or restarting one member, including the time that the operator waits between steps.
 STEP_TIMEOUT_S = 180
 IMPORT_TIMEOUT_S = 420
 WATCH_INTERVAL_S = 0.3
@@ -250,7 +250,7 @@ class AvailabilityWatch:
         try:
             pods = self._ensemble.pods()
         except (ApiError, OSError):
-            return  # the API server is restarting
+            return  # the API server may be restarting, so skip this sample
         self.samples += 1
         ready = {name_of(pod) for pod in pods if is_ready(pod)}
         self._been_ready |= ready

@@ -23,8 +23,8 @@ TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 
 DEFAULT_BASE = "debian:bookworm-slim"
 LOCAL_BASE = "localhost/raftkeeper-base"
-# The packages that the Dockerfile installs with WHEELS=prebuilt. They are preinstalled in the base
-# image, because the build has no network access.
+# The packages that the Dockerfile needs with WHEELS=prebuilt. A build on the local base image has no network
+# access, so that image must already contain them.
 BASE_PACKAGES = (
     *("ca-certificates", "python3", "python3-gssapi", "python3-venv", "tini"),
     *("curl", "netcat-openbsd", "openssl", "procps", "wget"),
@@ -81,7 +81,7 @@ def build_target(docker: Engine, target: str, name: str) -> None:
     args = ["--target", target, "--tag", name]
     args += ["--build-arg", f"BASE={base}", "--build-arg", "WHEELS=prebuilt"]
     if base.startswith(LOCAL_BASE):
-        args += ["--network", "none"]  # so that the build cannot download anything
+        args += ["--network", "none"]  # the local base image already has all required packages
     docker.call("build", *args, REPOSITORY)
 
 
@@ -102,7 +102,8 @@ def _base(docker: Engine) -> str:
     if named:
         return named
     known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
-    # A temporary engine has no network access during builds, so it cannot use the default base image.
+    # Building on the default base image requires downloading packages. A temporary Docker engine has no network
+    # access, so it always uses the local base image.
     if not docker.is_temporary and (DEFAULT_BASE in known or choose_name() != "local"):
         return DEFAULT_BASE
     packed = debian.root("base", BASE_PACKAGES)

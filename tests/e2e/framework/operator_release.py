@@ -15,7 +15,7 @@ RELEASE = "raftkeeper-operator"
 CRDS_RELEASE = "raftkeeper-crds"
 REPLICAS = 2
 INSTALL_TIMEOUT_S = 180
-# The timeout is long because Python starts slowly from a freshly built image.
+# Timeout for the operator to become ready. It is long because Python starts slowly from a freshly built image.
 READY_TIMEOUT_S = 240
 
 

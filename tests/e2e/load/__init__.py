@@ -18,8 +18,8 @@ PORT = 8000
 TLS_PORT = 2281
 CLIENTS = 4
 START_TIMEOUT_S = 90
-# The final verification is slow. The workload pod allows 120 s per member, and reading back all writes takes about
-# 30 s.
+# Timeout for the workload's final check that no writes were lost. The check may wait up to 120 s for each member,
+# and reading back all writes takes about 30 s.
 FINISH_TIMEOUT_S = 300
 
 

@@ -5,7 +5,7 @@ import ssl
 
 from raftkeeper.client import wire
 
-# A response that takes longer than this means that the server or the connection has failed.
+# If a response takes longer than this, assume that the server or the connection has failed.
 RESPONSE_TIMEOUT_S = 4.0
 CONNECT_TIMEOUT_S = 2.0
 SESSION_TIMEOUT_MS = 15_000

@@ -80,7 +80,8 @@ class Load:
         if late:
             missing.append(f"{late} writers did not stop: the service is not responding")
         for number, address in enumerate(addresses):
-            # Verify data and order on the first member, and only the znode names on the others.
+            # On the first member, verify each znode's data and the order of the writes. On the other members,
+            # verify only the znode names.
             missing += await self._verify(address, full=number == 0)
         self._findings = {
             "verified_at": addresses,
@@ -116,8 +117,8 @@ async def check(client: Client, writer: Writer, *, full: bool) -> list[str]:
         return [f"{writer.directory}: {code}"]
     acknowledged = writer.record.acknowledged
     found = [f"lost: {writer.directory}/{name}" for name in sorted(acknowledged - names)]
-    # A write that got no response but was applied is also in `acknowledged`. Any other znode is therefore
-    # unexpected.
+    # When a create gets no response, the writer checks whether it was applied and, if so, adds it to
+    # `acknowledged`. Every znode that exists must therefore be in that set.
     found += [f"unexpected: {writer.directory}/{name}" for name in sorted(names - acknowledged)]
     last_zxid = 0
     for name in sorted(acknowledged & names) if full else ():

@@ -14,12 +14,12 @@ from raftkeeper.client.wire import NODE_EXISTS, OK
 from .client import Client, Expired, Unknown
 
 ROOT_PATH = "/load"
-# Each writer also stores a counter in a "register" znode, to detect lost updates. The counter is written once every
-# `SET_EVERY` creates.
+# Besides creating znodes, each writer updates a counter znode (its "register") to detect lost updates. The counter
+# is updated once every `SET_EVERY` creates.
 SET_EVERY = 5
 RECONNECT_PAUSE_S = 0.05
 RECONNECT_PAUSE_MAX_S = 0.5
-# Limit on the stored error messages. All errors are still counted.
+# Maximum number of error messages to keep. Further errors are only counted.
 ERRORS_KEPT_MAX = 20
 
 

@@ -47,8 +47,8 @@ class ZooKeeper(Server):
     def command(self) -> Sequence[str]:
         profile = self.profile
         configuration = self.directory / "zoo.cfg"
-        # ZooKeeper rewrites an ensemble member's zoo.cfg itself, so do not overwrite an existing
-        # file.
+        # In an ensemble, ZooKeeper updates zoo.cfg itself. Write the file only on the first start, so that those
+        # updates survive a restart.
         if not configuration.exists():
             configuration.write_text(self._configuration())
         if self.membership:
@@ -126,16 +126,16 @@ class ZooKeeper(Server):
         if self.membership is None:
             lines |= {"clientPort": self.port, "clientPortAddress": HOST}
         else:
-            # The values from ZooKeeper's sample configuration, in ticks.
+            # These limits are in ticks, and match ZooKeeper's sample configuration.
             lines |= {"initLimit": 10, "syncLimit": 5}
             lines["reconfigEnabled"] = str(profile.reconfig).lower()
-            # Enable local sessions in read-only mode, because a member without a quorum cannot create global
-            # ones.
+            # A read-only member has no quorum, so it cannot create global sessions. Enable local sessions along
+            # with read-only mode, so that clients can still connect.
             lines["localSessionsEnabled"] = str(profile.read_only_mode).lower()
             lines["localSessionsUpgradingEnabled"] = str(profile.read_only_mode).lower()
             for number, ports in enumerate(self.membership.members, 1):
-                # A server binds to the port in its own entry, so that entry needs the real quorum port. The other
-                # entries use the advertised ports, which may be proxies.
+                # A server listens on the port in its own `server.N` line, so that line needs the real quorum port.
+                # The lines for its peers use their advertised ports, which may belong to proxies.
                 quorum = ports.quorum if number == self.membership.number else ports.advertised
                 lines[f"server.{number}"] = (
                     f"{HOST}:{quorum}:{ports.election}:participant;{HOST}:{ports.client}"

@@ -76,7 +76,7 @@ class Administrator:
         for other in self._world.machines:
             if other.node is None:
                 if other is not machine:
-                    return False  # the other machine's membership is unknown while it is down
+                    return False  # the other node is down, so its view of the membership is unknown
                 continue
             membership = other.node.core.membership
             voters = membership.voters | membership.outgoing
@@ -175,8 +175,8 @@ class Administrator:
         membership = leader.node.core.membership
         machines = self._world.machines
         ids = {member.incarnation: member.id for member in membership.members}
-        # Never promote a member whose disk is corrupt. It is as good as lost, so promoting it next to a single
-        # voter would break the quorum.
+        # Never promote a member whose disk is corrupt, because that disk will be discarded. If the cluster had only
+        # one voter, the promotion would leave it with two voters and no quorum.
         joining = [
             ids[machine.incarnation]
             for machine in machines
@@ -192,8 +192,8 @@ class Administrator:
         ]
         lost = [member for member in leaving if at[member] is None]
         if lost or any(machine is not None and machine.is_incomplete for machine in at.values()):
-            # Remove lost voters first, because removing a live voter while another voter is lost
-            # can break quorum.
+            # While any member has lost data, remove only the voters whose disks are gone. Removing a healthy voter
+            # at this point could break the quorum.
             leaving = lost
         if len(joining) > 1 and len(leaving) == len(joining):
             voters = membership.voters.difference(leaving).union(joining)
@@ -204,8 +204,8 @@ class Administrator:
             if len(membership.voters) < VOTERS_MAX:
                 yield Promote(new)
         for machine in machines:
-            # Like the admin API, do not add a machine whose software does not support the active
-            # feature level.
+            # The admin API refuses to add a machine whose software does not support the cluster's feature level.
+            # Apply the same rule here.
             can_read = machine.feature_level >= membership.level
             if machine.number in self._target and machine.incarnation not in ids and can_read:
                 yield AddLearner(

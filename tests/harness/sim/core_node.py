@@ -102,7 +102,7 @@ class CoreNode:
         self._snapshot_index = 0
         self._snapshot_busy = False
 
-    # Starting and stopping the node
+    # Methods that start and stop the node
 
     def start(self) -> None:
         machine, options = self.machine, self.world.options
@@ -140,7 +140,7 @@ class CoreNode:
     def leave(self) -> None:
         self.world.clients.node_gone(self.machine)
 
-    # Handling messages and ticks
+    # Methods that handle messages and clock ticks
 
     def receive(self, sender: int, message: Any) -> None:
         accepts = not (self.writer.full and isinstance(message, Append) and message.entries)
@@ -167,7 +167,7 @@ class CoreNode:
         self.unresolved_reads.add(token)
         self.process_ready()
 
-    # Processing the Raft core's output
+    # Methods that process the Raft core's output
 
     def process_ready(self) -> None:
         core = self.core
@@ -266,8 +266,8 @@ class CoreNode:
 
     def _read_from_disk(self, disk_read: DiskRead) -> None:
         if self.core.role is not Role.LEADER or disk_read.term != self.core.term:
-            # Ignore a disk read that was requested in an earlier term, because the entries may have
-            # been replaced since.
+            # This node is no longer the leader of the term in which the read was requested. Ignore the read,
+            # because the entries may have been replaced since.
             return
         entries: list[Entry] = []
         size = 0
@@ -282,7 +282,7 @@ class CoreNode:
         self.core.entries_read(disk_read, tuple(entries))
         self.process_ready()
 
-    # Taking and installing snapshots
+    # Methods that take and install snapshots
 
     def take_snapshot(self) -> None:
         """Capture the state now, and write the snapshot on the simulated background thread."""

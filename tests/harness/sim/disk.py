@@ -121,7 +121,7 @@ class SimDisk:
         delay_us = options.sync_min_us + self._rng.below(options.sync_jitter_us)
         if self._rng.happens(options.slow_per_mille):
             delay_us += self._rng.below(options.slow_us)
-        # Write first and sync later, so that a crash in between leaves the write unsynced.
+        # Simulate the write and the fsync as separate events, so that a crash can happen between them.
         self._loop.after(1 + delay_us // 4, self._write, delay_us)
 
     def _write(self, delay_us: int) -> None:

@@ -95,7 +95,7 @@ class FullNode:
         self._snapshot_busy = False
         self._job: Any = None
 
-    # Starting and stopping the node
+    # Methods that start and stop the node
 
     def start(self) -> None:
         machine, world = self.machine, self.world
@@ -140,7 +140,7 @@ class FullNode:
         if sockets is not None:
             sockets.process_gone()
 
-    # Handling messages and ticks
+    # Methods that handle messages and clock ticks
 
     def receive(self, sender: int, message: Any) -> None:
         """Do nothing: full nodes receive messages over links."""
@@ -176,7 +176,7 @@ class FullNode:
         apart = why_incompatible(self.feature_level, other.feature_level)
         return bool(apart) or other.feature_level < self.core.membership.level
 
-    # Taking snapshots, as server/state/snapshotter.py does but without asyncio
+    # Methods that take snapshots. They mirror server/state/snapshotter.py, but do not use asyncio.
 
     def take_snapshot(self) -> None:
         """Start writing a snapshot in chunks, while the engine keeps running."""
@@ -269,7 +269,7 @@ class FullNode:
     ) -> None:
         future.add_done_callback(lambda _: self.loop.soon(step, future, meta))
 
-    # Building the node's components
+    # Methods that build the node's components
 
     def _make_engine(self) -> Engine:
         options = self.world.options

@@ -104,7 +104,7 @@ class LinkManager:
         options = self._world.network.options
         delay_us = options.delay_min_us + self._rng.below(options.delay_jitter_us)
         if self._rng.happens(options.loss_per_mille):
-            delay_us += 200_000  # a lost packet costs one TCP retransmission
+            delay_us += 200_000  # simulate packet loss as a TCP retransmission delay
         now_us = self._world.loop.now_us
         at_us = max(link.free_at_us.get(me.number, 0), now_us + delay_us)
         link.free_at_us[me.number] = at_us
@@ -294,7 +294,8 @@ class SimLinks:
             return
         data = newest.read(0, newest.size)
         newest.close()
-        # An interrupted transfer leaves a partial file, which the next attempt resumes.
+        # Interrupt 20% of the transfers. An interrupted transfer leaves a partial file, and the next attempt
+        # resumes from the end of that file.
         whole = not self._rng.happens(200)
         future = self._node.executor.submit(
             receive_snapshot,

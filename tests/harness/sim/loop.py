@@ -91,7 +91,8 @@ class MachineLoop:
         if not self.alive:
             return
         if self._parked or self._loop.now_us < self.stalled_until_us:
-            # Preserve the order of events, even across consecutive stalls.
+            # Queue this event if the process is stalled, or if events delayed by a stall have not run yet. This
+            # keeps the events in order.
             if not self._parked:
                 self._loop.at(self.stalled_until_us, self._resume)
             self._parked.append((step, arguments))

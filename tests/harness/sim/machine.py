@@ -90,7 +90,7 @@ class Machine:
     def is_full(self) -> bool:
         return self.files.capacity_bytes < UNBOUNDED_BYTES
 
-    # Starting, stopping and injecting faults
+    # Methods that start and stop the node, and inject faults
 
     def wipe(self) -> None:
         """Replace the disk with an empty one that has a new incarnation and no member ID."""
@@ -140,7 +140,8 @@ class Machine:
         if self.loop is not None:
             self.trace("stalls", f"for {duration_us // 1000} ms")
             until_us = self.world.loop.now_us + duration_us
-            # Never shorten a stall, or delayed events could run out of order.
+            # If the process is already stalled, never end that stall early. Otherwise, the events that it delayed
+            # could run out of order.
             self.loop.stalled_until_us = max(self.loop.stalled_until_us, until_us)
 
     def trace(self, what: str, details: object = "") -> None:

@@ -88,8 +88,8 @@ class ObservedEngine:
         index, zxid, digest = self._engine.digest()
         meta = SnapshotMeta(index=index, term=0, zxid=zxid, membership=b"", cluster_id=CLUSTER_ID)
         self._machine.world.checks.restored(self._machine, meta, digest)
-        # After startup, a restore can only be of another member's snapshot. That replaces the local state and
-        # repairs any divergence.
+        # The node has a `driver` only once it has started. After that point, it restores only snapshots received
+        # from other members. Such a snapshot replaces the local state, so the node is no longer diverged.
         if hasattr(self._machine.node, "driver"):
             self._machine.is_diverged = False
             self._machine.world.checks.replaced(self._machine)

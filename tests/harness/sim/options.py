@@ -148,8 +148,8 @@ def draw_options(seed: int) -> Options:
         payload_bytes_max=rng.pick([20, 200, RECORD_BYTES_MAX]),
         snapshot_every=rng.pick([15, 40, 120]),
         tail_entries=rng.pick([0, 5, 40]),
-        # Draw these two options from a separate random stream, so that recorded seeds keep the same values for all
-        # other options.
+        # Draw these two options from a separate random stream. Drawing them from `rng` would change the later
+        # options, and recorded seeds would no longer reproduce the same simulations.
         tail_bytes=catching_up.pick([2_000, 20_000, 1 << 20]),
         catch_up_bytes_per_s=catching_up.pick([0, 1 << 20, 16 << 20]),
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),

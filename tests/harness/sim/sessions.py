@@ -64,7 +64,7 @@ class Session:
     def is_waiting(self) -> bool:
         return bool(self._in_flight)
 
-    # Sending requests
+    # Methods that send requests
 
     def start(self) -> None:
         self._poll()
@@ -146,7 +146,7 @@ class Session:
             return Operation(self.number, "create", QUEUE, b"the queue")
         return Operation(self.number, "get", path, watch=rng.happens(400))
 
-    # Receiving responses (implementation of `sockets.Client`)
+    # Methods that receive responses (the `sockets.Client` interface)
 
     def received(self, connection: SimConnection, data: bytes) -> None:
         if connection is not self._connection:

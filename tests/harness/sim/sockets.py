@@ -66,8 +66,8 @@ class SimConnection:
             self._end(reason)
         elif action == STOP_READING:
             self._paused = True
-            # The engine may have paused with input still buffered, so call `feed` again to process
-            # that input.
+            # The engine may still have unprocessed input in its buffer. Call `feed` with no new data, so that the
+            # engine processes that input.
             self._node.loop.soon(self._feed, b"")
         elif action == READ_AGAIN:
             self._paused = False

@@ -196,8 +196,8 @@ class World:
         while reason := pending():
             if self.loop.now_us >= deadline_us:
                 self.fail(Kind.LIVENESS, "progress", reason)
-            # Keep restarting stopped processes. A process may detect an injected fault late, and exit after the
-            # fault phase has ended.
+            # A process may detect an injected fault late, and exit after fault injection has ended. Restart any
+            # stopped process on every iteration, so that the cluster can still recover.
             for machine in self.machines:
                 machine.start()
             self.loop.run_until(self.loop.now_us + CALM_STEP_US)

@@ -68,7 +68,8 @@ impl Histogram {
     }
 
     fn begin(&mut self, number: u64, now_us: i64) {
-        // Keep the oldest timers. If new ones replaced them, a deep pipeline would drop each timer before it ends.
+        // If too many timers are running, skip this measurement. Evicting the oldest timer instead would, under
+        // sustained load, evict every timer before it ends, and nothing would be recorded.
         if self.timers.len() < TIMERS_MAX {
             self.timers.push_back((number, now_us));
         }

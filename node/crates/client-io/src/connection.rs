@@ -135,8 +135,8 @@ impl Connection {
 
     /// Returns the number of unsent bytes.
     pub fn unsent(&self) -> usize {
-        // rustls buffers up to 64 KiB but does not report the amount. If it holds any data, return a value above
-        // the high watermark.
+        // rustls buffers up to 64 KiB of encrypted output but does not report how much. If it holds any, assume
+        // that the amount exceeds `UNSENT_HIGH_BYTES`, so that backpressure is applied.
         let encrypted = if self.stream.has_encrypted() { UNSENT_HIGH_BYTES + 1 } else { 0 };
         self.output.unsent() + encrypted
     }
@@ -201,8 +201,8 @@ impl Connection {
             }
             (self.is_slow, self.since_us) = (true, now_us);
         } else if made_progress {
-            // While reading is paused, the client's pings go unread and its session could expire. Count the
-            // client's progress in reading responses as a ping.
+            // The node does not read from a slow client, so the client's pings go unread and its session could
+            // expire. The client has just received more of its responses, so treat that as a ping.
             requests.push(Request::Touch { conn });
         }
         if unsent > UNSENT_LOW_BYTES {

@@ -88,8 +88,9 @@ impl ConnectionLimits {
         } else {
             None
         };
-        // If the evicted connection held a reserved slot, the new connection is also limited to resuming a session.
-        // Otherwise new sessions could fill the reserve by evicting idle sockets from it.
+        // Slots beyond `total_max` are reserved for clients that are resuming a session. A connection that evicts
+        // the holder of a reserved slot inherits this restriction. Otherwise new sessions could take over the
+        // reserved slots through eviction.
         let inherited = victim.and_then(|ticket| self.slots.get(&ticket));
         let must_reconnect =
             open >= self.total_max && inherited.is_none_or(|slot| slot.is_reserved);
@@ -108,8 +109,8 @@ impl ConnectionLimits {
     /// Records that a connection has opened a session or presented a valid session password.
     pub fn establish(&mut self, ticket: u64) {
         if let Some(slot) = self.slots.get_mut(&ticket) {
-            // Make this an ordinary slot. If the connection is evicted later, the client that inherits the slot may
-            // open a new session.
+            // The slot no longer counts as reserved for clients that are resuming a session. If this connection is
+            // evicted later, the connection that replaces it may open a new session.
             slot.is_reserved = false;
             self.sessionless.update(slot.address, ticket, 1, 0);
         }

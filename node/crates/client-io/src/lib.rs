@@ -12,7 +12,7 @@
 //! woken once per batch. `shared_engine.rs` explains how responses stay in order.
 
 #![forbid(unsafe_code)]
-// The loom tests compile `shared_engine.rs` a second time, with loom's locks.
+// Allow a duplicate module, because the loom tests compile `shared_engine.rs` a second time with loom's locks.
 #![cfg_attr(test, allow(clippy::duplicate_mod))]
 
 mod accept;

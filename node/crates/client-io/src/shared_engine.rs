@@ -268,7 +268,8 @@ impl<E: Routing> SharedEngine<E> {
         let mut wakeups = 0;
         for (thread, mail) in sorted.iter_mut().enumerate().filter(|(_, mail)| !mail.is_empty()) {
             let mut all = lock(&threads.mailboxes[thread].mail);
-            // If the mailbox is not empty, its thread has already been woken.
+            // Wake the thread only if its mailbox was empty. Otherwise, whoever added the earlier mail is
+            // responsible for waking it.
             wakeups |= u64::from(all.is_empty()) << thread;
             all.append(mail);
         }

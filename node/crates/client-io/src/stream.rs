@@ -235,7 +235,8 @@ fn write_tls(
         if output.unsent() == 0 {
             return Ok(made_progress);
         }
-        // rustls buffers about 64 KiB. Once that buffer is full, it must be flushed before more data is added.
+        // Pass plaintext to rustls until its buffer of about 64 KiB is full. The next iteration of the outer loop
+        // flushes that buffer to the socket.
         while output.unsent() > 0 {
             match tls.writer().write(output.next_frame())? {
                 0 => break,

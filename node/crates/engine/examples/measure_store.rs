@@ -65,7 +65,8 @@ fn fill(store: &mut Store, bench: NodeId, n: usize) {
 
 fn main() {
     let count = std::env::args().nth(1).and_then(|count| count.parse().ok()).unwrap_or(1_000_000);
-    // Visit every path once, in scattered order. 7919 is a prime that does not divide the default count.
+    // Visit every path once, in scattered order. Multiplying by the prime 7919 modulo `count` permutes the indexes,
+    // unless `count` is a multiple of 7919.
     let order: Vec<String> = (0..count).map(|n| path(n * 7919 % count)).collect();
     let before = resident_bytes();
     let mut store = Store::new(1);

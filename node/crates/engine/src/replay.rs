@@ -168,7 +168,8 @@ impl Replay {
                 Published::Finished => break,
             }
         }
-        // Changes are derived from watch events, but an ACL change triggers none. Record it from the request instead.
+        // The loop above records a change for each watch event. Setting an ACL triggers no watch event, so record
+        // that change from the request itself.
         if request.op == ops::SET_ACL
             && effects.error == ErrorCode::OK
             && let Ok(set) = SetAcl::read(&mut Reader::new(request.body))
@@ -214,7 +215,8 @@ impl Replay {
             ops::MULTI | ops::MULTI_WITHOUT_TTL => ("multi", request.session),
             ops::IMPORT => ("import", request.session),
             ops::CLOSE_SESSION => ("session_closed", request.session),
-            // One request can expire several sessions, so attribute the deletion to the znode's owner.
+            // One request can expire several sessions. Attribute the deletion of each ephemeral znode to the
+            // session that owned it.
             ops::EXPIRE_SESSIONS => ("session_expired", owner.unwrap_or_default()),
             ops::COLLECT => ("cleanup", 0),
             _ => ("request", request.session),

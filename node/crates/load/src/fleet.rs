@@ -160,7 +160,8 @@ fn run(plan: FleetPlan, shared: &Shared) -> io::Result<()> {
     let mut status = FleetStatus::default();
     let mut next_tick = Instant::now();
     while !shared.stop.load(Relaxed) {
-        // Read the clock first, so that no response that arrived before a timeout is missed.
+        // Read the clock before polling, and fire only the timers that were due by then. This way, a response that
+        // arrived in time is handled before its timeout can fire.
         let polled = Instant::now();
         context.poller.wait(None, next_tick.saturating_duration_since(polled), &mut ready)?;
         for &index in &ready {

@@ -123,8 +123,9 @@ impl Recorder {
 
     pub fn unfinished(&mut self, scheduled: Instant, now: Instant) {
         if !self.is_open_loop {
-            // In a closed loop, also count operations that started during the warm-up. If they are stuck, no new
-            // operations can start, and the stall would go unreported.
+            // In a closed loop, an operation starts only when an earlier one finishes, so a stall during the
+            // warm-up leaves nothing to measure. Count the warm-up's unfinished operations too, so that such a
+            // stall is reported.
             self.measurements.unfinished += 1;
         } else if self.contains(scheduled) {
             self.measurements.unfinished += 1;

@@ -110,7 +110,8 @@ impl Session {
             return;
         };
         let outcome = channel.receive(buffer, |bytes| {
-            // Most reads contain only complete frames, which need no copy.
+            // If no partial frame is buffered, handle the frames directly from `bytes` to avoid a copy. Buffer only
+            // an incomplete last frame.
             if incoming.is_empty() {
                 let taken = state.handle_frames(bytes, recorder)?;
                 incoming.extend_from_slice(&bytes[taken..]);
@@ -158,7 +159,8 @@ impl Session {
 
     fn disconnect(&mut self, error: &io::Error, recorder: &mut Recorder) {
         let state = &mut self.state;
-        // A server may close the socket instead of responding to closeSession.
+        // A server may close the socket instead of responding to closeSession. Do not count that as a lost
+        // connection.
         let is_expected = state.phase == Phase::Closed
             || (state.phase == Phase::Closing && state.outbox.pending.len() == 1);
         if self.channel.take().is_some() && !is_expected {

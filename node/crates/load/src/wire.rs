@@ -97,7 +97,8 @@ impl Op<'_> {
             }
             Self::SetExistsWatches(zxid, paths) => {
                 out.extend_from_slice(&zxid.to_be_bytes());
-                // The lists are the data watches, the existence watches and the child watches.
+                // A setWatches request has three lists: data watches, exists watches and child watches. Only the
+                // second is used here.
                 for list in [&[], paths, &[]] {
                     put_i32(out, list.len() as i32);
                     for path in list {
@@ -228,8 +229,8 @@ impl<'a> Reply<'a> {
                     self.values.push(take_buffer(body)?);
                     take(body, STAT_BYTES)?;
                 }
-                // In a failed multi, the operations before the failing one report error code 0, so the loop
-                // continues until the real error.
+                // In a failed multi, the operations before the failing one report error code 0. The loop continues
+                // past them and stops at the first nonzero code.
                 OP_ERROR => self.error = take_i32(body)?,
                 _ => return Err(malformed()),
             }

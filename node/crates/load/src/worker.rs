@@ -112,7 +112,8 @@ impl<'a> Worker<'a> {
             session.finish(&mut self.recorder);
             session.send(self.plan, &mut self.recorder);
         }
-        // The response timeout of each session bounds this wait.
+        // Wait for all sessions to close. No deadline is needed, because a session disconnects if its server does
+        // not respond in time.
         self.run_until(|worker| {
             worker.sessions.iter().any(Session::is_open).then(|| Instant::now() + TICK)
         })?;
@@ -169,8 +170,8 @@ impl<'a> Worker<'a> {
         }
         self.next_tick = now + TICK;
         self.control.progress.fetch_add(std::mem::take(&mut self.recorder.progress), Relaxed);
-        // After the process resumes from suspension, give the servers a full timeout to respond before
-        // disconnecting.
+        // If this process was suspended, responses can appear overdue through no fault of the servers. Check for
+        // timeouts only once the process has been running for a full response timeout.
         if now - self.running_since > self.plan.response_timeout {
             for session in &mut self.sessions {
                 session.check_timeout(self.plan.response_timeout, now, &mut self.recorder);

@@ -58,8 +58,8 @@ class HttpPort:
 
     async def start(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> None:
         """Start serving on a bound socket."""
-        # The Host header is not checked with TLS, because the browser's certificate check already
-        # defeats DNS rebinding.
+        # On a plaintext loopback listener, check the Host header to prevent DNS rebinding. With TLS, the browser's
+        # certificate check already prevents it.
         self._checks_host = tls is None and is_loopback(sock.getsockname()[0])
         await self._runner.setup()
         sock.listen(limits.HTTP_ACCEPT_BACKLOG)
@@ -126,8 +126,9 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # Protect the connection from eviction while the request runs. Unauthenticated clients gain nothing from
-            # this, because the handler rejects them before any other task can run.
+            # On a port that requires authentication, protect the connection from eviction while its request runs.
+            # An unauthenticated client cannot abuse this, because the handler rejects its request before any
+            # eviction can happen.
             connection.is_protected = self._requires_auth
             return await handler(request)
 
@@ -190,9 +191,9 @@ class _Connection(web.RequestHandler):
         """Register the socket with the event loop, and complete the TLS handshake if the port uses TLS."""
         accepted.setblocking(False)
         if tls is not None:
-            # The event loop starts the CPU-intensive TLS handshake as soon as it is given the
-            # socket. Wait for the ClientHello first, so that the scheduler controls when the
-            # handshake runs.
+            # Once the event loop has the socket, it runs the CPU-intensive TLS handshake whenever data arrives,
+            # bypassing the scheduler. To control when the handshake runs, wait for the ClientHello and then for the
+            # scheduler before handing over the socket.
             await wait_readable(accepted)
             await self._scheduler.wait_turn(Lane.HTTP_INPUT, self.address)
         await asyncio.get_running_loop().connect_accepted_socket(lambda: self, accepted, ssl=tls)
@@ -209,8 +210,8 @@ class _Connection(web.RequestHandler):
         if not data:  # aiohttp passes empty data to resume parsing the input that it has buffered.
             super().data_received(data)
         elif self._input is not None:
-            # Give short requests priority, so that health probes stay fast. Before parsing, length is the only hint
-            # that a request may be a probe.
+            # Health probes must stay fast, but a request cannot be identified as a probe until it is parsed. Probes
+            # are short, so give priority to all short requests.
             is_short = not self.owes_response and len(data) <= limits.HTTP_PARSE_BYTES
             self._input_lane = Lane.HTTP_INPUT if is_short else Lane.HTTP_BULK_INPUT
             self.owes_response = True

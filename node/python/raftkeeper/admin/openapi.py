@@ -146,7 +146,7 @@ def _schemas_of(model: type) -> Schema:
     schemas: Schema = adapter.json_schema(ref_template="#/components/schemas/{model}")["$defs"]
     for schema in schemas.values():
         for described in (schema, *schema["properties"].values()):
-            described.pop("title", None)  # Titles only repeat the names.
+            described.pop("title", None)  # A title only repeats the model or field name.
     return schemas
 
 

@@ -84,8 +84,8 @@ def parse_request(body: bytes) -> Reconfig:
     except (struct.error, UnicodeDecodeError) as error:
         raise ReconfigError("the reconfig request is truncated or is not valid UTF-8") from error
     if members:
-        # Accept newlines and skip the version line, because the Java client sends the lines of a
-        # configuration file.
+        # The Java client sends the member list in configuration file format, with one server per line and a
+        # `version=` line. Treat newlines as commas, and skip the version line.
         lines = _split(members.replace("\n", ","))
         return Reconfig(
             _parse_servers(x for x in lines if not x.startswith("version=")), None, version
@@ -236,8 +236,8 @@ class ReconfigCommand:
         for server in request.joining:
             index = await self._add_or_update(server, known.get(server.id), index)
         await self._wait_for_catch_up(voters)
-        # Pass `index` as the expected config index, so that the request fails if another membership change was
-        # committed meanwhile.
+        # `index` identifies the membership configuration that this request is based on. Pass it, so that the
+        # request fails if another membership change has been committed since.
         await self._changes.set_members(
             voters, is_learner.keys() - voters, index, timeout_s=TIMEOUT_S
         )

@@ -103,8 +103,7 @@ class EngineClient:
             while not engine.apply(engine.applied_index + 1, payload, 0):
                 pass
             parts += [part for _, part in engine.take_replies()]
-        # Keep calling the engine until it has finished, because it pauses during a long read or a large
-        # response.
+        # The engine pauses during a long read or a large response. Keep calling it until the response is complete.
         while self._is_paused():
             parts.append(engine.feed(self._conn, b"", 0))
         return b"".join(parts)

@@ -151,7 +151,7 @@ def _open_store(
     scheme: str, name: str, timeouts: "ClientConfig"
 ) -> S3Store | GCSStore | AzureStore:
     _check_endpoints(scheme)
-    # Allow plain HTTP, because it is used only if the user configures an http:// endpoint.
+    # Allowing plain HTTP is safe, because it is used only if the user configures an http:// endpoint.
     options: ClientConfig = {**timeouts, "connect_timeout": CONNECT_TIMEOUT, "allow_http": True}
     if scheme == "gs":
         return GCSStore(name, client_options=options, retry_config=RETRY)
@@ -171,7 +171,8 @@ def _open_store(
 def _check_endpoints(scheme: str) -> None:
     for variable in _ENDPOINT_VARIABLES[scheme]:
         if endpoint := os.environ.get(variable):
-            # Reading `url.port` raises ValueError if the port is not a number.
+            # Reading `url.port` raises ValueError if the port is not a number. Suppress it, so that the clearer
+            # error below is raised instead.
             with suppress(ValueError):
                 url = urlsplit(endpoint)
                 if url.scheme in {"http", "https"} and url.hostname and url.port != 0:

@@ -262,7 +262,7 @@ class DirectoryRepository:
                 sync_to_disk(copy.fileno())
             temporary.replace(path)
         except OSError:
-            temporary.unlink(missing_ok=True)  # free the space for the next attempt
+            temporary.unlink(missing_ok=True)  # free disk space for a retry
             raise
         self._sync_directory()
 

@@ -101,7 +101,8 @@ def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> 
     try:
         return asyncio.run(copy())
     except ConnectionLost as error:
-        # Do not suggest --replace here. If the retry needs that flag, its own error message says so.
+        # If the restore was partly applied, the retry may need --replace. Do not suggest that flag here, because
+        # the retry's own error message does so when it is needed.
         raise BackupError(
             "the connection to the ensemble was lost; run the same command again"
         ) from error

@@ -100,8 +100,8 @@ def _open(
         timeout_ms = handshake.open_session(connection, options).timeout_ms
         if timeout_ms <= 0:
             raise BenchError(f"{address} rejected a new session")
-        # Sync, because the benchmark's znodes may have been created through another server, and this one may be
-        # lagging.
+        # The benchmark's znodes may have been created through another server. Send a sync request, so that this
+        # server has them before the benchmark starts.
         handshake.exchange(connection, wire.request_frame(1, wire.SYNC, wire.string("/")))
     except OSError as error:
         is_dropped = isinstance(error, ConnectionError) and not isinstance(

@@ -53,8 +53,8 @@ def preload(
         )
     finally:
         running.stop()
-    # NODE_EXISTS is harmless only for single creates. In a multi, it also prevents the other znodes from being
-    # created.
+    # NODE_EXISTS is harmless if each request creates one znode. In a multi, one existing znode fails the whole
+    # request, so the other znodes are not created.
     harmless = {wire.NODE_EXISTS} if creates_per_request == 1 else set()
     reasons = [*map(explain, result.errors.keys() - harmless), *result.lost_connections]
     if reasons:

@@ -31,7 +31,8 @@ class Latency:
 
     def percentile_us(self, percent: float) -> float:
         """Return the given latency percentile in microseconds, using the nearest-rank method."""
-        # Round first, because 99.9% of 1,000 is slightly more than 999 in floating point.
+        # Floating-point error can push a whole number slightly above its true value, and `ceil` would then add 1.
+        # Round first to prevent that.
         remaining = math.ceil(round(self.count * percent / 100, 6))
         for ns in sorted(self.counts):
             remaining -= self.counts[ns]

@@ -41,7 +41,8 @@ def temporary_subtree(servers: Servers, root: str, *, keep: bool = False) -> Ite
     try:
         with open_client(servers) as client:
             _create_missing(client, root, new_parents)
-            # Set this first, because the znode may be created even if the response is lost.
+            # Set `may_exist` before sending the request. If the response is lost, the znode may still have been
+            # created and must be cleaned up.
             may_exist = True
             try:
                 client.create(path, b"")

@@ -141,7 +141,7 @@ def bench(
 
     The exit code is 1 if a request failed or a connection was lost.
     """
-    # Import the generator lazily, because it loads the native module.
+    # Import these modules lazily, so that other commands do not have to load the native extension.
     from raftkeeper.bench import datasets, runs, subtrees
 
     _interrupt_on_termination()
@@ -177,12 +177,13 @@ def _interrupt_on_termination() -> None:
     """Treat a stopped container or a closed terminal like Ctrl-C, so that the cleanup runs."""
 
     def on_hangup(_number: int, _frame: object) -> None:
-        # Both the shell and the kernel may send SIGHUP, and the second one must not interrupt the cleanup.
+        # When the terminal closes, both the shell and the kernel may send SIGHUP. Ignore the second signal, so that
+        # it cannot interrupt the cleanup.
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
         raise KeyboardInterrupt
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    # Under nohup, the benchmark must outlive the terminal.
+    # If SIGHUP is already ignored, as under nohup, leave it ignored so that the benchmark outlives the terminal.
     if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
         signal.signal(signal.SIGHUP, on_hangup)
 

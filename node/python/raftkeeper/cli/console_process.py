@@ -59,8 +59,8 @@ def start_console(config: Config, flags: Mapping[str, str]) -> None:
         environment["RAFTKEEPER_ADMIN_TOKEN_FILE"] = config.admin.token_file
     command = [*RUN_MODULE, "raftkeeper", "console", "--exit-with-stdin"]
     command += [f"--{name.removeprefix(FLAG_PREFIX)}={value}" for name, value in flags.items()]
-    # The console exits when its stdin, the read end of this pipe, reaches EOF. The node holds the
-    # write end open, and the kernel closes it when the node exits.
+    # Use a pipe to make the console exit with the node. The console reads the pipe as its stdin and exits on EOF.
+    # The node holds the write end, which the kernel closes when the node exits.
     reader, writer = os.pipe()
     actions = [(os.POSIX_SPAWN_DUP2, reader, 0)]
     pid = os.posix_spawn(sys.executable, command, environment, file_actions=actions)

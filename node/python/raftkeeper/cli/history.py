@@ -337,7 +337,7 @@ def _restore_live(
 
         def confirm(preview: SubtreeRestore) -> bool:
             nonlocal show_progress
-            bar.close()  # Close the progress bar, or it would overwrite the prompt.
+            bar.close()  # Close the progress bar, or it would overwrite the confirmation prompt.
             print_text(format_subtree_restore(preview), file=sys.stderr, multiline=True)
             is_confirmed = typer.confirm("Restore?", err=True)
             show_progress = bar.enter_context(progress_bar())

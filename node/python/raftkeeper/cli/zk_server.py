@@ -54,8 +54,8 @@ def _start(file: Path, variant: Variant) -> NoReturn:
     from raftkeeper.server.settings.sources import ConfigError
     from raftkeeper.storage import StorageError
 
-    # On success, exec replaces this process and the temporary directory is never removed. That is
-    # intended, because the running node reloads files from the directory.
+    # If the node starts, exec replaces this process, so the temporary directory is never removed. This is
+    # intentional: the running node reloads files from that directory.
     with tempfile.TemporaryDirectory(prefix="raftkeeper-") as private:
         try:
             settings = load_settings(file, variant, Path(private), _notify)
@@ -77,6 +77,7 @@ def _notify(message: str) -> None:
 
 
 if __name__ == "__main__":
-    # Block SIGHUP, so that a reload request cannot kill the data conversion that runs before the node starts.
+    # SIGHUP asks the node to reload, but the node has not installed its handler yet. Block the signal, or it would
+    # kill this process, possibly in the middle of converting ZooKeeper's data.
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
     sys.exit(main(sys.argv[1:]))

@@ -223,7 +223,7 @@ class AdminClient:
         if not host or not port.isdecimal():
             raise AdminError(f"invalid endpoint {endpoint!r}: expected host:port")
         host = host.strip("[]")
-        # Allow for network latency on top of the server-side deadline.
+        # Wait 2 s longer than the server-side deadline, to allow for network latency.
         timeout_s = access.timeout_s + 2.0
         connection: http.client.HTTPConnection
         if tls is not None and scheme != "http":
@@ -363,8 +363,8 @@ class AdminClient:
 
 def _read_body(response: http.client.HTTPResponse, bytes_max: int = RESPONSE_BYTES_MAX) -> bytes:
     data = response.read(bytes_max)
-    # Check for a truncated body here, because read() with a size limit does not raise an exception
-    # for one.
+    # When given a size limit, read() does not raise an exception if the body is truncated. `response.length` is the
+    # number of bytes that are still missing.
     if response.length:
         raise http.client.IncompleteRead(data, response.length)
     return data

@@ -152,7 +152,7 @@ DOWNLOAD_SNAPSHOT = Route(
     "GET", "/v1/snapshot/{id}", ensemble.SnapshotQuery, bytes, _ADMIN, "Download a snapshot.", (RANGE,), audited=True,
 )
 
-# The retained log
+# Raft log history
 HISTORY = Route(
     "GET", "/v1/history", NoParameters, history.RetainedHistory, _READER,
     "Get the range of states that this member's snapshots and log can restore.",

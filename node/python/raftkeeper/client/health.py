@@ -148,7 +148,8 @@ def _probe(address: str, member_id: int | None, timeout_s: float) -> MemberRepor
         report.role, report.error = "unreachable", str(error)
         return report
     report.role = report.metrics.get("server_state", "unknown")
-    # Ignore a failure, because `conf` is needed only to discover the other members.
+    # `conf` only provides this member's ID and the addresses of its peers. The health report is still useful
+    # without them, so ignore a failure.
     with suppress(ProbeError):
         conf = send_command(address, "conf", timeout_s)
         if match := _SERVER_ID.search(conf):

@@ -148,8 +148,8 @@ class Session(asyncio.Protocol):
         for future in waiting:
             if not future.done():
                 future.set_exception(ConnectionLost())
-                # Retrieve the exception, so that asyncio does not log a warning if the caller was
-                # cancelled.
+                # If the caller was cancelled, nothing awaits this future, and asyncio would log "exception was
+                # never retrieved". Retrieve the exception here to prevent that.
                 future.exception()
 
     def data_received(self, data: bytes) -> None:

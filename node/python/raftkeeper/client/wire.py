@@ -399,7 +399,7 @@ def parse_multi_data(body: bytes) -> list[bytes | int]:
     at, unpack = 0, struct.Struct(">i5xi").unpack_from
     end = len(body) - len(MULTI_END)
     while at < end:
-        # `number` is the length of the data, or an error code.
+        # `number` is the data length if the read succeeded, and the error code if it failed.
         operation, number = unpack(body, at)
         start = at + MULTI_HEADER.size
         if operation == GET_DATA:

@@ -43,8 +43,8 @@ def parse_acl(text: str) -> list[AclEntry]:
             raise ValueError(
                 f"Invalid ACL entry {line!r}: expected scheme:id:permissions, such as world:anyone:cdrwa."
             )
-        # The server masks digests as "user:x" for callers without the admin permission. Reject a masked digest,
-        # because no password would ever match it.
+        # A caller without the admin permission sees a digest ID as "user:x", with the password hash masked. Reject
+        # an ID in that form, because no password would ever match it.
         if scheme == "digest" and identity.endswith(":x"):
             raise ValueError(
                 f"The password hash in {line!r} is masked. Enter the hash, or use auth::cdrwa for your own identities."

@@ -68,8 +68,8 @@ class Console:
         self.options = options
         self.static_files = StaticFiles()
         self.sign_ins = SignIns(announce)
-        # Browsers share cookies across the ports of a host, so each console process needs its own
-        # cookie name.
+        # Browsers share cookies across the ports of a host. Use a random cookie name, so that two consoles on the
+        # same host do not overwrite each other's cookie.
         self.cookie_name = f"raftkeeper-{secrets.token_hex(4)}"
         self.diagnostics = Diagnostics(options.admin)
         self.session_pool = SessionPool(options.client, self._client_addresses)

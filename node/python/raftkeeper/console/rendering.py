@@ -67,8 +67,8 @@ def render(
         own_url=link(request.path.rpartition("/")[2] or "./", **request.query),
         **values,
     )
-    # Use status 200 for htmx requests. htmx discards the body of an error response, so it would not display the
-    # error page.
+    # htmx discards the body of a response with an error status. Always send it status 200, so that it displays
+    # error pages too.
     return web.Response(
         text=html, content_type="text/html", status=200 if is_htmx(request) else status
     )

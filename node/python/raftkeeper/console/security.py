@@ -66,9 +66,9 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
             raise PageError(
                 403, "The console is read-only", "A read-only console cannot make changes."
             )
-        # Reject edits until the role of the admin token is known. Edits go through the client port, which does not
-        # check the token. Without this check, a console with a read-only token could make changes while the admin
-        # API is down.
+        # The console learns from the admin API whether its token is read-only. Reject edits until it has an answer.
+        # Edits go through the client port, which does not check the token, so a read-only console could otherwise
+        # make changes while the admin API is down.
         if not console.is_role_known and page not in READ_ONLY_FORMS:
             message = "Changes are disabled until a member accepts the console's admin credentials."
             raise PageError(503, "The console's role is unknown", message)
@@ -112,8 +112,8 @@ def _allowed_origins(request: web.Request) -> set[str]:
     # Allow a loopback host with any port, because port forwarding can change the port.
     if is_loopback(host):
         origins.add(str(url.origin()))
-    # A reverse proxy may rewrite the Host header to a loopback address. The public URL's origin is therefore
-    # allowed for both its own host and a loopback host.
+    # A reverse proxy may keep the Host header or rewrite it to a loopback address. Allow the public URL's origin in
+    # both cases.
     if public_url is not None and (origins or host == public_url.host):
         origins.add(str(public_url.origin()))
     return origins

@@ -79,8 +79,8 @@ class SessionPool:
                 try:
                     return await session.send_batch(requests)
                 except asyncio.CancelledError:
-                    # Abort the session. Later requests would otherwise queue behind the unanswered
-                    # one instead of reconnecting.
+                    # The request timed out or was cancelled. Abort the session, so that later requests reconnect
+                    # instead of queuing behind the unanswered request.
                     session.abort()
                     raise
         except (ConnectionLost, TimeoutError):
@@ -113,8 +113,8 @@ class SessionPool:
             )
             try:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    # A negative timeout disables the retries of `connected`, so that each address
-                    # is tried once.
+                    # `connected` normally retries until its timeout expires. Pass a negative timeout, so that each
+                    # address is tried only once.
                     session = await stack.enter_async_context(connected(server, timeout_s=-1))
                 return _OpenSession(address, session, stack)
             except (MigrationError, TimeoutError) as error:

@@ -45,7 +45,8 @@ def collect_dashboard(diagnostics: Diagnostics, limit: int) -> Dashboard:
             errors.append(str(error))
             return None
 
-    # Use a member's clock rather than the local one, which may be skewed.
+    # Members timestamp their own samples, and the local clock may be skewed. Compute the cutoff time from a
+    # member's clock.
     since_ms = overview.summary.now_ms - SAMPLE_AGE_MS_MAX if overview.summary else 0
     series = attempt(lambda: diagnostics.series(since_ms=since_ms))
     members = series.members if series else ()

@@ -130,7 +130,7 @@ def queue_of_children(path: str, children: Sequence[Child], total: int) -> Queue
         if match is None:
             continue
         recipe = _recipe_of(match["prefix"])
-        # Curator and kazoo order a lock's znodes by name and ignore the znode type. A persistent
+        # Curator and kazoo recognize a lock's znodes by name and do not check that they are ephemeral. A persistent
         # znode with a matching name therefore also counts as a holder or waiter.
         if child.kind == "ephemeral" or recipe != "sequential":
             contender = _contender(posixpath.join(path, child.name), child.stat)

@@ -26,7 +26,8 @@ class MemberTracker:
         self._fanout = fanout
         self._configured = tuple(endpoints)
         self._known: tuple[MemberState, ...] = ()
-        # Never send the token in plaintext to a discovered address if the caller asked for TLS.
+        # Requests carry the admin token. If any configured endpoint uses TLS, also use TLS for discovered members,
+        # so that the token is not sent to them in plaintext.
         uses_tls = any(endpoint.startswith("https://") for endpoint in endpoints)
         self._scheme = "https://" if uses_tls else ""
 

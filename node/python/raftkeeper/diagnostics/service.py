@@ -234,7 +234,8 @@ class Diagnostics:
         collect: Callable[[Members], T],
         max_age_s: float | None = None,
     ) -> T:
-        # Include the credentials in the cache key, because they determine which paths are visible.
+        # Different credentials can see different paths. Include the credential headers in the cache key, so that
+        # one user never receives another user's result.
         return self._poller.get(
             (*key, *self._headers.values()),
             lambda: collect(self._members()),

@@ -52,8 +52,8 @@ def collect_timeline(
     failures: tuple[Failure, ...] = ()
     collected_ms = 0
     if kind != "session":
-        # Request extra events, so that `limit` remain after routine snapshot events are filtered
-        # out.
+        # Routine snapshot events are filtered out below. Request extra events, so that enough are left to fill
+        # `limit`.
         rows = min(limit + limits.EVENTS_KEPT, PAGE_ROWS_MAX)
         events = members.ask_all(
             routes.EVENTS, EventsQuery(since_ms=since_ms, kind=kind, limit=rows)

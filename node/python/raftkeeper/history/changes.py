@@ -66,9 +66,9 @@ def read_history(
                 elif recursive or znode == path:
                     latest.append(change)
                     total += 1
-                # Give the finder every change, including those excluded from the listing. Otherwise it could miss
-                # the start of a recursive delete, and suggest a restore zxid at which some descendants were already
-                # gone.
+                # `finder` detects recursive deletes and suggests a zxid to restore to. Give it every change, even
+                # those that are not listed. If it missed the start of a delete, it would suggest a zxid at which
+                # some znodes were already gone.
                 finder.add(change)
         window = replace(member.window, last_zxid=state.zxid)
         return History(path, window, tuple(latest), total, finder.finish())

@@ -55,7 +55,8 @@ class DeletionFinder:
             return
         session = change.actor.session
         if change.operation != "delete":
-            # A recursive delete consists only of deletes, so any other write by the session marks its end.
+            # A client sends only deletes while it removes a subtree. Any other write from the same session
+            # therefore means that the recursive delete has ended.
             self._end_run(session)
             return
         run = self._runs[session] = self._runs.pop(session, _Run())
@@ -86,8 +87,8 @@ class DeletionFinder:
         run = self._runs.pop(session, None)
         if run is None:
             return
-        # An interrupted recursive delete leaves partial summaries at several depths. Merge each
-        # into its topmost ancestor's summary, so that they are reported as one deletion.
+        # Deletes are totaled per parent znode, and an interrupted recursive delete leaves totals at several depths.
+        # Merge each total into that of its topmost ancestor, so that a single deletion is reported.
         totals = run.by_parent
         for parent in sorted(totals, key=len, reverse=True):
             ancestor = parent_of(parent)

@@ -229,8 +229,8 @@ def _replay_until(
             return replayer
         if state.zxid < point.zxid:
             raise _outside(point, [replace(window, last_zxid=state.zxid)])
-        # The requested zxid lies in a gap left by an import, so the replay went past it. Replay again, and stop at
-        # the last zxid before the gap.
+        # An import can skip a range of zxids. The requested zxid is in such a gap, so the replay went past it.
+        # Replay again, and stop at the last zxid before the gap.
         earlier = Point(zxid=state.previous_zxid)
         del replayer, state
         return _replay_until(member, earlier, directory, progress)

@@ -201,7 +201,8 @@ async def _merge(
 ) -> None:
     dialect = Dialect(reveals_types=True)
     async with connected_as_superuser(target, CONNECT_TIMEOUT_S) as session:
-        # Sync first. The connected member may be lagging and still show the deleted znodes that must be restored.
+        # Sync first. A lagging member could still show znodes that have been deleted, and the merge would then not
+        # restore them.
         await session.send_batch([wire.path_request(wire.SYNC, "/")])
         merge = SubtreeMerge(
             TreeReader(earlier, dialect),

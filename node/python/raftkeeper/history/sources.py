@@ -282,8 +282,9 @@ class DirectorySource:
         if found.membership is not None and found.identity is not None:
             config_index, membership = found.membership
             is_only_voter = membership.voters | membership.outgoing == {found.identity.member_id}
-            # If this member is the only voter, every entry on its disk is committed. This holds only once the
-            # single-voter configuration is itself committed. The initial configuration always counts as committed.
+            # If this member is the only voter, every entry on its disk is committed. This holds only after the
+            # configuration that made it the only voter has been committed. The initial configuration (index 1)
+            # always counts as committed.
             if is_only_voter and config_index <= max(committed, 1):
                 return found.last_index
         return committed

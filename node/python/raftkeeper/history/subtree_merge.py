@@ -113,16 +113,17 @@ class SubtreeMerge:
                 report.unchanged += 1
             else:
                 report.kept.add(path)
-            # A recreated parent's sequence counter restarts at 0. Raise it, so that new sequential
-            # znodes do not reuse the names of restored children.
+            # If this znode was deleted and recreated, its sequence counter restarted at 0. Raise the counter, so
+            # that new sequential children do not reuse the names of restored children.
             if is_mergeable and _creations(current) < counter:
                 counter_updates.append(_Write(visit, current, current, counter, None))
         await self._write(self._target, counter_updates)
         is_new = dict.fromkeys(merged, False) | await self._write(self._earlier, restored)
         parents = [path for path in is_new if earlier[path].stat.children]
         names = await self._earlier.names(parents, self.failures)
-        # Skip parents whose children at the restore point could not be listed. Otherwise all their current children
-        # would appear to have been created after the restore point.
+        # To find newly created znodes, compare each parent's current children with its children at the restore
+        # point. Skip a parent if its earlier children could not be listed, or all its current children would appear
+        # to be new.
         comparable = [path for path in merged if path in names or not earlier[path].stat.children]
         await self._handle_newer([one for one in comparable if existing[one].stat.children], names)
         for path, children in names.items():
@@ -146,9 +147,9 @@ class SubtreeMerge:
                     and write.current is None
                     and path not in self._revisited
                 ):
-                    # A client created this znode concurrently, so queue it again to merge it as an
-                    # existing znode. Ancestors of the subtree are not queued, because they only
-                    # need to exist.
+                    # A client created this znode during the restore. Queue the znode again, so that it is merged
+                    # like any other existing znode. This is unnecessary for an ancestor of the subtree, which only
+                    # needs to exist.
                     self._revisited.add(path)
                     parent, _, name = path.rpartition("/")
                     if len(path) >= len(self._report.path):
@@ -199,7 +200,7 @@ class SubtreeMerge:
 
     async def _delete_trees(self, roots: list[str]) -> None:
         """Delete subtrees, except for ephemeral znodes and their ancestors."""
-        stamps: dict[str, int] = {}  # parents come before their children
+        stamps: dict[str, int] = {}  # ordered so that parents come before their children
         protected: set[str] = set()
         pending = list(roots)
         while chunk := pending[-CHUNK_ZNODES:]:
@@ -235,8 +236,7 @@ class SubtreeMerge:
             ]
             results = await self._importer.write(records)
             errors = {path: result[0] for path, result in zip(stamps, results, strict=True)}
-        # A conditional delete also fails if a client has already deleted the znode, so check which
-        # of the failed znodes still exist.
+        # A delete also fails if a client deleted the znode first. Report a failure only if the znode still exists.
         remaining = await self._heads(self._target, [path for path in errors if errors[path]])
         for path, error in errors.items():
             if path in remaining:

@@ -181,7 +181,7 @@ class RaftCore(Elections):
         is_new_term = message.term > self.term
         if message.term != self.term and not self._accepts_term(message):
             return
-        # The cases are ordered by how often the messages occur.
+        # For speed, the most frequent message types come first.
         match message:
             case Append():
                 self._on_leader_contact(message.sender)
@@ -194,8 +194,9 @@ class RaftCore(Elections):
             case CommitOffer():
                 follower = self.follower
                 follower.offered_index = max(follower.offered_index, message.up_to)
-                # A commit offer usually arrives before the local fsync completes. Nothing can be committed yet in
-                # that case, so there is no new work for a Ready.
+                # A commit offer lets this follower commit entries once they are on its own disk. It usually arrives
+                # before the fsync completes, in which case nothing is committed and there is no new work for
+                # `ready`.
                 self.may_have_ready = follower.commit_offered() or had_ready or is_new_term
             case Heartbeat():
                 self._on_leader_contact(message.sender)
@@ -468,8 +469,8 @@ class RaftCore(Elections):
             else:
                 ready.messages_after_persist = held
         if self.applying_index < self.commit_index and self.applying_index < self.persisted_index:
-            # Apply only entries that are also durable locally: a snapshot must never be ahead of
-            # the local log.
+            # Apply only committed entries that are also on this member's disk. Otherwise a snapshot of the applied
+            # state could be ahead of the durable log.
             last = min(self.commit_index, self.persisted_index)
             first, self.applying_index = self.applying_index + 1, last
             if first < log.first_cached:

@@ -121,7 +121,8 @@ class ElectionTimer:
             return role is Role.FOLLOWER
         wait_ticks = self.timeout_ticks + (0 if self.attempts else priority_delay_ticks)
         if self.elapsed_ticks == 1:
-            # The timer was restarted, so the shortened timeout no longer applies.
+            # This is the first tick since the timer was restarted. A restart cancels any early campaign that
+            # `campaign_within` scheduled.
             self._is_shortened = False
         is_expired = self.elapsed_ticks >= wait_ticks * self._backoff.factor
         if is_expired and not self._is_shortened:

@@ -188,8 +188,9 @@ class Elections(RaftState):
         self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
-            # Draw a new random election timeout whenever the leader changes. If only candidates drew a new one,
-            # members with long timeouts would keep them, and failover would get slower over time.
+            # Draw a new random election timeout whenever the leader changes. Members with long timeouts rarely
+            # become candidates. If only candidates drew again, long timeouts would accumulate and failover would
+            # get slower over time.
             self.reset_election_timeout = True
         self._set_leader(leader_id)
 
@@ -317,8 +318,8 @@ class Elections(RaftState):
         if not self.may_campaign:
             return
         me = self.config.member_id
-        # A member that is being removed campaigns last, because it should lead only if no other member has a
-        # recent enough log.
+        # A member that is being removed is not in `order`. It campaigns last, because it should lead only if no
+        # other member's log is recent enough to win.
         rank = order.index(me) if me in order else len(order)
         if rank == 0:
             self._campaign()
@@ -396,19 +397,20 @@ class Elections(RaftState):
             self.messages.append(Removed(me, sender, self.term))
         may_yield = self.role is Role.PRE_CANDIDATE and self._yields < YIELDS_MAX
         if granted and may_yield and self._is_preferred(sender):
-            # Yield to the preferred candidate. Otherwise both members would win their pre-votes and
-            # then split the vote.
+            # Both members are pre-candidates, and the sender is the preferred leader. Stop campaigning, or both
+            # could win their pre-votes and then split the real vote.
             self._yields += 1
             self._become_follower(self.term, NO_MEMBER)
             self.follower.timer.restart()
         elif is_due and not granted and self.role is Role.FOLLOWER and self.may_campaign:
-            # Neither member has a leader, and the sender's log is too old to win, so campaign
-            # early.
+            # Neither member has a leader, and this member's log is more up to date than the sender's. Campaign
+            # early instead of waiting for the election timeout.
             self.follower.timer.campaign_within(STAGGER_TICKS)
         elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
-            # The sender needs this member's vote but has an older log, and this member is not a voter in its own
-            # view. To break the deadlock, let this member campaign at the next timeout. Requests with an empty log
-            # do not count, because they come from `_ask_if_removed`.
+            # The sender needs this member's vote but cannot get it, because the sender's log is older. This member
+            # does not campaign either, because its own configuration does not list it as a voter. Break the
+            # deadlock by letting it campaign at the next timeout. Ignore requests with an empty log, which are only
+            # probes from `_ask_if_removed`.
             self._set_leader(NO_MEMBER)
             self._blocks_election = True
 

@@ -64,8 +64,8 @@ class Follower:
         state = self._state
         prev_index, entries = append.prev_index, append.entries
         if prev_index < state.commit_index:
-            # Committed entries are identical on all members and may already be compacted, so skip
-            # them.
+            # The message starts with entries that this member has already committed. Skip them: they are identical
+            # on all members, and may already be compacted.
             entries = entries[state.commit_index - prev_index :]
             prev_index = state.commit_index
         elif state.log.term_at(prev_index) != append.prev_term:
@@ -89,9 +89,9 @@ class Follower:
         if commit > self._acknowledged_commit:
             self._acknowledged_commit = commit
         if state.log.last_term == state.term:
-            # Advance the commit index only if the last entry is from the current term, which proves
-            # that the whole log matches the leader's. Otherwise the log could come from an old copy
-            # of the disk and differ from the committed entries.
+            # A heartbeat does not check that the logs match, and a log restored from an old copy of the disk could
+            # differ from the leader's. Advance the commit index only if the last entry is from the current term,
+            # which proves that the logs match.
             state.commit(commit)
         if heartbeat.sequence:
             # Reply without waiting for the disk. The reply only confirms that this member has not voted in a later

@@ -48,8 +48,9 @@ class Leader(Replication):
         self.step_down_due = False
         """Whether this leader must step down because it is not a voter in the newly committed membership."""
         self._heartbeat_ticks = 0
-        # Delay the first quorum check by the duration of the election, because on a slow network
-        # heartbeat replies take as long as the votes did.
+        # On a slow network, the first heartbeat replies take as long to arrive as the votes did. Delay the first
+        # quorum check by the duration of the election, so that the new leader does not step down before they
+        # arrive.
         self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
         """The index of the term's first entry. Until it commits, the leader's commit index may be stale."""
@@ -78,7 +79,7 @@ class Leader(Replication):
         if self._heartbeat_ticks >= config.heartbeat_ticks:
             self._heartbeat_ticks = 0
             self._send_heartbeats()
-            # Retry the requests that have had no reply since the previous heartbeat.
+            # Any message may be lost, so allow unanswered appends to be resent once per heartbeat interval.
             for progress in self.followers.values():
                 progress.allow_resend()
             self.appends_due = True

@@ -163,7 +163,8 @@ class RaftLog:
 
         The cache is reduced to half of its size limit, so that eviction is rarely needed.
         """
-        # Clamp at 0, because after a restart the entries being applied are older than the cache.
+        # After a restart, the entries being applied may be older than the first cached entry. The count would then
+        # be negative, so clamp it at 0.
         evictable = max(applying_index + 1 - self.first_cached, 0)
         count = 0
         for entry in self._cached[:evictable]:

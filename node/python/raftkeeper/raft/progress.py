@@ -99,7 +99,8 @@ class CommitLatency:
         if state.commit_index < self._target:
             self._ticks += 1
             return
-        # If the leader was idle, let the latency estimate decay by one tick.
+        # Record how many ticks the timed entry took to commit. If no entry was being timed, reduce the latency
+        # estimate by one tick instead.
         self._last_ticks = self._ticks if self._target else max(0, self._last_ticks - 1)
         self._ticks = 0
         self._target = state.log.last_index if state.log.last_index > state.commit_index else 0

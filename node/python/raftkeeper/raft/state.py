@@ -103,9 +103,9 @@ class RaftState:
         self.reads_granted: list[ReadGrant] = []
         self.reads_failed: list[int] = []
         if self.has_lost_entries:
-            # Move to the next term, so that the current leader can no longer rely on this member's
-            # acknowledgments of the lost entries. See "Voting with a truncated log" in
-            # elections.py.
+            # The current leader would never resend entries that this member acknowledged and then lost. Move to the
+            # next term to force an election, because a new leader probes every follower's log. See "Voting with a
+            # truncated log" in elections.py.
             self.term += 1
             self.vote = NO_MEMBER
         invariant(
@@ -115,8 +115,8 @@ class RaftState:
 
     def _recover_memberships(self, initial: InitialState) -> MembershipHistory:
         base = initial.membership or Membership.of(())
-        # Use the index of the membership entry rather than that of the snapshot, so that
-        # `config_index` is the same on all members.
+        # Members take snapshots at different indexes. Prefer the index of the membership entry to the snapshot
+        # index, so that `config_index` is the same on all members.
         base_index = initial.config_index or initial.snapshot_index
         memberships = MembershipHistory(base_index, base, self.config.level_max)
         for index, payload in initial.configs:

@@ -103,7 +103,7 @@ def run(config: "Config", surfaces: Surfaces, reload_command: Sequence[str] = ()
 
 
 def _run_loop(main: Awaitable[int]) -> int:
-    import uvloop  # deferred, because only a running node needs it
+    import uvloop  # imported lazily, because only a running node needs uvloop
 
     async def body() -> int:
         reporting = asyncio.create_task(report_suppressed())
@@ -356,8 +356,8 @@ class Node:
         if not await stop.wait_unless(parts.driver.serving):
             return False
         await parts.clients.stop_responder()
-        # Objects created by imports never become garbage, and scanning them costs 13 ms per full
-        # collection. Freeze them, so that future collections skip them.
+        # Objects created while importing Python modules never become garbage, yet scanning them adds 13 ms to every
+        # full garbage collection. Freeze them, so that future collections skip them.
         gc.collect()
         gc.freeze()
         if self._audit is not None:
@@ -402,8 +402,8 @@ class Node:
         if not config.has_peer_port or not (config.admin.enabled or config.http.enabled):
             raise corruption
         self._view.corruption = str(corruption)
-        # Clear the traceback now, because it references an engine that must be freed on this
-        # thread. The garbage collector could otherwise free the engine on another thread.
+        # The traceback references an engine, which must be freed on this thread. Clear the traceback now, or the
+        # garbage collector could later free the engine on another thread.
         corruption.__traceback__ = corruption.__cause__ = corruption.__context__ = None
         try:
             for surface, sock in surfaces:

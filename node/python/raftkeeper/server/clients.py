@@ -242,7 +242,8 @@ class Clients:
                 self._log("rejected", peer, f"{word!r} is not a four-letter command")
                 return
             yield from chunk_response((output,) if isinstance(output, str) else output)
-        # Log the error and end the output, which closes the connection.
+        # If the command fails, log the error and produce no more output. The connection is closed when the output
+        # ends.
         except Exception as error:
             log.critical("command.internal_error", command=word, exc_info=error)
 

@@ -60,7 +60,8 @@ def establish_connection_limit(client: "Client", budget: MemoryBudget) -> Connec
             fitting = min(fitting, budget.clients_bytes // TLS_CONNECTION_BYTES)
         total, source = min(_without_reserve(fitting), CONNECTIONS_MAX), "memory"
     sockets = _raise_open_files(total + total // RESERVE_PARTS)
-    # If descriptors are scarce, shrink the reconnect reserve before lowering an explicitly configured limit.
+    # Some sockets are reserved for clients that resume a session. If there are too few file descriptors and
+    # `connections_max` is set explicitly, give up that reserve before lowering the limit.
     fitting = sockets if client.connections_max else _without_reserve(sockets)
     if fitting < total:
         if client.connections_max:

@@ -114,7 +114,7 @@ def _limit_event(
 
 def _limit_record(record: logging.LogRecord) -> bool:
     """Rate-limit standard library log records by call site, because their text may vary with remote input."""
-    # Let records from structlog through, because structlog has already applied the limit.
+    # A record whose message is a dict comes from structlog and has already been rate-limited.
     if isinstance(record.msg, dict):
         return True
     return limiter.allows(f"{record.name}:{record.filename}:{record.lineno}")

@@ -158,8 +158,8 @@ class Scheduler:
         try:
             self._measure(queue, step)
         finally:
-            # Schedule the next step last. A task woken by the current step then runs before the next step, and is
-            # charged for its own CPU time.
+            # The callback may only have woken a task that does the actual work. Schedule `_run_next` afterwards, so
+            # that the task runs first and its CPU time is counted before the next callback is chosen.
             loop.call_soon(self._run_next)
 
     def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:

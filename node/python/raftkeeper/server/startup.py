@@ -231,8 +231,8 @@ def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
     if recovery is None or recovery.survivor != config.peer_address:
         return
     if identity is None or identity.is_waiting:
-        # This node is named as the survivor but has no data, so its disk was replaced after the recovery. Skip the
-        # recovery; the node must rejoin as a new member.
+        # The recovery setting names this node as the survivor, but the node has no data. Its disk must have been
+        # replaced after the forced recovery. Do not repeat the recovery; the node must rejoin as a new member.
         return
     if identity.recovery_epoch >= recovery.epoch:
         return

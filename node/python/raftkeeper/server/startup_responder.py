@@ -46,7 +46,7 @@ class StartupResponder:
 
     async def _respond(self, connection: socket.socket) -> None:
         loop = asyncio.get_running_loop()
-        with suppress(OSError):  # includes the timeout
+        with suppress(OSError):  # TimeoutError is an OSError too
             async with asyncio.timeout(limits.STARTUP_COMMAND_TIMEOUT_S):
                 received = b""
                 # Commands are four bytes long, but read up to 64 to consume any trailing newline. Closing a socket

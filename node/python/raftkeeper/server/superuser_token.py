@@ -72,7 +72,8 @@ class SuperuserToken:
             remove_token(self._path.parent)
 
     def _write_file(self) -> None:
-        # The token is useless after a crash, so do not block the event loop with an fsync.
+        # Skip the fsync, which would block the event loop. A restarted node generates a new token, so the file does
+        # not need to survive a crash.
         temporary = self._path.with_name(SUPERUSER_TOKEN + TEMPORARY_SUFFIX)
         temporary.unlink(missing_ok=True)
         try:

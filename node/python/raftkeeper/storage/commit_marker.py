@@ -20,7 +20,8 @@ _POSITION = struct.Struct("<QQ")
 
 def write_commit_marker(directory: Path, cluster_id: bytes, committed: LogPosition) -> None:
     """Record that the log is committed up to `committed`. Raise OSError if the write fails."""
-    # Overwrite the file in place. Truncating or replacing it would make ext4 flush it to disk.
+    # This file does not need to be flushed to disk, but ext4 would flush it if it were truncated or replaced.
+    # Overwrite it in place to avoid that cost.
     fd = os.open(directory / COMMIT_MARKER, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         os.pwrite(fd, _encode(cluster_id, committed), 0)

@@ -62,7 +62,7 @@ class DirectorySwap:
         self._staging = root / STAGING
         files.make_directory(self._staging / SNAPSHOTS)
         for directory in (self._staging, self._staging / SNAPSHOTS):
-            for name in _files_in(files, directory):  # left by an interrupted attempt
+            for name in _files_in(files, directory):  # Remove files left by an interrupted swap.
                 files.remove(directory / name)
         self.snapshots = SnapshotStore(files, self._staging / SNAPSHOTS, options)
 
@@ -93,8 +93,9 @@ def finish_swap(
         old_dir, stage = _read_stage(files, root)
     except FileNotFoundError:
         return None
-    # If the previous process was killed, the swap file and the new log may not be durable yet. Sync their
-    # directories first, or a later power failure could corrupt the data directory.
+    # The previous process may have been killed before it synced the swap file and the new log. Sync their
+    # directories before continuing the swap, or a power failure could undo an earlier step while keeping a later
+    # one.
     for directory in (root, root / LOG):
         files.sync_directory(directory)
     if stage == _OUT:
@@ -149,7 +150,7 @@ def discard_data(
         try:
             lock_fd = files.lock(path / LOCK)
         except BlockingIOError:
-            return None  # `DataDirectory.open` reports the lock conflict
+            return None  # Another process holds the lock. `DataDirectory.open` reports that later.
         with opened(files, lock_fd):
             finish_swap(files, path, options.segment_bytes, random_bytes)
             try:
@@ -176,8 +177,8 @@ def _move_out(files: Files, root: Path, old_dir: Path) -> None:
     old_log_dir = old_dir / LOG
     for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
-    # Create a lock file in the archived directory, so that `raftkeeper data inspect` can open the
-    # archive.
+    # `raftkeeper data inspect` expects a lock file. Create one in `old_dir`, so that the command can open the old
+    # data.
     files.close(files.create(old_dir / LOCK))
     for old in list(_old_data(files, root)):
         new = old_dir / old.relative_to(root)

@@ -26,7 +26,7 @@ def sync_to_disk(fd: int) -> None:
             fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
             return
         except OSError as error:
-            if error.errno != errno.ENOTSUP:  # some network file systems return ENOTSUP
+            if error.errno != errno.ENOTSUP:  # If F_FULLFSYNC is unsupported, use fsync.
                 raise
     os.fsync(fd)
 

@@ -250,12 +250,14 @@ class LogScan:
                     segment, offset, f"entries {last_index + 1} to {first - 1} are missing"
                 )
             if not index.is_empty:
-                # Fast path: the block almost always continues the log, so no term lookup is needed.
+                # A block almost always starts right after the last entry. In that case the preceding term is simply
+                # the last term, and no lookup is needed.
                 next_one = first == last_index + 1
                 before = index.last_term if next_one else index.term_at(first - 1)
         terms = [location[1] for location in locations]
-        # Check the term against the preceding entry only, not against the entries being overwritten. Those may have
-        # a newer term, because a new leader also replicates entries from earlier terms.
+        # Terms must not decrease along the log. However, a block may overwrite entries that have a higher term,
+        # because a new leader also replicates entries from earlier terms. Compare only with the entry that precedes
+        # the block.
         if terms != sorted(terms) or (before is not None and first_term < before):
             raise _corruption(segment, offset, f"the term decreases at entry {first}")
 

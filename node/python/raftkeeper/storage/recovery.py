@@ -100,7 +100,9 @@ def recover(
         _check_log_covers_snapshot(corruption, image, snapshot_index)
     is_short = image.ends_early is not None or skipped is not None
     if snapshot is not None and mark.last == (snapshot.term, snapshot.index):
-        # A previous startup detected the truncated log, but crashed before it finished the repair.
+        # After finding a truncated log, startup resets `mark.last` to the end of the remaining data, which here is
+        # the snapshot. A previous startup may have done that and crashed before finishing the repair, so still
+        # treat the log as truncated.
         is_short = True
     fits = _check_consistency(root, image, snapshot, hard_state.state.term, is_short=is_short)
     if skipped is not None:
@@ -124,8 +126,8 @@ def _build_result(
 ) -> Recovered:
     index, mark = image.index, hard_state.mark
     snapshot_index = snapshot.index if snapshot else 0
-    # If the remaining data reaches the last recorded entry (`mark.last`), nothing was lost. This holds only after a
-    # clean shutdown, because after a power failure the mark may be out of date.
+    # A clean shutdown records the log's last entry in `mark.last`. If the snapshot or the log still reaches that
+    # entry, nothing was lost. After a power failure, `mark.last` may be out of date and proves nothing.
     is_complete = mark.closed and mark.last <= _find_last(image, snapshot)
     lost = None if is_complete else image.ends_early
     return Recovered(
@@ -272,7 +274,8 @@ def _check_consistency(
     index = image.index
     snapshot_index = snapshot.index if snapshot else 0
     if image.restart_index > snapshot_index:
-        # This member has already acknowledged the snapshot to the leader, so it must not start without it.
+        # The log was restarted after a snapshot from the leader, but that snapshot is now missing. Refuse to start,
+        # because this member has already acknowledged the entries that the snapshot covers.
         problem = f"the snapshot covering entry {image.restart_index} is missing"
         raise StorageError(root / SNAPSHOTS, problem, CORRUPTION_HINT)
     if index.is_empty:

@@ -99,8 +99,8 @@ class SegmentAllocator:
             files.sync_directory(self._directory)
         except OSError:
             files.close(fd)
-            # The temporary file no longer exists if the rename succeeded. The renamed file can stay, because a
-            # retry overwrites it.
+            # Try to remove the temporary file. If the error came after the rename, the file already has its final
+            # name. It can stay there, because a retry overwrites it.
             with suppress(OSError):
                 files.remove(temporary)
             raise
@@ -156,7 +156,7 @@ def remove_segments(files: Files, directory: Path, segments: list[Segment]) -> N
     """
     while segments:
         segments[0].close(files)
-        # Ignore a missing file, because an earlier attempt may have removed it before failing.
+        # The file may already be gone if an earlier call removed it and then failed to sync the directory.
         with suppress(FileNotFoundError):
             files.remove(segments[0].path)
         files.sync_directory(directory)

@@ -159,8 +159,8 @@ def read_contents(files: Files, fd: int, path: Path) -> tuple[SnapshotMeta, Iter
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
-    # Check the declared size first. If a frame declares one, zstandard allocates that much and ignores
-    # max_output_size.
+    # If a frame declares its decompressed size, zstandard allocates that much memory and ignores max_output_size.
+    # Check the declared size against the limit first.
     declared = zstandard.frame_content_size(frame)
     if declared > bytes_max:
         raise zstandard.ZstdError(

@@ -98,7 +98,7 @@ class Wal:
     def purgeable(self, index: int) -> list[Segment]:
         """Return the segments that `detach_purgeable` would detach."""
         self.follow()
-        # Stop at the first segment that is still open, because its last block may be in flight.
+        # Stop at the first segment whose file is still open, because a write to it may still be in progress.
         return list(
             takewhile(lambda one: one.last_index <= index and one.fd == CLOSED, self._segments[:-1])
         )

@@ -54,7 +54,7 @@ class Disk(Protocol):
 class Writer(LogWriter):
     """Appends to the log on one background thread, and creates and removes segments on another."""
 
-    # The Rust base class takes its arguments in `__new__`.
+    # The Rust base class takes its arguments in `__new__` rather than `__init__`, so pass them to it here.
     def __new__(
         cls,
         _files: Files,
@@ -128,7 +128,7 @@ class Writer(LogWriter):
 
     def _on_segment_needed(self) -> None:
         self._check_threads()
-        if not self.allocation_error:  # After an allocation error, the next tick retries instead.
+        if not self.allocation_error:  # After a failed attempt, leave the retry to `tick`.
             self._make_spare()
 
     def tick(self) -> None:

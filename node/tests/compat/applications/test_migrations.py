@@ -18,7 +18,7 @@ from tests.compat.clickhouse.engine import Engine
 from harness.cluster import Ensemble, Server
 from harness.polling import wait_until
 
-# The timeout allows for downloading the applications on the first run.
+# Use a long timeout, because the first run downloads the applications under test.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(1200)]
 
 DAY_MS = 86_400_000
@@ -69,8 +69,8 @@ def test_clickhouse_works_after_migration(migration: Migration, tmp_path: Path) 
         engine.query("INSERT INTO app.events (k) VALUES (2)")
     target = migration.cut_over()
     with clickhouse(tmp_path, target) as engine:
-        # This row was already inserted before the cutover. ClickHouse must find its migrated deduplication znode
-        # and skip it.
+        # The same row was inserted before the cutover, which created a deduplication znode. ClickHouse must find
+        # that znode on the new ensemble and skip the insert.
         engine.query("INSERT INTO app.events (k) VALUES (2)")
         engine.query("INSERT INTO app.events (k) VALUES (3)")
         engine.query("ALTER TABLE app.events ADD COLUMN c UInt8 DEFAULT 3")

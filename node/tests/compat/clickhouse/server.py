@@ -73,8 +73,8 @@ class ClickHouse(Process):
         return ["clickhouse-server", f"--config-file={configuration}"]
 
     def close(self) -> None:
-        # ClickHouse may hang during shutdown if ZooKeeper is gone, and is then killed. Do not fail
-        # the test in that case.
+        # If ZooKeeper has already stopped, ClickHouse may hang during shutdown. The base class then kills it and
+        # raises ProcessError, which should not fail the test.
         with contextlib.suppress(ProcessError):
             super().close()
 

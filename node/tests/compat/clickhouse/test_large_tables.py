@@ -147,7 +147,8 @@ def clone_part(node: Node, original: Path, count: int) -> None:
     with RawClient(node.port, DEADLINE_S) as client:
         header = client.handshake().get(f"{PARTS}/{original.name}").data()
     create(node, ((f"{PARTS}/{name}", header) for name in names))
-    # Advance the partition's block number past the cloned parts, by creating sequential znodes.
+    # ClickHouse takes block numbers from sequential znodes. Create one such znode per cloned part, so that later
+    # inserts do not reuse the numbers of the clones.
     lock = f"{TABLE}/block_numbers/{partition}/block-", b""
     create(node, [lock] * count, wire.EPHEMERAL | wire.SEQUENTIAL)
 

@@ -20,7 +20,7 @@ from tests.compat.convert.old_zookeeper import RELEASES, OldZooKeeper
 from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper, applied_zxid
 from harness.polling import wait_until
 
-# The timeout allows for downloading six ZooKeeper releases on the first run.
+# Use a long timeout, because the first run downloads six ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 SETTINGS = ServerProfile(

@@ -121,7 +121,7 @@ def _variables(kind: str, outcomes: Path, nodes: int, only: Sequence[str]) -> di
         "RAFTKEEPER_PYTHON": os.environ.get("RAFTKEEPER_PYTHON", sys.executable),
         "ZOOKEEPER_VERSION": "3.9.7",
         "ZOOKEEPER_CLUSTER_SIZE": str(nodes),
-        # Set CI, because kazoo otherwise skips its server version test.
+        # kazoo skips its server version test unless the CI variable is set.
         "CI": "true",
     }
 

@@ -56,7 +56,7 @@ def build(into: Path) -> Path:
     """
     source = _source()
     client = next(source.glob("*/zookeeper-client/zookeeper-client-c"))
-    library = next(source.rglob("libzookeeper_mt.a"))  # provides the generated Jute records
+    library = next(source.rglob("libzookeeper_mt.a"))  # linked for its Jute serialization code
     program = into / "client"
     names = ("zookeeper", "recordio", "zk_log", "zk_hashtable", "mt_adaptor", "addrvec")
     _run(

@@ -70,7 +70,8 @@ class Tab:
         for theme, size in variants:
             self.page.emulate_media(color_scheme=theme)  # type: ignore[arg-type]
             self.page.set_viewport_size(size)  # type: ignore[arg-type]
-            # Pause the updates, because axe cannot check elements that are replaced while it runs.
+            # Pause the page's live updates, because the axe accessibility checker cannot check elements that are
+            # replaced while it runs.
             with self._paused():
                 result = Axe().run(self.page).response
             if directory:

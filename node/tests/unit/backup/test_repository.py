@@ -218,7 +218,8 @@ def test_restore_can_be_retried_after_an_interrupted_directory_swap(tmp_path: Pa
     (tmp_path / "staging").mkdir()
     for name in ("lock", "swap", "hard_state"):
         (tmp_path / name).touch()
-    # The restore accepts the leftover files and fails only because the backup does not exist.
+    # The files left by the interrupted swap must not block the restore. It should get far enough to report that the
+    # backup file does not exist.
     with pytest.raises(BackupError, match="No such file"):
         restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap")
 

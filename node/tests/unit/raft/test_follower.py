@@ -137,8 +137,7 @@ def test_rewritten_entry_is_durable_only_after_its_second_write() -> None:
         (2, 3, Entry(3, 3, 2, b"b")),
         (1, 4, Entry(3, 2, 2, b"a")),
     ):
-        # The third leader resends the first leader's entry, followed by an entry from the current
-        # term.
+        # The leader of term 4 resends the entry from term 2, followed by an entry from its own term.
         own = (Entry(4, 4, 1, b""),) if term == 4 else ()
         core.step(Append(leader, 3, term, 2, 2, (entry, *own), 2, 1))
         numbers.append(core.ready().number)

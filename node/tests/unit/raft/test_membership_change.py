@@ -47,8 +47,8 @@ def test_new_member_id_is_confirmed_on_commit() -> None:
     assert leader.confirmed_members() == follower.confirmed_members() == {1, 2, 3, 4}
     scenario.do("settle")
     assert leader.confirmed_members() == follower.confirmed_members() == {1, 2, 3, 4, 5}
-    # A restarted member forgets its commit index, so it trusts only the previous membership, which must have been
-    # committed.
+    # A restarted member forgets its commit index, so it cannot tell whether the change that added member 5 was
+    # committed. It confirms only the members of the previous membership, which must have been committed.
     scenario.do("crash 1")
     scenario.do("restart 1")
     assert core_of(scenario, 1).confirmed_members() == {1, 2, 3, 4}

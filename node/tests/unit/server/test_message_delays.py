@@ -49,7 +49,7 @@ def test_write_takes_the_documented_number_of_message_delays(
         nodes.settle()
         for xid in (1, 2, 3):
             for member in nodes.all:
-                member.clock.us += 10_000  # long enough that no batch is delayed
+                member.clock.us += 10_000  # skip ahead so that the leader sends at once
             node.responses.clear()
             node.feed(conn, wire.request_frame(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"")))
             assert count_delays(nodes, node) == expected

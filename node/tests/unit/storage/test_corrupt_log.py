@@ -133,7 +133,7 @@ def test_snapshot_replaces_a_fully_corrupt_log_only_after_a_clean_shutdown(
     settle(writer)
     assert member.recover().last_index == LAST + 1
     member.files = kept
-    member.start()  # never stopped, to simulate a killed process
+    member.start()  # leave the member running, so that its files look as if it was killed
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
     with pytest.raises(StorageError, match="header is corrupt"):

@@ -181,7 +181,7 @@ def test_recovery_adopts_term_of_received_snapshot(
     writer.write(1, (3, 1), [(index, 3, 2, b"x") for index in range(1, 11)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
-    # Also test a log that has already been reset to start at the snapshot.
+    # If `restarted` is set, reset the log to start at the snapshot before recovery runs.
     if restarted:
         writer.write(2, None, [], restart=(50, 4))
         settle(writer)

@@ -200,7 +200,8 @@ def test_end_of_log_marker_is_updated_after_each_block() -> None:
     for index in (1, 2, 3):
         fixture.writer.write(index, None, [(index, 2, 2, b"x")])
         fixture.writer.poll()
-    # The marker is fsynced only for the first block of a segment, so a power failure would lose the later updates.
+    # The end-of-log marker is written after every block, but is fsynced only after the first block of a segment.
+    # After a power failure, the marker would therefore still point to entry 1.
     assert mark_on_disk(fixture).last == (2, 1)
     before = fixture.files.steps
     fixture.writer.write(4, None, [(4, 2, 2, b"x")])

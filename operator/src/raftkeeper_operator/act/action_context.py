@@ -57,7 +57,8 @@ async def get_owned(context: ActionContext, resource: Resource, name: str) -> Ob
         return found
     conflict = f"{resource.kind} {name} exists and does not belong to this cluster"
     if label(found, labels.CLUSTER) == cluster.name:
-        # Do not update an object whose owner was deleted, because Kubernetes is about to garbage-collect it.
+        # The object was left behind by a deleted cluster of the same name. Do not reuse it, because Kubernetes is
+        # about to garbage-collect it.
         raise PreconditionFailed(
             f"{resource.kind} {name} belongs to a previous cluster of the same name; delete it "
             "if Kubernetes does not garbage-collect it"

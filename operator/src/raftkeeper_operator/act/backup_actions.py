@@ -106,8 +106,9 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
     try:
         await context.kube.create(job)
     except Conflict:
-        # The Job already exists, usually because an earlier reconcile stopped before writing the status. The
-        # next reconcile checks who owns the Job.
+        # The Job already exists, usually because an earlier reconcile created it and was interrupted before
+        # updating the backup's status. Assume that the Job belongs to this backup. The next reconcile verifies
+        # that.
         pass
     except Rejected as error:
         message = f"the backup Job cannot be created: {error}"
@@ -168,7 +169,8 @@ async def _create(context: BackupContext, action: CreateBackup) -> None:
     try:
         await context.kube.create(body)
     except Conflict:
-        # An earlier reconcile created the backup but stopped before writing the status.
+        # The backup already exists, because an earlier reconcile created it and was interrupted before updating the
+        # schedule's status.
         pass
     context.scheduled[action.schedule] = {
         "lastScheduledAt": timestamp(action.due_ms),

@@ -81,8 +81,8 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
             f"Secret {action.secret} does not hold an operator-issued certificate"
         )
     if before is None:
-        # Use create rather than server-side apply, so that two operator replicas that generate a CA
-        # concurrently cannot mix their keys and certificates.
+        # Two operator replicas may each generate a CA at the same time. Use create, so that the second write fails.
+        # Server-side apply could combine one replica's key with the other's certificate.
         await kube.create(desired)
     elif decode(before) != data:
         desired["metadata"]["resourceVersion"] = version_of(before)

@@ -95,7 +95,7 @@ def _description(field: Schema) -> str:
 
 
 def _table_description(field: Schema) -> str:
-    # Escape angle brackets so that placeholders are not rendered as HTML.
+    # Escape `|`, which would end the Markdown table cell, and angle brackets, which would be parsed as HTML.
     return _description(field).replace("|", "\\|").replace("<", "&lt;").replace(">", "&gt;")
 
 

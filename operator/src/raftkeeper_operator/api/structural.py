@@ -101,8 +101,9 @@ class _Converter:
     def _serialized_default(self, field: Schema, converted: Schema, default: Any) -> Any:
         """Return a field's default as it would appear in a manifest."""
         if "$ref" in field:
-            # The API server validates a default before it fills in nested defaults. An object with validation rules
-            # therefore needs a fully populated default. Other objects can default to `{}`.
+            # The API server validates an object's default value before it fills in the defaults of the object's
+            # fields, so `{}` could fail validation. If the object has validation rules, spell out every field in
+            # its default. Otherwise use `{}`.
             model = self._models[field["$ref"].rpartition("/")[2]]
             full = model().model_dump(by_alias=True, exclude_none=True, mode="json")
             return full if _has_rules(converted) else {}

@@ -84,7 +84,8 @@ async def run(
     on_signal: Callable[[], None],
 ) -> None:
     """Run kopf until `stop` is set or kopf exits. Call `on_signal` on SIGTERM or SIGINT."""
-    # Set POD_ID, because kopf otherwise looks up the user name, which fails for a platform-assigned user ID.
+    # Unless POD_ID is set, kopf looks up the current user's name to identify itself. That lookup fails on platforms
+    # such as OpenShift, which assign a user ID that has no name.
     os.environ.setdefault("POD_ID", socket.gethostname())
     existing = asyncio.all_tasks()
     tasks = await kopf.spawn_tasks(
@@ -115,6 +116,6 @@ def _configure(settings: kopf.OperatorSettings) -> None:
     settings.watching.connect_timeout = 10
     settings.networking.request_timeout = 30
     settings.networking.connect_timeout = 10
-    # kopf stops retrying once these delays are used up. The liveness probe then fails because a
-    # cluster has no reconcile task, and Kubernetes restarts the operator.
+    # After an error, kopf retries with these delays and then gives up. If that leaves a cluster without a reconcile
+    # task, the liveness probe fails and Kubernetes restarts the operator.
     settings.queueing.error_delays = (1, 2, 4, 8, 15, 30)

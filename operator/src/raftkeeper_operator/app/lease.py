@@ -137,8 +137,8 @@ class Lease:
             log.warning("lease.unreachable", lease=self._wanted.name, error=str(error))
             return _Outcome.UNKNOWN
         if outcome is _Outcome.HELD:
-            # Use the time at which the request was sent, so that this replica considers the Lease expired
-            # before any other replica does.
+            # Record when the renewal was sent, not when it was acknowledged, so that this replica considers the
+            # Lease expired before any other replica does.
             self._renewed_at = started
         return outcome
 
@@ -161,8 +161,8 @@ class Lease:
         spec["holderIdentity"] = self._wanted.identity
         spec["leaseDurationSeconds"] = round(DURATION_S)
         spec["renewTime"] = _now()
-        # Send the Lease with the resourceVersion that was read, so that only one replica can take over an
-        # expired Lease.
+        # `lease` still carries the resourceVersion returned by the GET. If several replicas try to take over an
+        # expired Lease at once, only the first PUT succeeds.
         self._access.request(Call("PUT", self._path(), (), lease), CALL_DEADLINE_S)
         return True
 

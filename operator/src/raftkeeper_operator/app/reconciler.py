@@ -76,7 +76,8 @@ class ClusterReconciler:
     async def _handle_invalid_spec(self, key: Key, error: InvalidSpec) -> ReconcileResult:
         body = await self._kube.get(CLUSTERS, *key)
         if body is None or body["metadata"].get("deletionTimestamp"):
-            # Stop reconciling the cluster, so that an invalid spec does not block its deletion.
+            # The cluster is gone or is being deleted. Stop reconciling it, so that its invalid spec does not block
+            # the deletion.
             self._forget(key)
             return ReconcileResult(IMMEDIATE_S, finished=True)
         log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))

@@ -132,7 +132,8 @@ class KubeAccess:
 
         watcher: Any = watch.Watch()  # type: ignore[no-untyped-call]
         try:
-            # Passing timeout_seconds disables the library's own reconnection. The caller retries with backoff.
+            # The client library reconnects by itself unless timeout_seconds is passed, even as None. Pass it, so
+            # that the caller can reconnect with backoff instead.
             for event in watcher.stream(send, timeout_seconds=None):
                 if event is not None:
                     yield event["raw_object"]

@@ -69,8 +69,8 @@ def why_not_recoverable(facts: Facts, survivor: str) -> str:
     `survivor` is the name of the pod whose data should be kept, or '' to choose one automatically.
     """
     nodes, state = moved_nodes(facts), facts.state
-    # Wait for all pods to be updated. A pod that still has its old address would not recognize
-    # itself as the survivor of the forced recovery, and would archive its data.
+    # Wait until every pod has its new address. The forced recovery identifies the survivor by address, so a
+    # survivor that still had its old address would not recognize itself and would archive its data.
     revisions = [(item.name, item.revision) for item in state.stateful_sets]
     revisions += [(pod.name, pod.revision) for pod in state.pods]
     if old := [name for name, revision in revisions if revision != facts.desired.revision]:
@@ -126,8 +126,9 @@ def _new_pod(facts: Facts, member: Member) -> str:
     for pod in facts.state.pods:
         if pod.node is not None and pod.node.incarnation == member.incarnation:
             return pod.name
-    # A non-voter's pod may not be running yet. If the StatefulSet is still in the spec, assume that the pod name is
-    # unchanged. If the volume is missing, the member is later replaced.
+    # No running pod reports this member's incarnation. For a non-voter, the pod may not have started yet, so assume
+    # that it keeps its name as long as its StatefulSet is in the spec. If its volume turns out to be missing, the
+    # member is replaced later.
     keeps_name = not member.votes and Slot.of(member.pod).stateful_set in facts.sizes
     return member.pod if keeps_name else ""
 

@@ -139,8 +139,8 @@ def reconcile_budget(facts: Facts) -> Plan | None:
     if wanted is None or (budget is not None and budget.min_available == wanted):
         return None
     if budget is not None and budget.min_available > wanted and facts.settled is None:
-        # Do not lower minAvailable yet, because the departing voters count toward quorum until the membership
-        # change commits.
+        # A membership change may still be in progress, and voters that are being removed count toward quorum until
+        # it commits. Do not lower minAvailable before then.
         return None
     ensemble = facts.state.ensemble
     count = len(ensemble.voters) if ensemble is not None else 0

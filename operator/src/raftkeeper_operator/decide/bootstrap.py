@@ -242,7 +242,7 @@ def _restart_outdated_pods(facts: Facts, opened_ms: int) -> Plan | None:
     restarted too.
     """
     if not all(stateful_set.current for stateful_set in facts.state.stateful_sets):
-        return None  # wait for the new pod template, which may add the restore container
+        return None  # a restarted pod needs the new template, which may add the restore container
     for pod in facts.state.pods:
         if pod.created_ms <= opened_ms and not pod.terminating:
             return act(

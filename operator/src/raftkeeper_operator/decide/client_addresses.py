@@ -29,9 +29,9 @@ def _updates(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
         for member in filter(facts.is_ours, ensemble.at(wanted.pod)):
             current = member.client_address
             is_pod_name = current.rpartition(":")[0] == member.address.rpartition(":")[0]
-            # While the new address is pending, keep advertising the previous one, which probably
-            # still works. But stop advertising a pod's DNS name, because external clients cannot
-            # resolve it.
+            # If the member's external address is not available yet, keep advertising the current address, which
+            # probably still works. The exception is the pod's DNS name: withdraw it, because external clients
+            # cannot resolve it.
             if current == wanted.address or (wanted.pending and not is_pod_name):
                 continue
             yield act(

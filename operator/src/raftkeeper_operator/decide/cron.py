@@ -29,7 +29,8 @@ class Schedule:
 
     def latest(self, after_ms: int, until_ms: int) -> int:
         """Return the last scheduled time in (`after_ms`, `until_ms`], or 0 if there is none."""
-        # Start one second later, because CronSim excludes its starting point from the results.
+        # CronSim excludes its starting point from the results. Search backward from one second after `until_ms`, so
+        # that `until_ms` itself can match.
         found = self._first(until_ms // 1000 + 1, reverse=True)
         return found if found > after_ms else 0
 

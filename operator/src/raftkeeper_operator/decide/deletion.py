@@ -82,8 +82,8 @@ def detach_volumes(facts: Facts) -> Plan | None:
     )
     if plan := facts.first_possible(policies):
         return plan
-    # Wait for the StatefulSet controller to observe the new retention policy. Until then, the
-    # controller may add the volumes' owner references back.
+    # Wait for the StatefulSet controller to observe the new retention policy before removing the volumes' owner
+    # references. Until then, the controller could add them back.
     if late := [
         stateful_set.name for stateful_set in state.stateful_sets if not stateful_set.observed
     ]:
@@ -93,7 +93,8 @@ def detach_volumes(facts: Facts) -> Plan | None:
             target=late[0],
             recheck_ms=RECHECK_MS,
         )
-    # Include volumes that the operator has not adopted yet, because a StatefulSet may already own them.
+    # Also detach volumes that the operator has not adopted yet. If one of the cluster's StatefulSets owns such a
+    # volume, Kubernetes would delete the volume along with the StatefulSet.
     stateful_sets = {stateful_set.uid for stateful_set in state.stateful_sets}
     return facts.first_possible(
         act(

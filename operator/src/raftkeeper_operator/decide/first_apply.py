@@ -96,8 +96,8 @@ def _immutable_difference(facts: Facts) -> str:
     """Describe a difference from the spec that cannot be updated in place, or return '' if there is none."""
     desired = facts.desired
     claims = (desired.storage_bytes, desired.log_bytes, desired.data_class, desired.log_class)
-    # Keep StatefulSets that have bound volumes, even if the spec no longer requires them. A bound
-    # volume may hold data, and only its pod can report whether it does.
+    # Treat a StatefulSet with a bound volume as needed, even if it is no longer in the spec. The volume may hold
+    # data, and the operator can find out only by asking the pod that mounts it.
     needed = {*facts.sizes, *(v.stateful_set for v in facts.state.volumes if not v.unbound)}
     for stateful_set in facts.state.stateful_sets:
         if (

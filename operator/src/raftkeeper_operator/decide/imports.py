@@ -96,12 +96,13 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
             continue
         is_due = facts.state.now_ms - job.finished_ms >= RETRY_MS
         if job.succeeded and not is_due:
-            continue  # the leader's status is stale: it was read before the Job finished
+            continue  # the copy just succeeded, and the leader's status may not show that yet
         why = f"Job {job.name} failed: {job.problem or 'it reported no result'}"
         if not is_due:
             return wait(FAILED, f"{why}; retrying shortly", target=job.name)
-        # If the copy Job failed, delete all Jobs, because the inspection results may be out of date. Delete the
-        # copy Job last. If the operator crashes partway, it then still sees the failure and resumes the cleanup.
+        # If the copy Job failed, delete the inspection Jobs too, because their results may be out of date. Delete
+        # the copy Job last, so that an operator that crashes partway still finds the failed Job and resumes the
+        # cleanup.
         stale = sorted(jobs, key=lambda other: other is copy) if job is copy else [job]
         return _delete(facts, stale, FAILED, why)
     return None

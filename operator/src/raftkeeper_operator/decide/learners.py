@@ -31,8 +31,8 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
         return wait("VersionSkew", f"{slot.pod} cannot be added: {incompatible}", target=slot.pod)
     order = facts.order
     if order is not None and node.recovery_epoch < order.epoch:
-        # Restart the pod before adding it, so that it applies the latest forced recovery now. Applying the
-        # recovery at a later restart would discard the member's data.
+        # This node has not applied the latest forced recovery. A node does that at startup, and discards its data
+        # in the process. Restart the pod now, so that this does not happen after the node has become a member.
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingForRecovery",
@@ -96,8 +96,8 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
             target=slot.pod,
         )
     if not pod.ready and not (pod.node is not None and pod.node.draining):
-        # Promote the learner only once its pod is ready. Otherwise the pod's startup time would
-        # count against the rollout deadline.
+        # Promote the learner only once its pod is ready. The rollout's progress deadline applies to voters, so a
+        # voter whose pod is still starting could be mistaken for a stalled rollout.
         problem = (
             pod.node.reason if pod.node is not None else ""
         ) or "its readiness probe has not succeeded yet"

@@ -137,7 +137,8 @@ def _unsettled(facts: Facts, ensemble: Ensemble, restarting: Pod) -> str:
         if pod is restarting:
             continue
         if pod is None:
-            # A missing pod blocks the restart only if it is expected to come back.
+            # A missing pod blocks the restart only if it is expected to come back, that is, if it is still a member
+            # or its StatefulSet will recreate it.
             stateful_set = facts.state.stateful_set(slot.stateful_set)
             if ensemble.at(slot.pod) or (stateful_set and slot.ordinal < stateful_set.replicas):
                 return slot.pod

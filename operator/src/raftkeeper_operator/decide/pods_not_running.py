@@ -74,8 +74,8 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         for pod in facts.state.pods
         if pod.unschedulable
         and not pod.terminating
-        # Use >=, because timestamps have one-second resolution and the member may have moved in the same
-        # second in which the pod was created.
+        # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
+        # same second in which this pod was created.
         and (
             latest_ms >= pod.created_ms or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
         )

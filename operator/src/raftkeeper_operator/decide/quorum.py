@@ -100,13 +100,13 @@ def majority_is_lost(facts: Facts) -> bool:
     See the module docstring for the algorithm.
     """
     nodes = _logs(facts)
-    # Fall back to the voters recorded in the nodes' logs, because a recreated RaftKeeperCluster has
-    # no status that lists them.
+    # The voters normally come from the cluster's status. A RaftKeeperCluster that was deleted and recreated has no
+    # status, so fall back to the voters recorded in the nodes' logs.
     previous = previous_voters(facts) or logged_voters(facts)
     reporting = {node.member_id for node in nodes}
     any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)
-    # Do not count a lost voter that is no longer in the spec, because it may have been removed from
-    # the membership since the status was written.
+    # The list of voters may be out of date. Do not count a voter that has lost its data and is no longer in the
+    # spec, because it may already have been removed from the ensemble.
     counted = [
         v for v in previous if Slot.of(v.pod) in facts.wanted_slots or not why_lost(facts, v)
     ]

@@ -282,8 +282,8 @@ def _fence_stale_members(facts: Facts) -> Plan | None:
         return None
     for pod in facts.state.pods:
         node = pod.node
-        # Do not fence a member that is in contact with the leader. It is working, even if a stale pod status
-        # suggests otherwise.
+        # A member that is in contact with the leader belongs to the recovered ensemble, even if its pod's last
+        # reported status says otherwise. Do not restart it.
         in_contact = any(member.active for member in ensemble.at(pod.name))
         if (
             node is not None

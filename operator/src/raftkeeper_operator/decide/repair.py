@@ -110,8 +110,9 @@ def _why_disk_unavailable(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]
         if zone and zone not in facts.state.live_zones:
             return "", 0
         if volume.lost:
-            # Measure the outage from when the volume was lost, not from when the pod became
-            # unready, to allow time for a deleted Kubernetes Node to be recreated.
+            # A volume appears lost when its Kubernetes Node is deleted, but the Node may soon be recreated. To
+            # allow time for that, measure the outage from when the volume was lost, even if the pod became unready
+            # earlier.
             since_ms = max(since_ms, volume.lost_since_ms)
             return f"its volume {volume.name} is lost, or its node has been deleted", since_ms
     return "", 0

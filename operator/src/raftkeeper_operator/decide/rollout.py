@@ -52,8 +52,9 @@ def roll_out(facts: Facts) -> Plan | None:
         if pod.revision != target == stateful_sets.get(pod.stateful_set)
     ]
     if facts.state.ensemble is None or len(facts.state.ensemble.voters) < facts.desired.replicas:
-        # Some pods are outdated only because they still mount the volumes used to restore a backup. Do not restart
-        # them until all voters have joined, because that could cause an outage.
+        # After a restore, some pods are outdated only because they still mount the backup's volumes. Leave these
+        # pods running until all voters have joined, because a restart in an incomplete ensemble could cause an
+        # outage.
         outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
     if not outdated:
         return None

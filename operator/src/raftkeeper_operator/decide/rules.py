@@ -109,7 +109,7 @@ EXCLUSIVE: tuple[Rule, ...] = (
 """The exclusive rules: if one of them returns a plan, even a blocked one, no further rule is evaluated."""
 
 RULES: tuple[Rule, ...] = (
-    # These rules come first, because members cannot be observed until their pods exist.
+    # Create and start the pods first, because the operator cannot observe a member until its pod exists.
     create_stateful_sets,
     wake,
     adopt_volumes,
@@ -127,8 +127,8 @@ RULES: tuple[Rule, ...] = (
     # Renew certificates before applying user-requested changes, so that a slow change cannot delay
     # a renewal.
     renew_certificates,
-    # Apply the changes that the user requested. Pod templates come last, because pods depend on the
-    # other objects.
+    # Apply the changes that the user requested. Update pod templates and restart pods last, because the new pods
+    # depend on objects that the earlier rules apply.
     handle_transfer_request,
     undrain_members,
     scale,
@@ -153,9 +153,10 @@ RULES: tuple[Rule, ...] = (
     move_leader,
     explain_rollback,
     advertise_client_addresses,
-    # Rebalance clients after rollouts and scaling, because those move clients again.
+    # Rebalance clients only after rollouts and scaling, which disconnect clients and would undo the balance.
     rebalance_clients,
-    # Handle imports last. An import can wait for days, and would otherwise hide other problems in the status.
+    # Handle imports last. An import can stay in a waiting state for days, and the status shows only one plan, so it
+    # would hide the plans of any later rules.
     import_data,
 )
 """The non-exclusive rules, in priority order. `decide` picks the first plan whose action is not in backoff."""

@@ -68,8 +68,8 @@ def grow(
     blocked by a retained volume does not block other StatefulSets.
     """
     blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
-    # Also skip every pod with a higher ordinal than a blocked pod, because a StatefulSet creates pods in
-    # ordinal order.
+    # A StatefulSet's ordinals must be contiguous, so creating a pod also creates all pods with lower ordinals. If a
+    # blocked pod does not exist yet, skip the ordinals above it too.
     first = {
         slot.stateful_set: slot.ordinal for slot in reversed(blocked) if facts.pod_at(slot) is None
     }
@@ -102,8 +102,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
     if stateful_set is None or stateful_set.replicas > slot.ordinal:
         error = facts.creation_error(slot)
         why = f"cannot be created: {error}" if error else "does not exist yet"
-        # Poll, because a rejected pod creation produces only a Kubernetes Event, and the operator
-        # does not watch Events.
+        # Poll until the pod exists. If Kubernetes refuses to create it, the only sign is an Event, and Events do
+        # not trigger a reconcile.
         return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
     if not stateful_set.current and not stateful_set.deleting:
         # Update the pod template before scaling up. The old template may still mount volumes that only the first
@@ -126,8 +126,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 target=slot.pod,
             )
         if facts.desired.when_scaled is WhenScaled.RETAIN:
-            # Reuse the retained volume. `grow` has already skipped volumes that hold a member's data, and the
-            # pod reports an error if the volume belongs to another ensemble.
+            # Reuse the retained volume. This is safe because `grow` has already skipped volumes that hold a
+            # member's data. If the volume turns out to belong to another ensemble, the pod reports an error.
             if volume.retired_ms:
                 why = f"adopting retained volume {volume.name} for {slot.pod}; it belongs to no member"
                 return act(
@@ -237,8 +237,9 @@ def drain_and_remove(facts: Facts, ensemble: Ensemble, slot: Slot, member: Membe
             pod.name,
         )
     if pod is not None and pod.node is not None and not _drain_timed_out(facts):
-        # Wait until the pod is unready before removing its member. Otherwise, the PodDisruptionBudget would still
-        # count the pod, and a node drain could evict a voter that is needed for quorum.
+        # Wait until the pod is unready before removing its member. The PodDisruptionBudget counts ready pods, so it
+        # would count the removed member as a healthy voter and could allow the eviction of a voter that is needed
+        # for quorum.
         left = f"{pod.node.clients} clients left" if pod.node.clients else ""
         left = left or ("not been marked unready yet" if pod.ready and pod.node.draining else "")
         if left:

@@ -71,7 +71,8 @@ def stalled_pod(facts: Facts) -> Pod | None:
     target = target_revision(facts)
     if facts.state.revisions.good == target:
         return None
-    # Restart the progress deadline after each election, because no pod can be ready without a leader.
+    # No pod can become ready without a leader, so measure the progress deadline from no earlier than the last
+    # election.
     ensemble = facts.state.ensemble
     led_since_ms = ensemble.leader_since_ms if ensemble is not None else 0
     for pod in facts.voter_pods:

@@ -40,8 +40,8 @@ def add_bootstrap_container(
     tool, user_volumes = build_tool_container(
         cluster, node_container(template), container | {"volumeMounts": mounts}
     )
-    # Run this init container last, because a native sidecar such as a mesh proxy may have to
-    # provide the network first.
+    # This init container may need the network. Run it last, so that any sidecar that provides the network, such as
+    # a service mesh proxy, has already started.
     spec.setdefault("initContainers", []).append(tool)
     taken = {volume["name"] for volume in spec["volumes"]}
     spec["volumes"] += [*(item for item in user_volumes if item["name"] not in taken), *volumes]

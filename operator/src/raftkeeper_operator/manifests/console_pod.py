@@ -47,7 +47,7 @@ def build_console_pod(
     mounts, volumes = admin_mounts(), admin_volumes(cluster)
     if uses_client_tls:
         authority = secret_source(cluster.client_tls_secret, "ca.crt")
-        authority["secret"]["optional"] = True  # a certificate from a public CA has no ca.crt
+        authority["secret"]["optional"] = True  # ca.crt may be absent with a public CA
         volumes.append({"name": "client-authority", **authority})
         mounts.append({"name": "client-authority", "mountPath": CLIENT_TLS_DIR, "readOnly": True})
     if client_secret:

@@ -17,8 +17,8 @@ HBASE_TLS = {
 def build_discovery_config(cluster: ClusterContext) -> Object:
     """Build the ConfigMap `<cluster>-discovery`."""
     names, port = cluster.names, cluster.published_port
-    # Publish no pod names during an import. Clients could otherwise bypass the closed Services by connecting to the
-    # pods directly.
+    # During an import, the client Services have no endpoints, to keep clients out. Omit the pod names too, or
+    # clients could connect to the pods directly.
     pods = () if cluster.importing else cluster.wanted_pods
     return {
         "apiVersion": "v1",

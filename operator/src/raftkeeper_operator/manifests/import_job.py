@@ -109,8 +109,8 @@ def build_copy_job(
     else:
         assert spec.ensemble is not None
         command = _read_ensemble(spec.ensemble)
-    # Escape `$`, because Kubernetes expands $(NAME) in arguments and an expanded credential could
-    # end up in an error message.
+    # Kubernetes expands $(NAME) in arguments to the value of an environment variable. Escape `$`, or a crafted path
+    # could expand to the source credentials and leak them in an error message.
     command.arguments.append(f"--path={spec.path.replace('$', '$$')}")
     _add_target(command, cluster, pods)
     return _job(cluster, template, f"{cluster.name}-import", command, {})
@@ -140,8 +140,8 @@ def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command
 def _read_ensemble(source: SourceEnsemble) -> _Command:
     command = _Command(["import", "ensemble", ",".join(source.servers)])
     command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
-    # Expose the cut-over annotation as a file, which the kubelet refreshes when the annotation
-    # changes.
+    # The operator requests the cut-over by annotating the Job's pod. Mount that annotation as a file, which the
+    # kubelet keeps up to date, so that the running importer sees the request.
     request = {"fieldPath": f"metadata.annotations['{labels.CUT_OVER}']"}
     items = [{"path": CUT_OVER_FILE, "fieldRef": request}]
     command.mount("request", REQUEST_DIR, {"downwardAPI": {"items": items}})
@@ -163,9 +163,9 @@ def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...
     The members are addressed by pod name, because the client Service has no endpoints during an
     import.
     """
-    # Prefer TLS, because the connection carries the superuser token and all data. However, a user-provided
-    # certificate may lack ca.crt or the pod names. With such a certificate, use TLS only if there is no plaintext
-    # port.
+    # Prefer TLS, because the connection carries the superuser token and all imported data. However, the importer
+    # may be unable to verify a user-provided certificate, which may come without ca.crt or may not cover the pod
+    # names. With such a certificate, use TLS only if there is no plaintext port.
     has_own_certificate = cluster.client_tls_secret == cluster.names.tls_secret
     uses_tls = not cluster.serves_plain or (cluster.serves_tls and has_own_certificate)
     port = CLIENT_TLS_PORT if uses_tls else CLIENT_PORT
@@ -207,8 +207,9 @@ def _source_groups(cluster: ClusterContext) -> tuple[int, ...]:
         return ()
     if volumes.supplemental_groups is not None:
         return volumes.supplemental_groups
-    # Add no groups on a platform that assigns IDs, such as OpenShift. Such a platform gives this pod the same
-    # fsGroup as the source pods, and may reject other groups.
+    # Add no groups on a platform that assigns user and group IDs, such as OpenShift. There, this pod gets the same
+    # fsGroup as the source pods and can already read their files, and a pod that requests other groups may be
+    # rejected.
     return ZOOKEEPER_GROUPS if cluster.has_fixed_user_ids else ()
 
 

@@ -33,8 +33,8 @@ class Alert:
 ALERTS: Final = (
     Alert(
         "RaftKeeperNoLeader",
-        # The alert is suppressed during hibernation, provided that the operator's metrics are
-        # scraped too.
+        # Suppress this alert while the cluster is hibernated. The hibernation metric comes from the operator, so
+        # this works only if Prometheus scrapes the operator too.
         "(max(raft_has_leader{SERIES}) == 0 or absent(raft_has_leader{SERIES}))"
         " unless on () max(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}) == 1",
         "1m",
@@ -166,7 +166,8 @@ def build_prometheus_rule(cluster: ClusterContext) -> Object:
 
 def _alerting_rule(cluster: ClusterContext, alert: Alert) -> Object:
     series = f'{{namespace="{cluster.namespace}",{CLUSTER_LABEL}="{cluster.name}"}}'
-    # Match full StatefulSet names, because a prefix could also match another cluster's claims.
+    # Select volume claims by full StatefulSet name, because a prefix could also match the claims of another cluster
+    # with a similar name.
     stateful_sets = {
         cluster.names.stateful_set(zone) for zone in (None, *cluster.spec.placement.zones)
     }

@@ -103,8 +103,8 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
             "tls_certificate": f"{PEER_TLS_DIR}/tls.crt",
             "tls_key": f"{PEER_TLS_DIR}/tls.key",
             "tls_ca": f"{PEER_TLS_DIR}/ca.crt",
-            # Restrict peers by certificate name, because the same CA may also sign client
-            # certificates.
+            # Accept only peers whose certificate names a member of this cluster. The same CA may also sign client
+            # certificates, and a client must not be able to connect as a peer.
             "tls_names": list(cluster.names.member_patterns()),
         },
         "admin": {

@@ -195,8 +195,8 @@ def _spread(cluster: ClusterContext) -> Object:
         "topologyKey": placement.topology_key,
         "whenUnsatisfiable": "DoNotSchedule" if placement.requires_zones else "ScheduleAnyway",
         "labelSelector": _voters(cluster),
-        # Exclude tainted nodes from the spread calculation, or a zone outage would prevent pods
-        # from being scheduled anywhere.
+        # Kubernetes taints the nodes of a failed zone. Exclude tainted nodes from the spread calculation, or the
+        # empty failed zone would count toward the skew and block scheduling in the healthy zones.
         "nodeTaintsPolicy": "Honor",
     }
 
@@ -251,8 +251,8 @@ def _environment(cluster: ClusterContext) -> list[Object]:
             "name": "RAFTKEEPER__PEER__ADDRESS",
             "value": cluster.names.peer_address("$(POD_NAME)"),
         },
-        # Set this variable explicitly, because the image's default for it would take precedence
-        # over the configuration file.
+        # The container image sets this variable, and environment variables take precedence over the configuration
+        # file. The data directory must therefore be overridden here.
         {"name": "RAFTKEEPER__STORAGE__DATA_DIR", "value": DATA_DIR},
         *_tool_environment(cluster),
     ]

@@ -46,8 +46,8 @@ def build_stateful_set(
             "selector": {"matchLabels": {**selector(cluster.name), labels.ZONE: zone_label(zone)}},
             "template": for_stateful_set(cluster, template, revision, zone),
             "volumeClaimTemplates": claim_templates(cluster, data_bytes, log_bytes),
-            # Retain volumes on scale-down, because the operator deletes them itself once their
-            # members are removed.
+            # Never let Kubernetes delete volumes on scale-down. The operator handles a volume itself, after its
+            # member has been removed from the ensemble.
             "persistentVolumeClaimRetentionPolicy": {
                 "whenDeleted": retention.when_deleted,
                 "whenScaled": "Retain",
@@ -65,13 +65,14 @@ def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str
     spec = stateful_set["spec"]
     restore = None
     if cluster.restore is not None:
-        # The workload identity is injected only when a pod is created. Include its annotations in the digest, so
-        # that fixing them recreates a pod whose restore failed.
+        # A restore may authenticate through a cloud workload identity, which is configured by ServiceAccount
+        # annotations and injected only when a pod is created. Include the annotations in the digest, so that
+        # correcting them recreates a pod whose restore failed.
         identity = cluster.spec.service_account.annotations
         restore = [cluster.restore.model_dump(mode="json"), identity]
     placement = cluster.spec.placement
-    # Include the zone constraints in the digest, because they are not part of the pod template that
-    # all zones share.
+    # The zone constraints are added to each StatefulSet separately, so changing them does not change the shared pod
+    # template's revision. Include them in this digest, so that such a change is detected.
     pin: object = [placement.topology_key, placement.requires_zones] if placement.zones else None
     if stateful_set["metadata"]["labels"][labels.ZONE] == OBSERVERS:
         pin = placement_digest(cluster)

@@ -67,8 +67,8 @@ def _container_error(pod: Mapping[str, Any], status: Mapping[str, Any]) -> str:
     reason = str(waiting.get("reason") or "")
     if reason in STARTING:
         return describe_exit(pod, name, get_field(status, "state", "terminated") or {})
-    # In CrashLoopBackOff, `lastState` holds the cause of the crash. Ignore `lastState` for all
-    # other waiting reasons.
+    # In CrashLoopBackOff, `lastState` holds the cause of the crash. If the container is waiting for any other
+    # reason, `lastState` describes an earlier, unrelated exit, so ignore it.
     crash = get_field(status, "lastState", "terminated") if reason == "CrashLoopBackOff" else None
     detail = describe_exit(pod, name, crash or {})
     detail = detail or str(waiting.get("message") or "").strip().partition("\n")[0]

@@ -48,8 +48,9 @@ async def read_credentials(kube: Kube, cluster: ClusterContext) -> Credentials:
         elif problem := check(value):
             problems.append(f"{where}: {reference.key} {problem}")
         elif field == SUPER_DIGEST_FIELD:
-            # The fingerprint is visible in pod annotations. Use an HMAC keyed with the Secret's
-            # UID, so that the password cannot be brute-forced without access to the Secret.
+            # The fingerprint of the superuser digest is published in a pod annotation, where a plain hash could be
+            # used to brute-force the password. Use an HMAC keyed with the Secret's UID, so that an attacker would
+            # also need access to the Secret.
             fingerprint = hmac.new(uid_of(secret).encode(), value, "sha256").hexdigest()
     return Credentials(tuple(problems), fingerprint[:DIGEST_CHARACTERS])
 

@@ -61,8 +61,8 @@ async def evaluate_job(kube: Kube, job: Object, pods: list[Object], container: s
 
 def terminal_condition(job: Object) -> Mapping[str, Any]:
     """Return the condition that marks a Job as finished, or an empty mapping if it is still running."""
-    # Treat FailureTarget as finished too, because Kubernetes sets Failed only after it has deleted
-    # the Job's pods.
+    # Kubernetes sets FailureTarget as soon as a Job fails, but sets Failed only after the Job's pods have
+    # terminated. Treat both as finished, so that the failure is noticed without that delay.
     conditions = (condition(job, kind) for kind in ("Complete", "Failed", "FailureTarget"))
     return next((item for item in conditions if item.get("status") == "True"), {})
 

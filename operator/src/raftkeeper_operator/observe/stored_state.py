@@ -59,8 +59,8 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
         good=good,
         rejected=str(data.get(REJECTED) or ""),
         known=tuple(sorted(recorded)),
-        # Collect the revisions whose scheduling requirements differ from those of the last healthy
-        # revision. The set is empty until a healthy revision has been recorded.
+        # Collect the revisions whose scheduling requirements differ from those of `good`, the last revision known
+        # to be healthy. The set is empty if there is no such revision yet.
         other_requirements=frozenset(
             revision
             for revision, required in requirements.items()

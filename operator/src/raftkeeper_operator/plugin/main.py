@@ -71,7 +71,7 @@ def build_parser() -> argparse.ArgumentParser:
 
     def add(name: str, text: str) -> argparse.ArgumentParser:
         command = subparsers.add_parser(name, help=text)
-        # As with kubectl, these flags may also follow the command.
+        # As in kubectl, accept the kubeconfig flags after the subcommand as well as before it.
         _add_kubeconfig_flags(command, argparse.SUPPRESS)
         return command
 
@@ -216,8 +216,8 @@ def _add_console(console: argparse.ArgumentParser) -> None:
 
 
 def _open_browser(url: str) -> None:
-    # Open a browser only if there is a display. Otherwise `webbrowser` would open a text browser and consume
-    # the one-time link.
+    # The URL works only once. Without a display, `webbrowser` would use it up by opening a text browser, so open a
+    # browser only if there is a display.
     has_display = sys.platform != "linux" or bool(
         {"DISPLAY", "WAYLAND_DISPLAY"} & os.environ.keys()
     )

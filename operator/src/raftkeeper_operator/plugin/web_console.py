@@ -155,7 +155,8 @@ def _console_script(
     if options.client_secret:
         command.append(f"--client-certificate={IDENTITY_DIR}/tls.crt")
         command.append(f"--client-key={IDENTITY_DIR}/tls.key")
-    # Pass credentials on standard input, because the API server's audit log records exec arguments.
+    # Read the credentials from standard input. Arguments to `kubectl exec` would be recorded in the API server's
+    # audit log.
     lines = ["read -r RAFTKEEPER_AUTH", "export RAFTKEEPER_AUTH", shlex.join(command), "kill 1"]
     if uses_tls:
         lines[2] += ' --client-ca="$ca"'
@@ -235,7 +236,8 @@ def _relay_links(
                     f"{label} has stopped; retry, and raise --memory if the console's pod ran out of memory"
                 )
             if link := _LINK_PATH.search(line):
-                # Start port forwarding only now, because kubectl exits if the console is not listening yet.
+                # The console prints its link once it is listening. Start port forwarding only then, because
+                # `kubectl port-forward` exits if nothing is listening on the port.
                 if not path:
                     ports = f"{options.port or ''}:{CONSOLE_PORT}"
                     start("port forwarding", "port-forward", "--address=127.0.0.1", pod, ports)
@@ -264,7 +266,8 @@ def _stop(process: "subprocess.Popen[str]") -> None:
 def _read_lines(
     label: str, process: "subprocess.Popen[str]", lines: "queue.Queue[tuple[str, str | None]]"
 ) -> None:
-    # Close the pipe in this thread. A close from another thread would block until the read returns.
+    # Close the pipe in this reader thread. Closing it from another thread would block for as long as this thread is
+    # waiting for output.
     assert process.stdout is not None
     with process.stdout as output:
         for line in output:

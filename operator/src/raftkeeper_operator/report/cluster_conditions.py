@@ -286,8 +286,9 @@ def _upgraded(facts: Facts) -> Verdict:
     if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
         return no(C.UPGRADED, R.ROLLING_OUT, f"not ready yet: {', '.join(starting)}")
     if facts.state.upgrade_queue is not None and not is_rolled_out(facts, target):
-        # Report the rollout as in progress until all pods have stayed healthy. This keeps the next cluster in the
-        # upgrade queue waiting.
+        # After an operator upgrade, clusters are restarted in turn, and the next one waits for this condition.
+        # Report the rollout as in progress until all pods have stayed healthy, so that the next cluster does not
+        # start too early.
         return no(C.UPGRADED, R.ROLLING_OUT, "all pods must stay healthy on the new revision")
     return yes(C.UPGRADED, R.UP_TO_DATE, f"all pods run revision {target}")
 
@@ -309,7 +310,8 @@ def _disruption(facts: Facts) -> Verdict:
         present = [pod for pod in pods if pod is not None and not pod.terminating]
         reason = R.MEMBER_LAGGING if len(present) == len(unhealthy) else R.MEMBER_DOWN
         return no(kind, reason, f"not healthy: {names(unhealthy)}")
-    # Do not report the brief delay after a leader election as a blocker.
+    # Disruptions are blocked for a few seconds after every leader election. Ignore that blocker here, so that the
+    # condition does not flap.
     blockers = disruption_blockers(facts, ensemble, ensemble.voters[0])
     if others := [blocker for blocker in blockers if blocker != LEADER_IS_NEW]:
         return no(kind, R.CHANGE_IN_PROGRESS, others[0])

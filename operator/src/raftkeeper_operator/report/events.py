@@ -94,8 +94,8 @@ class EventRecorder:
             return
         warning = plan.reason in WARNINGS or bool(failure)
         note = f"{plan.message}: {failure}" if failure else plan.message
-        # A blocked plan's message can change every second. Ignore the message when deduplicating Events for blocked
-        # plans.
+        # The message of a blocked plan (one with no action) can change every second. Leave it out of the
+        # deduplication key, or every change would create a new Event.
         key = f"{plan.reason}\0{plan.target}" + ("" if plan.action is None else f"\0{note}")
         if not self._may_record(uid_of(cluster), key):
             return

@@ -32,15 +32,15 @@ async def label_members(kube: Kube, observation: Observation) -> None:
         wanted: dict[str, str | None] = {labels.MEMBER: str(node.member_id)}
         if ensemble is not None:
             votes = member is not None and member.votes
-            # Label a pod as a voter only after the membership change is committed, because the
-            # PodDisruptionBudget counts every pod that has the voter label.
+            # The PodDisruptionBudget counts every pod that has the voter label. Add the label only after the
+            # membership change is committed, so that a member whose promotion may still fail is not counted.
             if ensemble.settled or not votes:
                 wanted[labels.VOTER] = "true" if votes else None
             wanted[labels.ROLE] = _role(facts, ensemble, member)
         changes.append(_label(kube, PODS, observation.objects.get(PODS, pod.name), wanted))
         if node.corruption:
-            # Do not label the volumes of a member that reports corruption, because they may be empty
-            # replacements.
+            # The member may report corruption because one of its volumes was replaced with an empty one. Do not
+            # label its volumes, or the new one would appear to hold the member's data.
             continue
         for volume in observation.state.volumes_of(pod.stateful_set, pod.ordinal):
             if not volume.owned or volume.terminating:

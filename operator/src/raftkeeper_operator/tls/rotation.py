@@ -127,7 +127,8 @@ def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
     if is_signed_by(data[CERTIFICATE], authority.get(CERTIFICATE, "")):
         return Due(info.renew_ms, info.not_after_ms, covers_all=covers)
     if usable and _is_signed_by_trusted_ca(data, authority):
-        # Postpone renewal until the members trust the new CA, even if the certificate lacks a DNS name.
+        # The CA has been rotated, and the certificate is still signed by the previous CA. Wait until all members
+        # trust the new CA before reissuing the certificate, even if it is missing a required DNS name.
         return Due(min(_since(data) + PROPAGATION_MS, info.not_after_ms), info.not_after_ms)
     return Due(0, info.not_after_ms, covers_all=covers)
 

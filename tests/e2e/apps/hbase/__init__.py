@@ -26,8 +26,8 @@ CLIENT_TIMEOUT_S = 120
 # Extra time for the overhead of `kubectl exec`.
 EXEC_TIMEOUT_S = 30
 
-# Small heaps suffice for the tiny test tables. Each JVM also needs about as much off-heap memory as
-# heap.
+# The test tables are tiny, so small heaps suffice. The memory limits are higher, because each JVM needs about as
+# much off-heap memory as heap.
 SERVER_HEAP = "512m"
 CLIENT_HEAP = "128m"
 MEMORY_LIMITS = {"master": "1Gi", "region": "1Gi", "client": "384Mi"}
@@ -134,7 +134,7 @@ class HBase:
     def kill_master(self) -> None:
         """Kill the master with SIGKILL and wait for its container to restart."""
         before = self._restarts("master")
-        with suppress(CommandFailed):  # the container may end before this command does
+        with suppress(CommandFailed):  # killing the container may also kill this command
             self._exec("master", "sh", "-c", "kill -KILL -1")
         wait_until(
             lambda: self._restarts("master") > before,
@@ -155,8 +155,8 @@ class HBase:
         )
 
     def _try(self, args: Sequence[str]) -> bool:
-        # Also enforce the timeout inside the pod. Otherwise a hung client would keep running and use up the memory
-        # that the next client needs.
+        # A timeout on `kubectl exec` does not stop the process inside the pod, so also run the client under
+        # `timeout`. Otherwise, a hung client would hold memory that the next client needs.
         command = ["timeout", "--signal=KILL", str(CLIENT_TIMEOUT_S)]
         command += [
             "java",

@@ -21,8 +21,8 @@ NODE_GRACE = "16s"
 NODE_CHECK = "2s"
 ETCD_URL = f"http://{CONTROL_PLANE_ADDRESS}:{ETCD_PORT}"
 
-# etcd and the API server must start first. A controller exits if the API server has not yet created the default
-# RBAC roles.
+# Start etcd and the API server before the controllers, because a controller exits if the API server has not yet
+# created the default RBAC roles.
 SERVER = ("etcd", "apiserver")
 CONTROLLERS = ("controller-manager", "scheduler", "proxy")
 
@@ -61,7 +61,8 @@ def _commands() -> dict[str, list[str]]:
             # The tests use mutating admission policies to simulate platforms that inject a service mesh or assign
             # user IDs.
             "--feature-gates=MutatingAdmissionPolicy=true",
-            # Disable WatchList. It needs a newer etcd, and would make the operator's watches fail.
+            # The WatchList feature needs a newer etcd than this cluster runs. Disable it, or the operator's watches
+            # would fail.
             "--feature-gates=WatchList=false",
             "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
             "--anonymous-auth=false",

@@ -20,8 +20,8 @@ from e2e.providers.local.layout import (
 CHAIN = "RAFTKEEPER-E2E"
 # The chain that filters traffic between pods. `policies.py` maintains its rules.
 POLICY_CHAIN = f"{CHAIN}-POLICY"
-# The name prefix of kube-proxy's iptables chains. This assumes that no other Kubernetes cluster
-# runs on the host.
+# The name prefix of kube-proxy's iptables chains. Cleanup removes every chain with this prefix, so no other
+# Kubernetes cluster may run on the host.
 PROXY_CHAINS = ("KUBE-",)
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 
@@ -132,7 +132,7 @@ def _remove_pod_links() -> None:
         except ValueError:
             continue  # skip subnet routes and the default route
         if ours and "dev" in args:
-            # The link may already have disappeared with its network namespace.
+            # Ignore failures, because the link may already have been removed along with its network namespace.
             succeeds("ip", "link", "delete", args[args.index("dev") + 1])
 
 

@@ -100,8 +100,8 @@ def remove(node: Node) -> None:
         run("umount", "--lazy", mount)
     for namespace in (node.directory / "addresses").glob("*/10.*"):
         namespace.unlink()
-    # Include the unified hierarchy, because in hybrid cgroup mode the container runtime also creates v2
-    # groups.
+    # In hybrid cgroup mode, the container runtime also creates cgroup v2 groups under `unified`. Remove those as
+    # well.
     names = [*hierarchies(), "unified"]
     groups = [CGROUPS / hierarchy / node.pods_cgroup.lstrip("/") for hierarchy in names]
     for group in [*groups, node.daemons_cgroup]:
@@ -160,7 +160,8 @@ def _kubelet_config(node: Node) -> dict[str, object]:
         "containerRuntimeEndpoint": f"unix://{node.socket}",
         "cgroupDriver": "cgroupfs",
         "cgroupRoot": node.pods_cgroup,
-        # Enforce no node limits, because the kubelet does not own the host's cgroups.
+        # Do not enforce the node's allocatable resource limits, because the kubelet does not own the host's
+        # cgroups.
         "enforceNodeAllocatable": [],
         "failCgroupV1": False,
         "failSwapOn": False,
@@ -171,13 +172,14 @@ def _kubelet_config(node: Node) -> dict[str, object]:
         "staticPodPath": "",
         "nodeStatusUpdateFrequency": "4s",
         "nodeLeaseDurationSeconds": 12,
-        # Tolerate high disk usage without evictions, because the disk is shared with other programs.
+        # Other programs on the host may fill most of the disk. Do not let that trigger image garbage collection or
+        # pod evictions.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {"memory.available": "100Mi", "nodefs.available": "1%"},
         "serializeImagePulls": False,
         "registerWithTaints": [],
         "maxPods": 110,
-        # Restart containers without backoff, because the tests kill them often.
+        # The tests kill containers often, so cap the restart backoff at one second.
         "featureGates": {"KubeletCrashLoopBackOffMax": True},
         "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
         "syncFrequency": "10s",

@@ -13,8 +13,9 @@ from pathlib import Path
 
 # Grace period between SIGTERM and SIGKILL.
 STOP_TIMEOUT_S = 10.0
-# Shell script that launches a daemon and prints its PID. The shell joins the cgroup first, so that the daemon and
-# its children inherit it. When the shell exits, the daemon is reparented to init.
+# Shell script that launches a daemon and prints its PID. If $0 names a cgroup.procs file, the shell first joins
+# that cgroup, so that the daemon and its children inherit it. When the shell exits, the daemon is reparented to
+# init.
 START = '[ -z "$0" ] || echo $$ > "$0"; "$@" >&2 & echo $!'
 
 

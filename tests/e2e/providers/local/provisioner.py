@@ -110,8 +110,8 @@ class Provisioner:
         if volume["spec"]["persistentVolumeReclaimPolicy"] != "Delete":
             return
         name = volume["metadata"]["name"]
-        # Derive the directory from the volume's name instead of trusting the path in the
-        # PersistentVolume.
+        # Do not trust the path in the PersistentVolume, because a wrong path could delete unrelated host files.
+        # Derive the directory from the volume's name instead.
         for node in NODES:
             shutil.rmtree(node.volumes / name, ignore_errors=True)
         self._api.delete("persistentvolumes", None, name)

@@ -36,8 +36,8 @@ async def roll_back_majority(context: FaultContext) -> None:
     for slot in rolled_back:
         ensemble.nodes[slot].boot()
     await ensemble.progress()
-    # Remove the third member, which would otherwise detect the rollback. The ID of an initial
-    # member equals its testbed slot number.
+    # The third member still has the lost writes and would detect the rollback, so remove it. Its slot number is
+    # also its member ID, because it is one of the initial members.
     await ensemble.admin("member", "remove", str(slots[2]))
 
 

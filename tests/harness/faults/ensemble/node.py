@@ -21,10 +21,10 @@ FAULT_TEST_SETTINGS: Mapping[str, object] = {
     # Take snapshots often. This forces members to catch up from a snapshot after an outage, and makes some kills
     # land during a snapshot.
     "snapshot_every_entries": 3_000,
-    # Segments are small, because a full disk is noticed only after the two preallocated segments are
-    # used up.
+    # A node notices a full disk only after it has filled its two preallocated log segments. Keep the segments
+    # small, so that this happens quickly.
     "storage_segment_bytes": 1 << 20,
-    # A segment must be at least four times as large as the frame and batch limits combined.
+    # Lower these two limits to fit the small segments. A segment must be at least four times as large as their sum.
     "client_frame_bytes_max": 64 << 10,
     "storage_batch_bytes_max": 128 << 10,
 }

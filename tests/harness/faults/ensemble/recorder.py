@@ -86,8 +86,8 @@ class Recorder:
     """The second at which the workload stopped and the final checks began."""
     reconnects: int = 0
     lost_sessions: list[LostSession] = field(default_factory=list)
-    # The kazoo threads also use these counters, which is safe because `next` on `itertools.count`
-    # is atomic.
+    # The kazoo client threads share these counters with the event loop. No lock is needed, because `next` on
+    # `itertools.count` is atomic.
     _values: Iterator[int] = field(default_factory=lambda: count(1))
     _sessions: Iterator[int] = field(default_factory=lambda: count(1))
     _ephemerals: Iterator[int] = field(default_factory=lambda: count(1))

@@ -269,8 +269,8 @@ class Run:
             return True
         except ConnectionLostError:
             return False
-        # The session has not expired yet. Wait without reconnecting, because a reconnect would keep
-        # the session alive.
+        # The session is still alive, and connecting has just renewed it. Disconnect and wait for longer than the
+        # session timeout, so that it can expire before the next check.
         session.disconnect()
         due_us = now_us() + TIMEOUT_MS * 1000 * 3 // 2
         while now_us() < due_us:
@@ -304,8 +304,8 @@ class Run:
         list_names(EPHEMERALS)
         if not await session.drain(LISTING_DEADLINE_S) or len(found) != 2:
             raise UnhealthyError(f"cannot read the final state of node {slot}")
-        # Do not close the session, because that write would change the state before the next node
-        # is read.
+        # Disconnect without closing the session. Closing a session is a write, so the nodes that are read later
+        # would have a different state.
         session.disconnect()
         return FinalState(slot, found[QUEUE], found[EPHEMERALS])
 

@@ -14,7 +14,8 @@ from .data_loss import DATA_LOSS
 from .faults import FAULTS, Fault
 from .run import Run
 
-# Requests per second. This keeps requests in flight at all times, without overloading five nodes on two CPUs.
+# The default request rate, per second. It is high enough to keep requests in flight at all times, but does not
+# overload five nodes on two CPUs.
 RATE = 1_500.0
 
 

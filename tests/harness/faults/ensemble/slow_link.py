@@ -115,5 +115,5 @@ class SlowLink:
         try:
             os.write(sink, packet)
         except OSError:
-            # Count the packet as lost, because the device has been removed or its queue is full.
+            # The write fails if the network device has been removed or its queue is full. Count the packet as lost.
             self.lost += 1

@@ -105,7 +105,8 @@ class Testbed:
 
     def build(self) -> None:
         """Create the network and empty disks."""
-        # /run/netns is shared with the host, so mount a private tmpfs over the directory.
+        # Network namespaces are registered in /run/netns, which is shared with the host. Mount a private tmpfs
+        # there, so that the testbed's namespaces stay separate from the host's.
         Path("/run/netns").mkdir(parents=True, exist_ok=True)
         run("mount", "-t", "tmpfs", "tmpfs", "/run/netns")
         run("ip", "link", "set", "lo", "up")
@@ -219,7 +220,8 @@ class Testbed:
         image, mount_point = self.directory / f"disk{slot}.img", self.disk(slot)
         with image.open("wb") as file:
             file.truncate(DISK_BYTES)
-        # Reserve no blocks for root, because the nodes run as root and must see a full disk.
+        # By default, ext4 reserves some blocks for root. The nodes run as root and could keep writing to those
+        # blocks on a full disk, so reserve none.
         run("mkfs.ext4", "-q", "-F", "-m", "0", str(image))
         mount_point.mkdir(exist_ok=True)
         run("mount", "-o", "loop", str(image), str(mount_point))

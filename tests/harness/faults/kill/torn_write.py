@@ -30,7 +30,7 @@ def tear_tail(data_directory: Path, rng: random.Random) -> bool:
         offset = HEADER_BYTES
         while block := scan_block(content, offset, salt):
             offset = block[1]
-        if offset == HEADER_BYTES:  # A preallocated segment has only a header.
+        if offset == HEADER_BYTES:  # Skip preallocated segments that have no data yet.
             continue
         torn = BLOCK_MAGIC + rng.randbytes(rng.randrange(TORN_BYTES_MAX))
         if offset + len(torn) > len(content):

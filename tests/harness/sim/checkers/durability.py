@@ -121,8 +121,8 @@ class Durability(Checker):
         if ready.snapshot is not None:
             configs[:] = [(ready.snapshot.index, ready.snapshot.membership)]
             disk = self._disks[machine.member]
-            # The snapshot now covers every entry up to its index, and the log on disk will be
-            # discarded.
+            # The member is installing a snapshot, which replaces its log. From now on, treat every entry up to the
+            # snapshot's index as durable.
             disk.base = max(disk.base, ready.snapshot.index)
             disk.waiting.append((ready.snapshot.index, ready.snapshot.term))
         if ready.entries:
@@ -167,8 +167,8 @@ class Durability(Checker):
         index, term = core.commit_index, core.term_at(core.commit_index)
         is_first = index > self._highest_commit
         self._highest_commit = max(self._highest_commit, index)
-        # With a commit offer (ADR 0027), a follower can commit an entry before the leader does. In that case, check
-        # the quorum for the follower too.
+        # A follower can commit an entry before the leader does, if the leader sent it a commit offer (ADR 0027).
+        # Check a follower only if it is the first member to commit the entry.
         if core.role is not Role.LEADER and not is_first:
             return
         if term is None or index <= core.first_index - 1:
@@ -179,8 +179,8 @@ class Durability(Checker):
         newest = self._configs[machine.number][-1][1]
         memberships = [newest, previous]
         if core.role is not Role.LEADER:
-            # A commit offer stays valid across a later membership change, so also accept a quorum of the membership
-            # at the entry's index.
+            # A follower may commit on an offer that the leader sent before the membership changed. Therefore, also
+            # accept a quorum of the membership that was in effect at the entry's index.
             memberships.append(core.membership_at(index))
         if not any(is_quorum(membership, holders) for membership in memberships):
             self.fail(
@@ -212,8 +212,8 @@ class Durability(Checker):
     def _check_match(self, machine: "Machine", reply: AppendReply) -> None:
         disk = self._disks[machine.member]
         index = reply.match_index
-        # A reply from an earlier term may have been delayed, so only require that its match index was durable
-        # at some point.
+        # A reply from an earlier term may have been delayed, and a new leader may have truncated the member's log
+        # since. For such a reply, only require that the acknowledged index was durable at some point.
         last = disk.last if reply.term == disk.vote[0] else disk.ever
         if index > max(disk.base, last):
             self.fail(
@@ -267,7 +267,7 @@ class Durability(Checker):
         if new.vote[0] == old.vote[0] and old.vote[1] not in {0, new.vote[1]}:
             self.fail(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
         if restart is not None and old.terms.get(restart[0]) != restart[1]:
-            return  # the log conflicts with the snapshot, which holds committed state
+            return  # a snapshot replaced the old log, so its entries need not survive
         lost = [find_lost(terms, new) for terms in old.may_be_found()]
         if all(lost):
             index, term = lost[0] or (0, 0)

@@ -42,8 +42,8 @@ class ElectionSafety(Checker):
             self.fail(
                 f"members {leader[0]} (run {leader[1]}) and {me[0]} (run {me[1]}) both lead term {core.term}"
             )
-        # A learner may become leader if an election would otherwise be deadlocked, or if its
-        # demotion from voter is not committed yet. See `Elections.may_campaign`.
+        # A learner may become leader in only two cases: another member counts it as a voter and has asked for its
+        # vote, or its demotion from voter is not committed yet. See `Elections.may_campaign`.
         was_voter = any(
             core.membership_at(index).may_vote(me[0])
             for index in range(core.commit_index, core.config_index)

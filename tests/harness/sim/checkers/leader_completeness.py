@@ -28,7 +28,7 @@ class LeaderCompleteness(Checker):
         term = core.term_at(core.commit_index)
         if term is None:
             return
-        # Followers count too, because a commit offer lets them commit before the leader does.
+        # Record commits on followers too, because a follower can commit an entry before the leader does (ADR 0027).
         mark = (core.commit_index, term)
         self._marks[core.term] = max(mark, self._marks.get(core.term, mark))
         if core.role is not Role.LEADER:
@@ -42,8 +42,9 @@ class LeaderCompleteness(Checker):
     def sent(self, machine: "Machine", message: Any) -> None:
         if not isinstance(message, CommitOffer) or machine.node is None:
             return
-        # A follower may commit any prefix of the offered entries, including one that ends with an entry from an
-        # earlier term. The leader must therefore commit an entry from its own term before it makes an offer.
+        # A commit offer lets a follower commit any prefix of the offered entries. That prefix may end with an entry
+        # from an earlier term, which is safe to commit only after the leader has committed an entry from its own
+        # term.
         core = machine.node.core
         if message.up_to > core.commit_index and core.term_at(core.commit_index) != message.term:
             self.fail(

@@ -25,8 +25,8 @@ class LinearizableReads(Checker):
         self._last = max(self._last, core.commit_index)
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        # The core can advance its commit index and grant a read before the `committed` hook runs, so update the
-        # commit index here too.
+        # The Raft core can commit an entry and grant a read at that index before `committed` is called. Record the
+        # commit index here too, or the read would appear to be ahead of the last commit.
         if machine.node is not None:
             self._last = max(self._last, machine.node.core.commit_index)
 

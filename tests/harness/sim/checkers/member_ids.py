@@ -20,7 +20,8 @@ class MemberIds(Checker):
         self._note(machine.member, machine.incarnation, machine.name)
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        # Only committed entries count, because a truncated CONFIG entry assigns no ID.
+        # Check only committed entries. An uncommitted CONFIG entry may still be truncated, and the member ID that
+        # it assigned may then be reused.
         for entry in ready.committed:
             if entry.kind == EntryKind.CONFIG:
                 for member in Membership.decode(entry.payload).members:

@@ -53,8 +53,9 @@ class TruncationFaults:
         if machine.is_corrupt or machine.files_before_loss is not None or machine.node is None:
             return False
         core = machine.node.core
-        # The member must also be the sole voter in the oldest membership in its log. Truncation could otherwise
-        # revert it to a membership with other voters, and it would wait for them instead of refusing to start.
+        # A sole voter is expected to refuse to start once its log is truncated. However, truncation could revert it
+        # to an older membership with other voters, and it would wait for those voters instead. Check the oldest
+        # membership in its log too.
         oldest = core.membership_at(core.first_index - 1)
         is_sole_voter = all(
             known.is_sole_voter(machine.member) for known in (oldest, core.membership)
@@ -70,8 +71,8 @@ class TruncationFaults:
         if kind == 0:
             path, start, end = blocks[-1]
             files.rot(path, self.rng.between(start, end - 1), self.rng.below(8))
-            # Zero the later segments too, so that the log looks truncated. Corruption in the middle of the
-            # log is covered by the bit rot fault.
+            # Zero any later segments, so that the corrupt block is at the very end of the log. The bit rot fault
+            # already covers corruption in the middle of the log.
             for later in segments[segments.index(path) + 1 :]:
                 if any(files.content(later)[HEADER_BYTES:]):
                     _zero_from(files, later, HEADER_BYTES)

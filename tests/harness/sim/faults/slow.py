@@ -38,7 +38,7 @@ class SlowFaults:
         world, rng = self._world, self.rng
         one = rng.pick(world.machines)
         machines = rng.pick([world.machines, [one], [world.leader() or one]])
-        kind = rng.below(3 if world.level == "node" else 2)  # core-only runs have no links
+        kind = rng.below(3 if world.level == "node" else 2)  # bandwidth limits need full nodes
         if kind == 0:
             self.slow_disks(machines, rng.pick(SYNC_DELAYS_US))
         elif kind == 1:

@@ -36,8 +36,8 @@ def pending_repair(core: "RaftCore", machines: "list[Machine]") -> str:
         installer = getattr(getattr(machine.node, "driver", None), "installer", None)
         if machine.member not in core.membership.member_ids or installer is None:
             continue
-        # Expect a repair only if the other voters form a majority. With two voters, nothing can decide which
-        # one has diverged.
+        # A member can be identified as diverged only if the other voters form a majority, so expect a repair only
+        # in that case. If there are just two voters and they disagree, either one could be wrong.
         is_known = 2 * len(voters - {machine.member}) > len(voters)
         if (machine.is_diverged and is_known) or installer.diverged:
             return f"the diverged state of member {machine.member} has not been repaired"

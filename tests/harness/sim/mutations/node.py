@@ -36,7 +36,8 @@ def dedupe_table_dropped(replace: Replace) -> None:
         if sequence == 0 or sequence > proposed.get((member, run, origin), 0):
             proposed[member, run, origin] = sequence
             return batch
-        # Give the batch a new `run` number, so that the state machine does not detect it as a duplicate.
+        # This batch is a retransmission. Change the sender's `run` number in its header, so that the state machine
+        # does not recognize it as a duplicate.
         return _GROUP.pack(member, run + 1, origin, 1) + batch[_GROUP.size :]
 
     def propose(

@@ -41,7 +41,8 @@ impl IoThread {
                     continue;
                 }
             };
-            // An EOF that arrives with the last bytes gets no separate poll event, so read again to detect the EOF.
+            // If the EOF arrived together with the last bytes, no further poll event will report it. Treat the
+            // socket as readable until a read returns the EOF.
             let is_drained = input.is_drained && (input.is_closed || !connection.has_eof);
             connection.is_readable = !is_drained;
             connection.has_new_input = false;

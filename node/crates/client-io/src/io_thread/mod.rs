@@ -161,7 +161,8 @@ impl IoThread {
             || self.needs_resume
             || self.acceptor.is_ready();
         if self.engine.needs_loop_wakeup() {
-            // Briefly delay waking the event loop, so that writes arriving now join the same batch.
+            // New writes are waiting for the event loop. Poll for more input a few times before waking it, so that
+            // writes arriving now join the same batch.
             self.poll_events(Some(Duration::ZERO));
             self.batch_turns += 1;
             let is_quiet = self.events.is_empty() && !has_work;
@@ -270,7 +271,7 @@ impl IoThread {
         });
         requests.drain(..done);
         if has_emptied {
-            // During shutdown, the event loop waits for the last client to disconnect, so wake it.
+            // The last client has disconnected. Wake the event loop, which waits for this during shutdown.
             (self.common.notice_wakeup)();
         }
     }

@@ -154,8 +154,9 @@ impl IoThread {
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
                 connection.is_paused = true;
-                // Schedule another `feed` call, so that the engine processes any requests that it has
-                // buffered. For a slow client, `read_again` does this once the pending output has been sent.
+                // The socket is now paused, but the engine may still hold requests that were read earlier. Call
+                // `feed` with no data to process them. For a slow client, `read_again` makes this call later, once
+                // its pending output has been sent.
                 if !connection.is_slow {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
@@ -192,7 +193,8 @@ impl IoThread {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             let is_client = matches!(connection.stage, Stage::Client(_) | Stage::Connecting);
             match broadcast {
-                // Keep client sockets open until their outstanding responses have been sent.
+                // Pause client sockets instead of closing them, so that their outstanding responses can still be
+                // sent.
                 Broadcast::StopReading if is_client => connection.is_paused = true,
                 Broadcast::StopReading => self.close(socket, Reason::default()),
                 Broadcast::Close if is_client => self.close(socket, Reason::default()),
@@ -259,8 +261,8 @@ impl IoThread {
             Stage::Client(conn) => {
                 self.requests.push(Request::Disconnect { conn });
                 connection.stream.send_close_notify();
-                // A connection that was over the limit and never resumed a session falls through, and is logged as
-                // rejected rather than closed.
+                // A connection that was admitted above the connection limit may only resume a session. If it never
+                // did, fall through and log it as rejected. Log any other connection as closed.
                 if connection.has_session || !connection.must_reconnect {
                     if !reason.is_empty() {
                         let (peer, reason) = (peer.to_string(), reason.into_owned());
@@ -312,8 +314,8 @@ impl IoThread {
         watched.sort_unstable();
         watched.dedup();
         for &socket in &watched {
-            // Retry the write, because the client may have read a little. The kernel reports a socket as writable
-            // only after enough buffer space is freed.
+            // Try to write even without a poll event. The kernel reports a socket as writable only after a large
+            // part of its buffer is free, so a client that reads slowly would otherwise appear stalled.
             self.mark_dirty(socket);
         }
         self.write_to_sockets();
@@ -331,8 +333,8 @@ impl IoThread {
             if let Stage::Client(conn) = connection.stage
                 && mem::take(&mut connection.has_new_input)
             {
-                // Incoming data shows that the client is alive, even though its pings are not read while the
-                // connection is paused. Keep its session from expiring.
+                // The connection is paused, so the client's pings are not being read. Data has arrived on the
+                // socket, which shows that the client is alive, so extend its session.
                 self.requests.push(Request::Touch { conn });
             }
             self.watch(socket);
@@ -343,7 +345,8 @@ impl IoThread {
 /// Saves a fully sent output buffer for the engine to reuse, unless the buffer is too large or the pool of
 /// spare buffers is full.
 fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
-    // Drop oversized buffers here rather than under the engine lock, because freeing one can make a system call.
+    // Freeing a large buffer can require a system call. Drop it here, so that the engine does not have to free it
+    // while holding the engine lock.
     if (1..=POOLED_BUFFER_BYTES_MAX).contains(&buffer.capacity())
         && spent.len() < POOLED_BUFFERS_MAX
     {

@@ -169,7 +169,8 @@ fn drain(node: &Node) {
     node.server.broadcast(Broadcast::StopAccepting);
     node.with(RoutedEngine::stop_reading);
     node.server.broadcast(Broadcast::StopReading);
-    // Take the engine lock to wait until all earlier writes are applied and their responses are delivered.
+    // This empty call acquires the engine lock, so it returns only after all earlier writes are applied and their
+    // responses are delivered.
     node.with(|_| ());
     node.server.broadcast(Broadcast::Close);
 }

@@ -201,8 +201,8 @@ fn four_letter_command_output_waits_for_a_slow_reader() {
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
     node.server.send_command_output(id, vec![b'x'; length]);
-    // The unread half of the output exceeds the kernel's socket buffers, so the server must not request the next
-    // chunk yet.
+    // Read only half of the output. The other half does not fit in the kernel's socket buffers, so the server still
+    // holds unsent data and must not ask for the command's next chunk yet.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
     assert!(!node.server.take_notices().contains(&Notice::CommandContinue { id }));

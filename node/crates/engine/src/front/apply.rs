@@ -123,8 +123,8 @@ impl Front {
         let (count, turn) =
             (self.applying.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
         for id in core::mem::take(&mut self.applying.postponed) {
-            // Once this loop exceeds its total work limit, defer all large responses. The per-connection limit is
-            // not enough, because even a single read can copy a megabyte.
+            // Each connection has its own work limit, but a single read can exceed it by copying a megabyte. To
+            // bound the total, defer large responses once all connections together have used up `APPLY_STEPS_MAX`.
             self.budget.defer_large(self.machine.is_over(turn));
             self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
@@ -237,7 +237,8 @@ impl Front {
             self.record_session_changes(request, member, auth, &effects);
         }
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
-        // Exclude the cost of this write from the work limit for reads.
+        // Reads and writes are metered by the same step counter. Exclude the steps of this write, so that they do
+        // not count against the work limit for reads.
         let used = self.machine.steps() - before;
         self.turn.exclude(used);
         if !is_finished {
@@ -311,8 +312,8 @@ impl Front {
             connection.is_some_and(|c| machine.can_read(acl, auth.ids(c.auth)))
         };
         let work = watches.select_recipients(kind, path, may_read);
-        // Charge only the work beyond `STEPS_PER_EVENT`, which was already charged when the event was
-        // created.
+        // Creating the event already charged `STEPS_PER_EVENT` to the work meter. Charge only the amount by which
+        // selecting the recipients exceeded that.
         machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
         if self.watches.recipients().is_empty() {
             return 0;
@@ -381,8 +382,8 @@ impl Front {
         };
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
-            // A client interprets a failed connect response as "session expired". Close the connection without a
-            // response, so that the client retries.
+            // The session could not be created. A client would interpret an error response as "session expired", so
+            // close the connection without responding. The client then retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
                 self.close(
                     id,
@@ -409,7 +410,8 @@ impl Front {
         if pending.op == ops::CLOSE_SESSION {
             match self.connections.get_mut(id).filter(|c| !c.suspended.is_empty()) {
                 Some(connection) => {
-                    // Keep the connection open until the responses to its earlier reads have been sent.
+                    // The session is closed, but some of the client's earlier reads are unfinished. Keep the
+                    // connection open until their responses have been sent.
                     connection.state = State::Closing;
                     self.sessions.detach(connection);
                 }
@@ -467,8 +469,9 @@ impl Front {
         let Some((version, id)) = oldest else { return false };
         let Some(connection) = self.connections.get(id) else { return false };
 
-        // Limit how long unfinished reads can block a write. All connections together get `OVERDUE_STEPS_MAX`
-        // steps. After that, each connection gets only `STEPS_MAX`, which is enough to finish a short read.
+        // Writes are paused until the oldest read finishes, so limit the work spent on it. The limit per connection
+        // is normally `OVERDUE_STEPS_MAX`. Once all connections together have used that many steps, it drops to
+        // `STEPS_MAX`, which is still enough for a short read.
         let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
             OVERDUE_STEPS_MAX
         } else {

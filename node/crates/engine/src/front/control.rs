@@ -40,8 +40,8 @@ impl Front {
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
-        // Do not expire sessions while writes are rejected, because reconnecting is also a write and clients cannot
-        // move to another member. Expiries that do not fit in the next log entry are left for a later tick.
+        // Do not expire sessions while writes are rejected. Reconnecting is also a write, so clients have no way to
+        // resume their sessions. If the next log entry has no room for more expiries, leave them for a later tick.
         if self.proposals.can_decide()
             && self.machine.bootstrapped()
             && let Some(body) =
@@ -377,7 +377,8 @@ impl Front {
         if connection.session != 0 {
             connection.lease.acknowledged_us = Some(requested_us);
             // The client starts its session timer when it receives the connect response, which a slow disk may have
-            // delayed. Restart the server's timer to match.
+            // delayed. Restart the server's timer now, so that the session does not expire earlier than the client
+            // expects.
             self.touch(id);
             self.check_lease(id);
         }

@@ -27,8 +27,8 @@ impl Front {
     /// Handles the handshake: proposes to create or attach a session, or rejects the client.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         if is_unsupported_protocol(frame) {
-            // The rejection carries protocol version 0. A ClickHouse client that asked for compression reacts by
-            // reconnecting without it. Other clients report a version mismatch.
+            // Reject the client with a connect response that has protocol version 0. A ClickHouse client that asked
+            // for compression then reconnects without compression. Other clients report a version mismatch.
             return self.reject_session(
                 id,
                 "ClickHouse protocol versions 10, 11 and 12 are not supported",
@@ -42,8 +42,8 @@ impl Front {
                 "the client's first frame is not a valid ConnectRequest",
             );
         };
-        // Extend the session first. Even if this member delays or rejects the reconnect, the client then has time
-        // to try another member.
+        // If the client is resuming a session and has the right password, extend the session before any further
+        // checks. The client then has time to try another member if this one delays or rejects the reconnect.
         let is_owner = self.is_owner(&request);
         if is_owner {
             self.sessions.touch_reconnecting(request.session, now_us, self.proposals.is_leading());
@@ -156,8 +156,8 @@ impl Front {
     /// Returns whether the request has the correct password for its session. Does not check that the session
     /// exists, because this node may be lagging. That is checked when the request is applied.
     fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
-        // The secret from which passwords are derived is set by the bootstrap entry. Until that entry is applied,
-        // anyone could compute a password, so accept none.
+        // Session passwords are derived from a secret that the bootstrap entry sets. Until that entry is applied,
+        // there is no secret and anyone could compute a password, so reject all passwords.
         if request.session == 0 || !self.machine.bootstrapped() {
             return false;
         }
@@ -185,8 +185,10 @@ impl Front {
                 "too many connections to open a new session: reached client.connections_max".into(),
             );
         }
-        // A request stays queued after its client has disconnected, so retries would otherwise fill the memory while
-        // the log is stalled. Other writes stop far below these limits.
+        // A connect request stays queued even if its client disconnects, so retries could exhaust memory while the
+        // log is stalled. Reject new sessions once queued requests use three quarters of the memory budget, and
+        // reconnects once they use all of it. Ordinary writes are paused at a much lower limit, so they do not
+        // trigger this.
         let quarters = if request.session == 0 { 3 } else { 4 };
         if self.proposals.bytes() >= self.config.memory_bytes_max / 4 * quarters {
             return Some("too many requests are waiting to be committed".into());
@@ -194,7 +196,8 @@ impl Front {
         if let Some(reason) = self.proposals.rejection() {
             return Some(format!("cannot open a session while writes are rejected: {reason}"));
         }
-        // Reject a client that has seen a later zxid, because this node cannot catch up without a leader.
+        // In read-only mode, this node has no leader to catch up from. Reject a client that has seen a later zxid,
+        // because it would read older data here than it has already seen.
         (self.read_only() && request.last_zxid_seen > self.machine.last_zxid())
             .then(|| "client has seen a later zxid than this member, which has lost contact with the leader".into())
     }

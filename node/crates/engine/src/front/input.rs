@@ -65,8 +65,8 @@ impl Front {
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
-        // Keep the session alive even if `data` is empty. An empty call means that the client has read its
-        // responses, so it is still active.
+        // Extend the session even if `data` is empty. The caller passes empty data after the client has read its
+        // responses, which also shows that the client is alive.
         self.touch(id);
         self.enforce_lease(id);
         let must_wait = self.machine.is_unfinished();
@@ -82,8 +82,9 @@ impl Front {
             }
             return self.postpone_input(id, data);
         }
-        // Mark the connection as already dirty, so that writing a response does not add it to the pending output
-        // list. The caller of `feed` collects the output directly.
+        // Writing a response normally sets `dirty` and adds the connection to the list of those with pending
+        // output. The caller of `feed` collects the output directly, so set `dirty` in advance to keep the
+        // connection off that list.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::None {
             self.resume(id, now_us);
@@ -169,8 +170,8 @@ impl Front {
                 }
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
-                // While a complete frame waits, keep its memory reserved. Otherwise the budget would keep admitting
-                // more frames.
+                // A complete frame that has to wait still occupies memory, so keep it counted against the budget.
+                // Otherwise that memory would appear free, and more frames would be admitted.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }
@@ -192,8 +193,8 @@ impl Front {
         let was_waiting = connection.input.capacity() > 0
             || connection.is_blocked
             || connection.receiving_bytes > 0;
-        // `get_mut` triggers a recount of the connection's memory, so skip the call in the usual case that there is no
-        // input to store.
+        // Store any unprocessed input for the next call. Usually there is nothing to store or clear. Avoid
+        // `get_mut` in that case, because it triggers a recount of the connection's memory.
         if (was_waiting || !rest.is_empty())
             && let Some(connection) = self.connections.get_mut(id)
         {

@@ -59,8 +59,9 @@ impl Front {
             Some(connection) => Some(connection.lease.active_us),
             None => disconnect.map(|disconnect| disconnect.active_us),
         };
-        // The idle time of another member's client is known only from activity reports, which go to the leader. If
-        // this member proposed the expiry, it was the leader and has those reports.
+        // If the client was connected to another member, its idle time is known only from that member's activity
+        // reports, which go to the leader. This member has those reports if it proposed the expiry, because only
+        // the leader does that.
         let has_reports = cause == EndCause::Expired && request.origin == self.config.origin;
         let idle_us = match active_us {
             Some(active_us) => Some(self.turn.now_us() - active_us),

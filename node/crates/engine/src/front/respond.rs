@@ -222,7 +222,8 @@ impl Front {
                 connection.suspended = Suspended::default();
                 return true;
             };
-            // The client is waiting for this node to produce output, so do not treat the client as a slow reader.
+            // The client is waiting for this node to finish a read. Reset the connection's stall counter, so that
+            // the client is not mistaken for a slow reader.
             connection.charge.clear_stall();
             if sendable_bytes + unsent_bytes >= OUTPUT_BYTES_MAX || !self.advance(id, 0, turn) {
                 return false;
@@ -285,8 +286,8 @@ impl Front {
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
             self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
         } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
-            // Clients ignore an error response to setWatches and would wait forever for events, so close the
-            // connection.
+            // There was not enough memory to restore the client's watches. Clients ignore an error response to
+            // setWatches and would wait forever for events, so close the connection instead.
             self.close(
                 id,
                 Action::Abort,

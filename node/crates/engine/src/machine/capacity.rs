@@ -175,7 +175,8 @@ impl Tree {
     /// Fails if adding `bytes` would grow the state beyond the limit for the current request (see
     /// `set_growth_ceiling`).
     pub(super) fn admit(&mut self, bytes: u64) -> Result<(), ErrorCode> {
-        // An unreferenced ACL is freed only when the request ends, so count such ACLs toward the state size.
+        // `state_bytes` excludes the ACLs that this request has stopped using, but their memory is not freed until
+        // the request ends. Add them back.
         let after = || self.state_bytes() + self.acls.released_bytes + bytes;
         self.reject_if(bytes > 0 && after() > self.ceiling_bytes)
     }

@@ -92,7 +92,8 @@ impl<'a> Create<'a> {
     fn check_mode(&self) -> Result<(), ErrorCode> {
         let is_valid = match self.flags {
             TTL | TTL_SEQUENTIAL => (1..=TTL_MS_MAX).contains(&self.ttl_ms),
-            // createIfNotExists does not support sequential modes, because the server chooses the name.
+            // createIfNotExists rejects sequential and container modes. A sequential znode gets a new name every
+            // time, so checking whether it exists would be meaningless.
             0..=CONTAINER if self.op == ops::CREATE_IF_NOT_EXISTS => self.flags <= EPHEMERAL,
             0..=CONTAINER => self.op != ops::CREATE_TTL,
             _ => false,
@@ -170,8 +171,8 @@ impl<'a> Create<'a> {
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
         if self.returns_stat() {
-            // Build the Stat from the request instead of reading it from the store. If this is a quota statistics
-            // znode, `create` may already have rewritten its data.
+            // If the new znode holds quota statistics, `create` may already have rewritten its data. Build the Stat
+            // from the request instead of the store, so that it describes the znode as the client created it.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }
         effects.add_detailed_event(EventKind::Created, at, acl, self.flags.into());

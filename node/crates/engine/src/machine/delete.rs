@@ -38,7 +38,8 @@ impl<'a> Delete<'a> {
         {
             return Err(ErrorCode::NO_AUTH);
         }
-        // "//a" splits into "/" and "a", but must not match the znode "/a".
+        // The invalid path "//a" splits into the parent "/" and the name "a", so it would match the znode "/a".
+        // Return NO_NODE instead.
         let id = tree.child(parent, name).filter(|_| parent_path != "/");
         let id = id.ok_or(ErrorCode::NO_NODE)?;
         next_version(tree.store.meta(id).version, self.version)?;

@@ -51,7 +51,8 @@ impl<'a> DeleteSubtree<'a> {
         }
         let Some(Progress { mut scan, mut is_denied }) = progress.take() else { return Ok(true) };
         while !scan.is_finished() {
-            // Require the DELETE permission on every znode that has children, as if the znodes were deleted one by one.
+            // Deleting a znode requires the DELETE permission on its parent, so check that permission on every
+            // znode that has children.
             if let Some(parent) = scan.step(&tree.store).filter(|znode| znode.num_children > 0) {
                 is_denied |= !context.allows(&tree.acls, parent.meta.acl, acl::DELETE);
             }
@@ -88,7 +89,8 @@ impl<'a> DeleteSubtree<'a> {
         {
             return Err(ErrorCode::NO_AUTH);
         }
-        // As in `delete`, "//a" must not match "/a".
+        // The invalid path "//a" splits into the parent "/" and the name "a", so it would match the znode "/a".
+        // Treat it as missing, as `delete` does.
         let top = tree.child(parent, name).filter(|_| parent_path != "/");
         Ok(top.map(|top| Progress { scan: Scan::new(&tree.store, top), is_denied: false }))
     }

@@ -97,9 +97,10 @@ impl Machine {
             return Ok(self.tree.find(path).map_or(0, acl_bytes));
         }
         if op == ops::GET_ALL_CHILDREN_NUMBER {
-            // The response is tiny, but counting descendants may scan the whole tree (except at the root, whose
-            // count is known). Return the number of znodes as the estimate, so that later writes wait for the scan
-            // instead of forcing copy-on-write.
+            // The response is tiny, but counting the descendants of a znode other than the root may scan the whole
+            // tree. Return the total number of znodes as the estimate, so that the read is treated as large and
+            // later writes wait for it. Otherwise, those writes would have to copy the data that they change during
+            // the scan.
             let scans =
                 self.tree.find(path).is_ok_and(|id| id != ROOT && store.num_children(id) > 0);
             return Ok(if scans { store.node_count() as usize } else { 0 });

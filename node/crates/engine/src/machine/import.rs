@@ -132,7 +132,8 @@ impl Import {
         if epoch > EPOCH_MAX {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
-        // Reject a delayed request from an earlier import connection, so that it cannot overwrite newer imported data.
+        // A request from an earlier import connection may arrive late, and would overwrite newer data. Reject it if
+        // its epoch is older than the epoch of the last zxid.
         if last_zxid >> COUNTER_BITS > epoch.into() {
             return Err(ErrorCode::BAD_VERSION);
         }
@@ -227,7 +228,8 @@ impl Import {
         if !is_valid_kind || ![czxid, mzxid, pzxid].iter().all(is_earlier) {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
-        // Store the ACL unvalidated. An entry with a scheme that this ensemble does not support matches no client.
+        // Do not validate the imported ACL's entries. An entry with a scheme that this ensemble does not support is
+        // harmless, because it matches no client.
         let encoded = znode.acl.encoded.filter(|list| list.len() <= LIST_BYTES_MAX);
         let encoded = encoded.ok_or(ErrorCode::INVALID_ACL)?;
         tree.acls.meter.charge(encoded.len());
@@ -287,8 +289,8 @@ impl Write<'_> {
         }
         let (kept, joined);
         if flags & KEEP_DATA != 0 {
-            // Count the copying and checksumming of the existing data toward the work limit. The usual cost of a
-            // record depends only on its own size.
+            // `resume` charges each record against the work limit by the record's own size. This record also copies
+            // and checksums the znode's existing data, so charge for that too.
             tree.store.meter().charge_processing(2 * old_data.map_or(0, <[u8]>::len));
             kept = old_data.map(<[u8]>::to_vec);
             data = kept.as_deref();
@@ -360,8 +362,9 @@ fn put_result(
         return out.extend_from_slice(&[0; 12]);
     };
     let mut meta = znode.meta;
-    // With `KEEP_COUNTER`, the znode may have a higher cversion and pzxid than the record. Cap both at the record's
-    // values, so that the sender's checksum still matches.
+    // The sender compares the checksum below with that of the record it sent. With `KEEP_COUNTER`, the znode may
+    // have a higher cversion and pzxid than the record, so cap both at the record's values to avoid a false
+    // mismatch.
     if let Some(sent) = record.znode.filter(|_| record.flags & KEEP_COUNTER != 0) {
         meta.creates = meta.creates.min(sent.meta.creates);
         meta.pzxid = meta.pzxid.min(sent.meta.pzxid);

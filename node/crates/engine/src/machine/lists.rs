@@ -258,8 +258,8 @@ impl Ephemerals {
             out.put_i32(0);
         }
         machine.meter().charge(work::PATH);
-        // The read sees an older version of the tree, but `tree.ephemerals` is current. Also check the znodes that
-        // changed since the read began, to find ephemeral znodes that have since been deleted.
+        // This read uses the tree as it was when the read began, but `tree.ephemerals` omits znodes that have been
+        // deleted since then. To find those, also check every znode that has changed since the read began.
         let owned = machine.tree.ephemerals.get(&viewer.session);
         let owned = owned.and_then(|owned| owned.range(self.from..).next().copied());
         let Some(id) = owned.into_iter().chain(store.next_changed(self.from)).min() else {

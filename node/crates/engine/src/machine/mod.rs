@@ -362,8 +362,8 @@ impl Machine {
             ops::IMPORT => {
                 return self.resume_import(request, context, effects, turn);
             }
-            // `ERROR` stands in for a request that the receiving member rejected because of its local
-            // configuration. The body holds the error code to return.
+            // When a member rejects a client's request because of its local configuration, it replaces the request
+            // with an `ERROR` operation. The body holds the error code to return to the client.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
             ops::CREATE_SESSION => {
                 self.admit_session()?;

@@ -31,8 +31,8 @@ pub enum Operation<'a> {
 
 impl<'a> Operation<'a> {
     pub fn read(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
-        // Every operation starts with a path. Peek at it here, because ZooKeeper rejects the whole multi as
-        // malformed if any path is null.
+        // ZooKeeper rejects the whole multi as malformed if any operation has a null path. Every operation starts
+        // with its path, so check it here without advancing `body`.
         let mut ahead = *body;
         ahead.path()?;
         Ok(match op {

@@ -107,7 +107,8 @@ impl Machine {
         let (parent, parent_end) = (store.parent(id), end - 1 - store.name_bytes(id).len());
         let meta = self.tree.free_detached(id, paths.get(start..).unwrap_or_default());
         let Some(parent) = parent else {
-            // Stop at the root of the deleted subtree, whose watch events are already in `Effects::events`.
+            // This znode is the root of the deleted subtree, so the traversal is complete. Return no event, because
+            // the root's watch events were already added to `Effects::events`.
             paths.truncate(start);
             return None;
         };

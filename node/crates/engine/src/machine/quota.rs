@@ -87,8 +87,9 @@ impl Quotas {
     fn enclosing<'a>(&self, path: &'a str) -> Vec<&'a str> {
         let (mut enclosing, mut at) = (Vec::new(), path);
         while !at.is_empty() && enclosing.len() < NESTING_MAX {
-            // Avoid one lookup per ancestor of a deep path: find the last quota path that sorts at or before `at`.
-            // Any quota that encloses `at` must be a prefix of both paths, so longer ancestors can be skipped.
+            // Looking up every ancestor of a deep path would be slow. Instead, find `closest`, the last quota path
+            // that sorts at or before `at`. Any quota path that encloses `at` is also a prefix of `closest`, so
+            // ancestors longer than their common prefix can be skipped.
             let mut before = self.paths.range::<str, _>((Bound::Unbounded, Bound::Included(at)));
             let Some((closest, _)) = before.next_back() else { break };
             if **closest == *at {

@@ -331,8 +331,9 @@ impl Machine {
     /// Returns the zxids of a znode, or `None` if it does not exist.
     pub fn zxids(&self, path: &str) -> Option<Zxids> {
         let meta = self.tree.store.meta(self.tree.find(path).ok()?);
-        // Always report /zookeeper/config as modified. Membership changes have no zxid, so there is no way to tell
-        // whether the client has missed one.
+        // A reconnecting client's watch fires if mzxid is newer than the last zxid that the client saw. Membership
+        // changes have no zxid, so report the highest possible mzxid for /zookeeper/config. Otherwise, the client
+        // could miss a change.
         let mzxid = if self.own_config(path).is_some() { i64::MAX } else { meta.mzxid };
         Some(Zxids { czxid: meta.czxid, mzxid, pzxid: meta.pzxid, acl: meta.acl })
     }

@@ -171,7 +171,7 @@ impl Sessions {
     pub fn expire(&mut self, body: &[u8], effects: &mut Effects) -> Result<(), ErrorCode> {
         let mut reader = Reader::new(body);
         let count = reader.vec_len()?.unwrap_or(0);
-        // Validate the length first, so that a truncated list expires no session.
+        // Check the length before closing any session, so that a truncated request has no effect.
         if reader.rest().len() != count * EXPIRY_BYTES {
             return Err(ErrorCode::MARSHALLING_ERROR);
         }

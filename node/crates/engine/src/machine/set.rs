@@ -22,7 +22,7 @@ pub struct SetData<'a> {
 
 impl<'a> SetData<'a> {
     pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
-        // As in ZooKeeper, a null path is an invalid argument here rather than a malformed request.
+        // Accept a null path here, so that `run` can reject it with BAD_ARGUMENTS, as ZooKeeper does.
         Ok(Self { path: body.string()?, data: body.buf()?, version: body.i32()? })
     }
 

@@ -96,7 +96,7 @@ impl StateImport {
         self.digest = ids.into_iter().fold(0, |sum, id| sum.wrapping_add(self.hash_of(id)));
     }
 
-    // Loading a snapshot
+    // Methods for loading a snapshot.
 
     /// Interns an ACL in wire format and returns its ID. An empty or null ACL is treated as open.
     ///
@@ -150,7 +150,7 @@ impl StateImport {
         self.machine.sessions.insert_imported(session, view);
     }
 
-    // Replaying a ZooKeeper transaction log
+    // Methods for replaying a ZooKeeper transaction log.
 
     /// Looks up a znode. Both "" and "/" are the root.
     pub fn find(&self, path: &str) -> Option<NodeId> {
@@ -241,7 +241,7 @@ impl StateImport {
         self.machine.time_ms = self.machine.time_ms.max(time_ms);
     }
 
-    // Replaying a log of client requests (ClickHouse Keeper and RaftKeeper 2.x)
+    // Methods for replaying a log of client requests, as written by ClickHouse Keeper and RaftKeeper 2.x.
 
     /// Applies a client request as transaction `zxid` and returns its error code.
     pub fn request(
@@ -263,7 +263,7 @@ impl StateImport {
         }
     }
 
-    // Verifying the imported state
+    // Methods for verifying the imported state.
 
     /// Returns the digest of the current tree, computed as the source server does.
     pub const fn digest(&self) -> u64 {

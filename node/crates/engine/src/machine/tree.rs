@@ -104,7 +104,7 @@ impl Tree {
     /// Creates any missing system znodes under `/zookeeper`, without updating the digest.
     pub(super) fn add_special(&mut self) -> Result<(), ErrorCode> {
         let readable = self.acls.intern(acl::READ_ONLY_BYTES)?;
-        // ZooKeeper sets the ACL of /zookeeper/config with version -1, which clients see as the znode's aversion.
+        // ZooKeeper reports an ACL version (aversion) of -1 for /zookeeper/config, so do the same.
         let config = Meta { aversion: -1, acl: readable, ..Meta::default() };
         for (path, meta) in
             [(path::PROC, Meta::default()), (path::QUOTA, Meta::default()), (path::CONFIG, config)]
@@ -198,7 +198,8 @@ impl Tree {
         }
         self.lists.get_mut().invalidate(parent);
         self.unregister(top, &self.store.meta(top));
-        // Update the parent only once, even if the request deletes many of its children.
+        // If this request has already deleted another child, the parent's pzxid is up to date and need not be
+        // written again.
         if parent_meta.pzxid != zxid {
             let after = Meta { pzxid: zxid, ..parent_meta };
             self.store.set_meta(parent, &after);
@@ -255,8 +256,8 @@ impl Tree {
         self.admit_replacement(id, data, meta)?;
         let (before, growth) = (self.store.meta(id), self.data_growth(id, data));
         self.write(id, path, data, meta)?;
-        // Hold a temporary reference to the new ACL. If the ACL is unchanged, `unregister` could otherwise free it
-        // before `register` runs.
+        // If the ACL is unchanged, `unregister` could drop its last reference and free it before `register` runs.
+        // Hold a temporary reference to prevent that.
         self.acls.add_use(meta.acl);
         self.unregister(id, &before);
         self.register(id, meta, "");

@@ -268,8 +268,8 @@ impl Arena {
         let Some(page) = self.pages.get_mut(id) else { return };
         let class = page.class as usize;
         let is_listed = page.live > 0 && !page.is_draining && page.has_free_cell();
-        // Evacuate this page only if the other pages of its size class have enough free space for its live
-        // blocks.
+        // Draining moves this page's live blocks to other pages of the same size class, so those pages must have
+        // enough free space.
         if is_listed && self.free_bytes[class] >= self.reserved_bytes[class] + usable_bytes(class) {
             let live_bytes = page.live as usize * class_bytes(class);
             page.is_draining = true;

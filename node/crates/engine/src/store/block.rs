@@ -186,8 +186,8 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.put_u32((4 + 4 + 4 + head.len() + rest.len()) as u32);
     out.put_u32(slot);
     out.put_u32(parent);
-    // Store the previous sibling as an offset from this znode's slot number, because the offsets repeat and compress
-    // well.
+    // Store the previous sibling's ID as a difference from this znode's ID (`slot`). The same differences occur
+    // repeatedly, so they compress better than the IDs.
     out.put_u32(if previous == NIL { 0 } else { slot.wrapping_sub(previous) });
     out.extend_from_slice(head);
     out.extend_from_slice(rest);

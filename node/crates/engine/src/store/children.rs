@@ -108,8 +108,8 @@ impl Store {
 
     pub(super) fn unlink(&mut self, id: u32) {
         let slot = self.slots.get(id);
-        // Preserve the next sibling for a snapshot in progress, because unlinking changes the sibling's
-        // `prev` pointer.
+        // Unlinking changes the next sibling's `prev` pointer. Save that sibling first, so that a snapshot in
+        // progress still sees the old value.
         self.save_for_walk(slot.next);
         self.save_for_readers(slot.parent);
         let mut links = self.links(slot.parent);

@@ -264,8 +264,8 @@ impl Store {
         self.save_for_readers(id.0);
         let (pzxid, creates) = (meta.pzxid, meta.creates);
         let handle = self.slots.get(id.0).block;
-        // Fast path: `pzxid` and `creates` change whenever a child is added, so they are stored at a fixed offset and
-        // updated in place.
+        // Fast path: if only `pzxid` and `creates` changed, update them in place. They change whenever a child is
+        // added, so a parent's block stores them at a fixed offset.
         let only_child_changes = *meta == Meta { pzxid, creates, ..old };
         if only_child_changes && block::links(self.arena.get(handle)).is_some() {
             block::set_child_changes(self.arena.get_mut(handle), pzxid, creates);

@@ -93,7 +93,8 @@ impl Store {
             return Err(Corrupt);
         }
         let (block, tag) = (self.store_scratch(NIL), self.index.tag(parent, name));
-        // Until the traversal completes a sibling list, the `prev` of its first child is NIL.
+        // A first child has no previous sibling, so its `prev` is NIL for now. `restore_step` later points it to
+        // the last child.
         let prev = record.previous;
         self.slots.put(id, Slot { block, parent, next: NIL, prev, chain: NIL, tag });
         Ok(())
@@ -124,7 +125,8 @@ impl Store {
             Stage::Link(end) => Stage::Link(self.link_step(end, znodes)?),
             Stage::Traverse(mut traversal) => {
                 if !self.traverse_step(&mut traversal, znodes, visit)? {
-                    // A znode is unreachable if its parent links or its sibling links form a cycle.
+                    // The traversal has finished and must have visited every znode. If it missed any, their parent
+                    // or sibling links form a cycle.
                     return if traversal.visited == count { Ok(false) } else { Err(Corrupt) };
                 }
                 Stage::Traverse(traversal)
@@ -160,7 +162,8 @@ impl Store {
         for _ in 0..slots.div_ceil(BATCH).max(1) {
             end = self.slots.allocated_end(end);
             let Some(last) = end.checked_sub(1) else { break };
-            // Batches are aligned, so that none extends into an unallocated chunk of the slot table.
+            // Align each batch to a multiple of `BATCH`, so that it cannot extend into an unallocated chunk of the
+            // slot table.
             let batch = last / BATCH * BATCH..end;
             end = batch.start;
             self.prefetch_links(batch.clone());
@@ -290,13 +293,17 @@ impl Store {
         blocks.clear();
         blocks.extend(blocks_from(first).take(BATCH as usize));
         let siblings = blocks.len();
-        for &block in &*blocks { self.arena.prefetch(block); }
+        for &block in &*blocks {
+            self.arena.prefetch(block);
+        }
         for at in 0..siblings {
             if let Some(links) = block::links(self.arena.get(blocks[at])) {
                 blocks.extend(blocks_from(links.first).take(PREFETCHED_CHILDREN));
             }
         }
-        for &block in &blocks[siblings..] { self.arena.prefetch(block); }
+        for &block in &blocks[siblings..] {
+            self.arena.prefetch(block);
+        }
     }
 }
 

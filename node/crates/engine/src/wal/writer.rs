@@ -340,8 +340,8 @@ mod tests {
         assert!(log.add(1, Vec::new(), vec![entry(1, 1, 9)]).is_ok());
         let jobs = log.take_jobs()?;
         assert_eq!(blocks(&jobs, 1), [[1]]);
-        // The first block of a segment needs a second job, which syncs the log's durable position. Only the first
-        // job must finish before the write is acknowledged.
+        // Writing the first block of a segment takes two jobs: one writes the block, and the other syncs the log's
+        // durable position. Only the first job must finish before the write is acknowledged.
         assert_eq!(jobs.iter().map(|job| job.is_awaited).collect::<Vec<_>>(), [true, false]);
         for number in 2..5 {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 9)]).is_ok());

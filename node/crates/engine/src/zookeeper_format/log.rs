@@ -170,8 +170,8 @@ fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
             if !Header::read(&mut Reader::new(entry)).is_ok_and(|header| header.zxid > last) {
                 return false;
             }
-            // If the search for a later valid entry exceeds its byte budget, stop and report the file as corrupt rather
-            // than torn.
+            // Checksum at most `SEARCH_BYTES_MAX` bytes in total. Beyond that, a later valid entry cannot be ruled
+            // out, so report corruption rather than a torn write.
             let Some(rest) = left.checked_sub(entry.len()) else { return true };
             left = rest;
             Adler32::of(entry) == checksum

@@ -146,8 +146,8 @@ impl SnapshotFormat {
         };
         let id = state.put(path, data, &meta)?;
         if known.is_none() {
-            // Expect the log to supply the missing ACL. ZooKeeper writes the ACL table before the znodes, so
-            // the table can lack an ACL that was created during the snapshot.
+            // ZooKeeper writes the ACL table before the znodes, so the table can lack an ACL that was created while
+            // the snapshot was being written. Expect the transaction log to supply that ACL later.
             state.await_acl(id);
         }
         Ok(Stage::Znodes)
@@ -175,8 +175,8 @@ impl SnapshotFormat {
             let before = *reader;
             let (zxid, version, digest) = (reader.i64()?, reader.i32()?, reader.u64()?);
             self.verify_trailer_part(before, reader)?;
-            // Ignore a digest that is older than the snapshot. ZooKeeper copies such a digest from the leader
-            // at the start of an epoch, and it does not describe this snapshot.
+            // At the start of an epoch, a ZooKeeper follower copies the leader's digest, which may be older than
+            // this snapshot. Such a digest does not describe the snapshot, so ignore it.
             if version == DIGEST_VERSION && zxid >= state.zxid && zxid != 0 {
                 state.expect_digest(zxid, digest)?;
             }

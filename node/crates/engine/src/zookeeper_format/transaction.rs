@@ -142,7 +142,7 @@ fn create(
     let (path, data) = (reader.string()?, reader.buf()?);
     let acl = state.acl(read_list(reader)?)?;
     let is_ephemeral = matches!(header.kind, ops::CREATE | ops::CREATE2) && reader.bool()?;
-    // Use -1 if the parent's cversion is missing, because ZooKeeper 3.3 did not record it.
+    // ZooKeeper 3.3 did not record the parent's cversion in a create transaction. Use -1 if it is missing.
     let counter = if reader.is_empty() { -1 } else { reader.i32()? };
     let kind = match header.kind {
         ops::CREATE_CONTAINER => Kind::Container,

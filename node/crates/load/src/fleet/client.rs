@@ -88,7 +88,8 @@ impl Client {
                 Ok(())
             }
             State::Waiting => {
-                // Running out of descriptors is a failure of the generator, not of a server.
+                // Creating a socket fails if the load generator runs out of file descriptors. That is not a server
+                // failure, so return the error instead of retrying.
                 let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
                 self.connect(socket, context)
             }
@@ -112,7 +113,8 @@ impl Client {
         if self.state == State::Connecting && outcome.is_ok() {
             outcome = self.send_handshake(&context.plan);
         }
-        // Handle the frames even after an error, because a server closes the connection when it reports an expiry.
+        // A server closes the connection right after it reports that a session has expired. Handle the received
+        // frames even if the read failed, so that the expiry is not missed.
         let incoming = std::mem::take(&mut self.incoming);
         let mut rest = &incoming[..];
         if self.state == State::Handshake
@@ -140,19 +142,23 @@ impl Client {
     fn connect(&mut self, socket: Socket, context: &mut Context) -> io::Result<()> {
         let FleetPlan { session_timeout, ref servers, .. } = context.plan;
         let server = servers[self.servers[0]];
-        // Allow more time for a new session, because an abandoned attempt could leave a session behind.
+        // When resuming a session, divide the session timeout among the servers, so that each can be tried. When
+        // creating a session, wait for the full timeout, because giving up early could leave an unused session on
+        // the server.
         let shares = if self.credentials.session == 0 { 1 } else { servers.len() as u32 };
         self.state = State::Connecting;
         self.set_timer(session_timeout / shares, context);
         socket.set_nonblocking(true)?;
         socket.set_tcp_nodelay(true)?;
-        // Close with a reset, so that the local port can be reused immediately.
+        // Make closing the socket send a TCP reset. This avoids TIME_WAIT, so the local port can be reused
+        // immediately.
         socket.set_linger(Some(Duration::ZERO))?;
-        // Skip the ports on which other programs listen.
+        // Another program may be using a source port, so try successive ports until one can be bound.
         (0..BIND_ATTEMPTS)
             .find(|_| socket.bind(&context.next_source().into()).is_ok())
             .ok_or(ErrorKind::AddrInUse)?;
-        // A non-blocking connect reports its result later, with an event on the socket.
+        // Ignore the result. The socket is non-blocking, so the poller reports later whether the connection
+        // succeeded.
         let _ = socket.connect(&server.into());
         context.poller.register(socket.as_raw_fd(), self.index)?;
         self.socket = Some(socket);
@@ -187,7 +193,8 @@ impl Client {
     }
 
     fn on_reply(&mut self, reply: &Reply<'_>, status: &mut FleetStatus) -> io::Result<()> {
-        // The znode exists if an earlier connection was lost after the request to create it.
+        // Two errors are expected. NO_NODE occurs because the watches are set on missing znodes. NODE_EXISTS occurs
+        // if the client created its ephemeral znode but lost the connection before the response arrived.
         if !matches!(
             (reply.xid, reply.error),
             (_, 0) | (XID_OTHER, NO_NODE) | (XID_READY, NODE_EXISTS)
@@ -215,7 +222,8 @@ impl Client {
     /// Appends all available bytes to `incoming`.
     fn receive(&mut self, buffer: &mut [u8]) -> io::Result<()> {
         let Some(socket) = &mut self.socket else { return Ok(()) };
-        // Read until the socket would block, because an EOF that follows the data has no event of its own.
+        // The poller reports only one event if data and EOF arrive together. Read until the socket would block, so
+        // that the EOF is not missed.
         loop {
             match socket.read(buffer) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),

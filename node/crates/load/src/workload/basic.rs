@@ -43,7 +43,8 @@ impl Basic {
 
     fn choose_step(&mut self) -> Step {
         match (self.kind, self.random.next() % 100) {
-            // Creates and deletes alternate, so each makes up 1% of the requests and a delete always finds its znode.
+            // Creates and deletes together make up 2% of the mixed workload. They alternate, so that there is
+            // always a znode to delete.
             (Kind::Mixed, 0..2) if !self.created.is_empty() => Step::Delete,
             (Kind::Create, _) | (Kind::Mixed, 0..2) => Step::Create,
             (Kind::Set, _) | (Kind::ReadWrite, 0..30) | (Kind::Mixed, 2..10) => Step::Set,

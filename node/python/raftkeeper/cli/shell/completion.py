@@ -60,8 +60,8 @@ class ShellCompleter(Completer):
         parent = context.resolve_or_current(head + slash or None)
         count = context.client.stat(parent).children
         if count > CHILDREN_MAX:
-            # Split the notice into two entries, because prompt_toolkit hides a lone completion that inserts no
-            # text.
+            # Show a notice instead of listing the children. prompt_toolkit hides a lone completion that inserts no
+            # text, so split the notice into two completions.
             for notice in (f"{count:,} children", "too many to complete"):
                 yield Completion("", display=notice)
         elif count:

@@ -65,8 +65,8 @@ class Interpreter:
         first_failure = EXIT_OK
         for line in lines:
             if self.context.expired.is_set():
-                # Stop, because the remaining commands may depend on ephemeral znodes that are now
-                # gone.
+                # The session's ephemeral znodes were deleted when it expired. Stop the script, because the
+                # remaining commands may depend on them.
                 self.context.notify("The session expired; the remaining commands were not run")
                 self.exit_code = EXIT_FAILED
                 return EXIT_FAILED

@@ -168,8 +168,8 @@ class Context:
         A subcommand also ends normally on SIGTERM. In a script, Ctrl-C still stops the whole script.
         """
         if self.in_shell:
-            # At the prompt, Ctrl-C ends only the current command. Elsewhere, let it propagate so that a script
-            # stops.
+            # In the interactive shell, Ctrl-C ends only the current command. In a script, let KeyboardInterrupt
+            # propagate so that the whole script stops.
             with suppress(*([KeyboardInterrupt] if self.front_end is FrontEnd.PROMPT else [])):
                 yield
             return
@@ -183,8 +183,8 @@ class Context:
                 signal.signal(number, handler)
 
     def _on_event(self, event: Event) -> None:
-        # Ignore a broken pipe on this thread. The main thread gets the same error at its next
-        # write.
+        # Printing fails if stdout is a broken pipe. Ignore the error on this background thread, because the main
+        # thread gets the same error the next time it prints.
         if self.prints_watches:
             with self._output_lock, suppress(OSError):
                 for line in zkcli_formats.format_event(event):

@@ -14,7 +14,7 @@ def resolve_path(text: str, directory: str | None, *, is_prefix: bool = False) -
     Raises:
         ClientError: The path is not valid.
     """
-    # Reject an empty path, so that an unset variable in a script does not refer to the current
+    # An empty path usually comes from an unset variable in a script. Reject it, or it would resolve to the current
     # znode.
     if not text:
         raise ClientError("Path length must be > 0")

@@ -203,8 +203,8 @@ def _delete_subtree(
     path, client = context.resolve(argument), context.client
     if client.server_path(path) in UNDELETABLE:
         raise ClientError(f"{path} cannot be deleted; delete the subtrees under it instead")
-    # Outside the prompt, reject an empty path component. Otherwise "/app/$NAME" with an unset
-    # variable would delete all of /app.
+    # Except in the interactive shell, reject an empty path component. Otherwise "/app/$NAME" with an unset variable
+    # would delete all of /app.
     if context.front_end is not FrontEnd.PROMPT and (argument.endswith("/") or "//" in argument):
         raise ClientError(
             f"{argument} contains an empty znode name, so nothing was deleted; "

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal, NotRequired
 
-from typing_extensions import TypedDict  # pydantic cannot describe typing.TypedDict on Python 3.11
+from typing_extensions import TypedDict  # pydantic rejects typing.TypedDict on Python 3.11
 
 from raftkeeper.client.admin_models.fields import TIMEOUT_MS, Count, Range, TimeoutMs
 from raftkeeper.server import limits

@@ -72,9 +72,9 @@ def walk(
                 yield _Unread(znode.path, name, znode.depth + 1, name is znode.children[-1])
 
     first = Visited(root, 0, True, *client.children(root, watch=watch))
-    # The stack holds the znodes still to be yielded, with the next one on top. The top BATCH entries are fetched
-    # together, even if they have different parents. This keeps the pipeline full when each znode has only a few
-    # children.
+    # The stack holds the znodes still to be yielded, with the next one on top. The top BATCH znodes are fetched
+    # together, even if they have different parents. Fetching only siblings together would need many more round
+    # trips when each znode has few children.
     stack = list(with_children(first))[::-1]
     while stack:
         if isinstance(top := stack[-1], Visited):

@@ -106,8 +106,8 @@ async def _restore(
 async def _replay(request: web.Request, function: Callable[[EnsembleSource], T]) -> T:
     """Run a blocking replay in a thread. Replays run one at a time, because each loads the whole tree."""
     console = request.app[CONSOLE]
-    # Replaying the log bypasses ACLs. A read-only console may be shared widely, so it must not show
-    # the history.
+    # The history is built by replaying the log, so it shows znode paths regardless of their ACLs. A read-only
+    # console may be shared widely, so it must not show the history.
     if console.is_read_only:
         message = "The history reveals znode paths regardless of their ACLs, so a read-only console hides it."
         raise PageError(

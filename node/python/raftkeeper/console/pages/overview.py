@@ -46,7 +46,7 @@ async def show_overview(request: web.Request) -> web.Response:
     try:
         series = (await asyncio.to_thread(console.diagnostics.series)).members
     except AdminError:
-        series = ()  # still render the page, which shows why no member responded
+        series = ()  # render without chart data, so that the page can show the error
     data = {name: tabulate(chart, series) for name, chart in CHARTS.items()}
     return render(
         request, "overview.html", charts=CHARTS, chart_data=json.dumps(data, separators=(",", ":"))

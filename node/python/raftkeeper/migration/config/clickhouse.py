@@ -157,7 +157,7 @@ def _put_monitoring(translation: Translation, reader: SettingReader) -> None:
         translation.put("http.listen", translation.get("client.listen"), "listen_host")
     default = [word for word in FOUR_LETTER_WORDS if word not in {"dump", "wchc", "wchp"}]
     words, origin = default, "ClickHouse Keeper's default commands"
-    # If both settings are present, the allow list takes precedence.
+    # `white_list` is the old name of `allow_list`. If both are set, `allow_list` takes precedence.
     for name in ("four_letter_word_white_list", "four_letter_word_allow_list"):
         if f"{KEEPER}.{name}" in reader:
             words, origin = reader.text(f"{KEEPER}.{name}").replace(",", " ").split(), name

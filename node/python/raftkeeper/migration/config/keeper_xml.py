@@ -177,7 +177,7 @@ class _Includes:
             element.text = ""
         for child in list(element):
             self.resolve(child)
-            if child.tag == "include":  # replace the element with its children
+            if child.tag == "include":  # replace <include> with its children
                 position = list(element).index(child)
                 element[position : position + 1] = list(child)
 

@@ -113,8 +113,8 @@ def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
 def _put_storage(translation: Translation, reader: SettingReader) -> None:
     log = PurePosixPath(reader.text("keeper.log_dir", "./data/log"))
     snapshots = PurePosixPath(reader.text("keeper.snapshot_dir", "./data/snapshot"))
-    # Use a subdirectory, because the old server's data is often directly in the systemd state
-    # directory.
+    # The old server often keeps its data directly in DATA_DIR, the systemd state directory. Use a subdirectory, so
+    # that the new files are not mixed with the old ones.
     target = f"{DATA_DIR}/node"
     translation.put(
         "storage.data_dir", target, f"default for the systemd service; replaces log_dir = {log}"

@@ -165,8 +165,8 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     for name, setting in numbers.items():
         if name in reader:
             value = reader.number(name, 0)
-            # ZooKeeper treats a connection limit of 0 or less as unlimited. RaftKeeper uses 0 for this, and then
-            # accepts as many connections as its resources allow.
+            # ZooKeeper treats a connection limit of 0 or less as unlimited. RaftKeeper accepts only 0 with that
+            # meaning, so convert negative values to 0.
             is_limit = name in {"maxCnxns", "maxClientCnxns"}
             translation.put(setting, max(value, 0) if is_limit else value, name)
 
@@ -256,8 +256,8 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
     algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
     if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
         translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
-        # superDigest has no effect while digest authentication is disabled. Consume it anyway, so that it is not
-        # reported as an unknown setting.
+        # superDigest has no effect while digest authentication is disabled. Read it anyway, because a setting that
+        # is never read is reported as unknown.
         reader.text(f"{DIGEST}.superDigest")
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")

@@ -84,7 +84,8 @@ class Environment:
         text = f"${{{name}}}{text}" if appends and name in self.variables else text
         used = set(re.findall(r"\$\{?(\w+)", text))
         inherited = {flag for variable, flag in self._conditional if variable in used}
-        # A shell expansion can contain flags, as in ${OPTIONS:--Dname=value}.
+        # An expansion such as ${OPTIONS:--Dname=value} can contain JVM flags. Treat those flags as conditional,
+        # because the shell may or may not use them.
         for expansion in re.findall(_EXPANSION, text):
             inherited.update(_find_flags(expansion))
         self._assign(name, _PART.sub(self._expand, text), is_conditional=is_conditional)
@@ -96,8 +97,8 @@ class Environment:
         if is_conditional:
             changed = _find_flags(before).items() ^ _find_flags(value).items()
             self._conditional |= {(name, flag) for flag, _ in changed}
-            # Treat the value as unknown, because the assignment is inside a shell conditional and may not
-            # run.
+            # This assignment is inside a shell conditional, so it may not run. JVM flags were marked as conditional
+            # above. Any other new value is treated as unknown.
             if value != before and not _find_flags(value):
                 value = _UNKNOWN
         else:

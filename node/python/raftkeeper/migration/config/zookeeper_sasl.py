@@ -68,8 +68,8 @@ def read_sasl_users(reader: SettingReader) -> dict[str, str]:
 
 
 def _jaas_path(reader: SettingReader) -> str:
-    # Strip a leading `=` or `file:`, because the JVM also accepts `==path` and a file URL for this
-    # property.
+    # The JVM accepts this property as a path, as `=path` or as a `file:` URL. Strip the prefix to get the plain
+    # path.
     return re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
 
 
@@ -86,8 +86,8 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
             f"add the user super to {USERS_FILE}, with the password in {SUPER_PROPERTY}",
             TaskKind.CREDENTIALS,
         )
-    # Do not map the SASL user `super` to auth.super_user automatically, because that would grant more
-    # privileges than ZooKeeper did.
+    # In ZooKeeper, the SASL user `super` bypasses only `sasl` ACLs, whereas auth.super_user bypasses all ACLs. If
+    # that user may exist, ask the administrator to decide instead of granting the extra privileges automatically.
     may_exist = (
         has_password or not _uses_passwords(server) or re.search(r"\buser_super\s*=", server)
     )

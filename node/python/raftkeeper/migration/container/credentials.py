@@ -74,7 +74,8 @@ def convert_store(settings: dict[str, str], store: str, directory: Path) -> Path
         password = Path(password_file).read_text().rstrip("\r\n")
     selection = "-nodes" if store.endswith("keyStore") else "-nokeys"
     failures = []
-    # Retry with -legacy, because old Java versions encrypt key stores with RC2.
+    # Old Java versions encrypt key stores with RC2, which OpenSSL 3 reads only with -legacy. Retry with that option
+    # if the first attempt fails.
     for options in ((), ("-legacy",)):
         done = subprocess.run(
             ["openssl", "pkcs12", "-in", location, "-passin", "stdin", selection, *options],

@@ -60,7 +60,8 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
         OSError: A file is unreadable.
     """
     variables, translation = variant.variables, Translation(str(file))
-    # Read the JVM flags from the environment alone, because zkServer.sh has already sourced java.env.
+    # zkServer.sh has already sourced java.env, so the JVM flags are in the environment and the file does not need
+    # to be parsed.
     found = Environment(dict(variables)).properties()
     properties = {name: value or "" for name, value in found.items()}
     text = file.read_text(encoding="utf-8", errors="replace")
@@ -193,8 +194,8 @@ def _put_peer_secret(
     has_kerberos = variables.get(variable_name("peer", "kerberos_keytab"))
     if not has_kerberos and (had_sasl or not has_tls):
         raise ConfigError([MISSING_PEER_SECRET])
-    # Copy these settings from the environment now, because the translated configuration is
-    # validated before environment variables are applied.
+    # The translated configuration is validated before environment variables are applied. Copy the peer
+    # authentication settings from the environment now, so that validation does not report them as missing.
     for key in ("tls_certificate", "tls_ca", "kerberos_keytab", "kerberos_principal"):
         if value := variables.get(variable_name("peer", key)):
             translation.put(f"peer.{key}", value, variable_name("peer", key))

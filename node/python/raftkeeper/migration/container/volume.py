@@ -107,7 +107,7 @@ class Volume:
             # Bootstrapping is safe on a node that already has data: it can only resume an interrupted bootstrap.
             may_bootstrap = True
         elif ensemble.recovery:
-            pass  # the recovered ensemble already exists and will add this member
+            pass  # after a forced recovery, an empty node waits to be added to the ensemble
         elif not (ensemble.members or ensemble.join):
             with respond_to_probes(self.config):
                 self._prepare_standalone(source, root_users, notify)
@@ -131,8 +131,8 @@ class Volume:
 
     def _find_source(self) -> ZookeeperSource | None:
         """Return ZooKeeper's data files, or None if there are none or ZooKeeper never executed a transaction."""
-        # ZooKeeper creates version-2 in both its data and log directories at startup. If the log directory has no
-        # version-2, assume that the log volume is not mounted.
+        # ZooKeeper creates a `version-2` subdirectory in its log directory at startup. If that subdirectory is
+        # missing, assume that the log volume is not mounted.
         logs = (self.log_dir or self.data_dir) / VERSION_DIRECTORY
         has_log_volume = logs.is_dir()
         source = ZookeeperSource.find(self.data_dir, logs if has_log_volume else None)
@@ -185,8 +185,9 @@ class Volume:
     ) -> None:
         me = self.config.listed_member_id
         if source is not None and not convert_from:
-            # Do not respond to health probes here. A passing probe would let a rolling update stop
-            # the next ZooKeeper member.
+            # This member cannot start until the user chooses which member's data to convert. Do not respond to
+            # health probes while loading its data, or a rolling update would treat it as ready and stop the next
+            # ZooKeeper member.
             epoch, zxid = self._load(source).position.order
             position = f"Position of this member (ID:epoch:zxid): {me}:{epoch}:0x{zxid:x}"
             if not me:

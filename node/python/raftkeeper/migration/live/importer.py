@@ -75,7 +75,7 @@ async def _authorize(server: Server, session: Session) -> None:
     if server.fetch_token is not None:
         try:
             fetched = await asyncio.to_thread(server.fetch_token, session.endpoint[0])
-        # Raise OSError so that the caller retries, because the member may be restarting.
+        # The member may be restarting. Convert the error to OSError, which the caller retries.
         except AdminError as error:
             raise OSError(str(error)) from error
         await session.send_batch([wire.auth_request("token", fetched)])
@@ -125,10 +125,11 @@ class Importer:
 
         The target then rejects any delayed import requests from earlier connections.
         """
-        if guard is not None:  # the guard's request also refreshes `session.zxid`
+        if guard is not None:  # the guard sends a request, which also updates `session.zxid`
             await guard(session)
         status = await _read_status(session)
-        # Skip one epoch, because a delayed request from an earlier connection may still start the next epoch.
+        # An import request from an earlier connection may still be in flight and start the next epoch. Skip that
+        # epoch, so that this importer's epoch is higher.
         epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
         importer = cls(session, status.request_bytes_max, epoch, guard)
         await importer.advance(source_zxid)
@@ -157,8 +158,9 @@ class Importer:
         paths = {record.path for _, record in writes}
         self._writing.append(paths)
         results = await self._write(writes)
-        # Do not move this to a `finally` block. After a cancellation the target still applies the
-        # writes that were sent, so they must stay recorded as in progress.
+        # Do not move this to a `finally` block. If this task is cancelled, the target still applies the writes that
+        # were already sent. Their paths must stay in `_writing`, or the resulting watch events would be attributed
+        # to another client.
         self._writing.remove(paths)
         return results
 
@@ -230,8 +232,9 @@ class Importer:
             epoch = self._epoch
             header = wire.request(wire.IMPORT, epoch.to_bytes(4))
             if self._guard is not None and epoch != self._guarded_epoch:
-                # Start the new epoch before checking ownership of the import. A process that takes over later
-                # must then use a higher epoch, which fences off this process.
+                # The guard checks that this process still owns the import. Start the new epoch first, so that a
+                # process that takes over after the check must use a higher epoch. The target then rejects this
+                # process's requests.
                 await self.session.send_batch([header])
                 await self._guard(self.session)
                 self._guarded_epoch = epoch

@@ -207,9 +207,10 @@ class Migration:
             await self._run()
         except MigrationError as error:
             if self.outcome.cutover is not None:
-                # Clients may be using the target by now, so do not suggest --resume.
+                # The cutover has happened, so clients may be using the target. Do not suggest --resume, which would
+                # overwrite their changes.
                 self._notify(str(error))
-            # A supervised import resumes automatically, so do not suggest --resume.
+            # An import that has a guard is resumed automatically, so do not suggest --resume.
             elif self._guard is not None:
                 raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
@@ -268,8 +269,8 @@ class Migration:
     async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""
         await check_source_and_target(readers, target, self._plan.root, self._option)
-        # Assume that the source does not support multiRead. Detecting the source's version requires
-        # an addWatch request, which a dry run does not send.
+        # Support for multiRead is detected by sending addWatch, because ZooKeeper 3.6 added both. A dry run sets no
+        # watches, so assume that multiRead is not supported.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
         await count_all(readers, self._plan.root, self.outcome.findings)
@@ -293,9 +294,9 @@ class Migration:
             await check_source_and_target(readers, target, root, self._option)
         else:
             self._notify("a connection was lost; copying all znodes again")
-        # Discard the progress made over earlier connections. The target may have lost data or
-        # received writes in the meantime, and a restarted RaftKeeper 2.x (C++) source reports lower
-        # zxids than before.
+        # After a reconnect, copy everything again. The target may have lost data or received writes in the
+        # meantime. Saved zxids are also unreliable, because a RaftKeeper 2.x (C++) source reports lower zxids after
+        # a restart.
         self._since, self._ledger = 0, Ledger()
         importer = await Importer.begin(target, source.zxid, self._guard)
         await self._watch_target(target, importer)
@@ -306,7 +307,7 @@ class Migration:
         await self._scan(copy, source)
         self._watched_since = self._since
         self._phase = "following"
-        if self._can_watch:  # catch up first, to keep the write pause short
+        if self._can_watch:  # catch up before the cutover, so that writers pause only briefly
             while self.changes.is_far_behind and not self.changes.writers_stopped:
                 await self._catch_up(copy, source)
         else:
@@ -324,8 +325,8 @@ class Migration:
                 raise ConnectionLost
             await self._catch_up(copy, source)
             if now() > advanced + SCAN_INTERVAL_S:
-                # Send an empty import request periodically to keep the import active. A target member loses its
-                # import state whenever it loads a snapshot.
+                # A target member forgets that an import is in progress when it loads a snapshot. Send an empty
+                # import request periodically to restore that state.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):
@@ -427,7 +428,7 @@ class Migration:
         self._phase = "cutting over"
         if not self._can_watch and not self._is_scan_final:
             await self._scan(copy, source)
-        scanned_at = now()  # the scan's duration does not count against the deadline
+        scanned_at = now()  # the cutover timeout starts after the scan
         event_count = -1
         while event_count != self.changes.event_count:
             if now() - scanned_at > CUTOVER_TIMEOUT_S:

@@ -50,8 +50,8 @@ async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
     """
     paths = [f"{KEEPER}/api_version", f"{KEEPER}/max_request_size", CONFIG]
     checks = [wire.read_request(wire.EXISTS, path) for path in paths]
-    # Only RaftKeeper keeps the connection open after an unknown request, so a disconnect identifies other servers.
-    # Try twice in case the first disconnect was unrelated.
+    # Identify RaftKeeper by sending IMPORT_STATUS. Other servers do not know this request and close the connection.
+    # Try twice, in case the first disconnect had another cause.
     for _ in range(2):
         async with connected(server, timeout_s) as session:
             exists = [reply.error == wire.OK for reply in await session.send_batch(checks)]

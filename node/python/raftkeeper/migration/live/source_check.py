@@ -77,7 +77,8 @@ async def _has_several_addresses(host: str, port: int) -> bool:
             f"cannot resolve {host}: {str(error) or 'timed out'}. Use its IP address"
         ) from error
     addresses = {(family, address[0]) for family, _, _, _, address in found}
-    # A single host may have both an IPv4 and an IPv6 address, so count each address family separately.
+    # A single host may have both an IPv4 and an IPv6 address. Return True only if one address family has several
+    # addresses.
     return len(addresses) > len({family for family, _ in addresses})
 
 

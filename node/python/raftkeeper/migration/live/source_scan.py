@@ -118,8 +118,8 @@ async def _scan(
         ordinary = {path: head for path, head in found.items() if not is_reserved(path)}
         copied = select_for_copy(list(ordinary), list(ordinary.values()), findings)
         heads = {path: head for path, head in copied.items() if head is not None}
-        # Permission to read a znode's ACL does not imply permission to read its data, so check the
-        # data of znodes with restricted ACLs too.
+        # A znode's ACL may be readable even though its data is not. For each znode with a restricted ACL, try to
+        # read the data too, and record any failure.
         protected = [path for path, head in heads.items() if head.acl != OPEN_ACL]
         for piece in wire.split_by_size(
             [heads[path].stat.data_length for path in protected], PIECE_BYTES

@@ -230,7 +230,8 @@ class TreeCopy:
             self._findings.unwritten.drop(path)
         else:
             self._findings.unwritten.add(path, f"deletion failed: {wire.describe_error(error)}")
-        # Record a nonzero digest for a failed deletion, so that the trees compare as different.
+        # If the deletion failed, the znode exists only in the target. Record digest 0 (absent) for the source and a
+        # nonzero digest for the target, so that verification reports a difference.
         self._ledger.note(path, 0, int(error != wire.OK))
 
 

@@ -76,8 +76,8 @@ async def visit_all(
                 return
             done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
-                # Remove tasks one at a time, so that if one raises, the `finally` block still cleans up the
-                # others.
+                # `task.result()` may raise. Remove tasks from `running` one at a time, so that the `finally` block
+                # still cleans up the remaining ones.
                 running.remove(task)
                 task.result()
     finally:

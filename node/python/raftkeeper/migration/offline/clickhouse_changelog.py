@@ -157,8 +157,8 @@ def _is_end(rest: bytes, *, is_last: bool) -> bool:
     end = len(rest.rstrip(b"\0"))
     if not end:
         return True
-    # Do not search the trailing zeros for records. A killed server leaves a large preallocated file that is mostly
-    # zeros.
+    # A killed server leaves a large preallocated file that is mostly zeros. To save time, stop searching for
+    # records where the trailing zeros begin.
     starts = _RECORD_START.finditer(rest, 0, end + _CHECKSUM.size)
     return is_last and not any(_is_record(rest, start.start()) for start in starts)
 

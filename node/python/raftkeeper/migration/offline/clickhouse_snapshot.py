@@ -124,7 +124,8 @@ def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
             found[czxid + 5],
             found[czxid + 6],
             owner,
-            # ClickHouse Keeper does not maintain the sequence counter of an ephemeral znode.
+            # The sequence counter. Use 0 for an ephemeral znode, because ClickHouse Keeper does not maintain its
+            # counter.
             found[pzxid + 1] if owner <= 0 else 0,
         )
         return (znode, entries), pos

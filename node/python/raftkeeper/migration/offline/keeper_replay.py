@@ -199,8 +199,9 @@ class Replay:
             elif op not in READS and op != RECONFIG:
                 raise _unsupported(request, op)
         elif request.zxid is not None and op in WRITES:
-            # A write without a session is ambiguous, so fail the conversion. RaftKeeper 2.x drops such writes, but
-            # ClickHouse Keeper uses them to delete containers and expired TTL znodes.
+            # This write has no session. RaftKeeper 2.x drops such writes, but ClickHouse Keeper uses them to delete
+            # containers and expired TTL znodes. It is unclear whether the write was applied, so fail the
+            # conversion.
             raise _ambiguous(request, "is a write without a session")
 
     def _write(self, request: LogRequest) -> None:

@@ -228,8 +228,8 @@ class KeeperSource:
             if committed < written[1]:
                 replayed = _find_last_position(self._reader, files.logs, committed)
         term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
-        # If members have the same committed position, prefer the one with the longest log, so that the report lists
-        # the most uncommitted entries.
+        # The member with the highest position is the one to convert. Break ties by the last written entry, so that
+        # the conversion report lists as many uncommitted entries as possible.
         return Position((term, index, *written), f"term {term}, log index {index}")
 
     def _new_replay(self, state: StateImport) -> Replay:

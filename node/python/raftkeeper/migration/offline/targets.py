@@ -49,8 +49,8 @@ def check_empty(directory: Path, *allowed: str) -> None:
         if is_swapping(directory):
             names.discard(HARD_STATE)
         for inner in {LOG, SNAPSHOTS}.intersection(allowed):
-            # ClickHouse Keeper uses the same subdirectory names, so also check that their contents belong to
-            # RaftKeeper.
+            # ClickHouse Keeper gives its log and snapshot directories the same names as RaftKeeper does. Look
+            # inside them, so that its files are not mistaken for RaftKeeper's.
             names |= {
                 f"{inner}/{path.name}"
                 for path in directory.glob(f"{inner}/*")

@@ -120,16 +120,16 @@ class ZookeeperSource:
         if not self._snapshots or self._has_log_nearby():
             return False
         zxid, path = self._snapshots[-1]
-        # A snapshot with a zxid of at most 0x100000000 (the start of epoch 1) did not come from a leader. It is
-        # either from a standalone server or the empty tree written at the first election.
+        # A snapshot with a zxid of at most 0x100000000 (the start of epoch 1) did not come from a leader. Either a
+        # standalone server wrote it, or it holds the empty tree that was saved at the first election.
         if zxid <= ZXIDS_PER_EPOCH:
             return False
         if not self._logs and not self._is_new_member():
             return False
         if zxid % ZXIDS_PER_EPOCH == 0 or zxid // ZXIDS_PER_EPOCH < self._read_epoch():
             return True
-        # A follower rewrites the currentEpoch file after it stores a snapshot from the leader, so a newer
-        # currentEpoch file shows that the snapshot came from the leader.
+        # A follower rewrites its currentEpoch file after it stores a snapshot from the leader. If that file is
+        # newer than the snapshot, the snapshot therefore came from the leader.
         epoch_file = self._epoch_file
         return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
 

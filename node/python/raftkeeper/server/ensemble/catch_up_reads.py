@@ -101,8 +101,8 @@ class CatchUpReads:
             return 0.0
         now_us, logged = self._clock.now_us(), self._writer.bytes_written
         paid = (now_us - self._paid_us) * self._bytes_per_s / 1e6
-        # Raise the catch-up rate limit by a multiple of the current write rate. Otherwise a member
-        # could never catch up while clients write faster than the configured limit.
+        # A lagging member could never catch up if clients wrote faster than the configured catch-up rate. Raise the
+        # allowed rate by a multiple of the current write rate.
         times = limits.CATCH_UP_WRITE_RATE_FACTOR * len(self._core.members)
         paid += times * (logged - self._paid_logged)
         self._paid_us, self._paid_logged = now_us, logged

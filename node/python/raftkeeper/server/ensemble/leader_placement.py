@@ -59,8 +59,8 @@ class LeaderPlacement:
         if self.leaving:
             self._move(NO_MEMBER, self.ineligible)
         elif urgent:
-            # Transfer only to a member that is ready to take over, because writes are blocked for
-            # the duration of each failed transfer.
+            # Writes are blocked while a leadership transfer is in progress, even if it eventually fails. Start one
+            # only if another member is ready to take over.
             successor = self._core.find_transferee()
             if successor != NO_MEMBER:
                 self._move(successor, self.ineligible)

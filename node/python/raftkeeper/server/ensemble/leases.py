@@ -65,7 +65,8 @@ class Leases:
         Called on every Raft tick.
         """
         core, engine = self._core, self._engine
-        # Allow enough time to elect a new leader, so that clients stay connected during a failover.
+        # Leases cannot be renewed while there is no leader. Make the grace period long enough for an election, so
+        # that clients stay connected during a failover.
         grace_us = limits.LEASE_REPORT_EVERY_US + 2 * core.election_ticks * self._tick_us
         engine.check_leases(now_us, grace_us)
         while self._deferred and self._may_grant:
@@ -84,7 +85,8 @@ class Leases:
         """
         self._engine.suspend_leases(bool(self._health.behind))
         if self._health.halted:
-            # Extend the sessions, because clients cannot reconnect while the log makes no progress.
+            # Clients cannot reconnect while the log makes no progress. Extend their sessions, so that they do not
+            # expire during the outage.
             self._engine.extend_sessions(now_us)
         lapsed = self._peering.may_serve and self._engine.read_only
         if lapsed and not self._lapsed:

@@ -105,8 +105,8 @@ def read_alarm(engine: Engine) -> AlarmStatus:
     if not capacities:
         return AlarmStatus("ok", "no limit has been replicated yet", size, 0)
     smallest, limit, _ = min(capacities, key=lambda row: row[1])
-    # Leave the current state size out of the reason. The reason is copied into a Kubernetes status
-    # condition, which should not change with every write.
+    # The message is copied into a Kubernetes status condition, which should not change with every write. So mention
+    # only the size limit, not the current state size.
     capacity = f"the {limit / MIB:.0f} MiB that member {smallest} can hold"
     if size >= limit:
         return AlarmStatus("alarm", f"the state has reached {capacity}", size, limit)

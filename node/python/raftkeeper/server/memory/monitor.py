@@ -98,8 +98,8 @@ class MemoryMonitor:
         """Update this member's maximum state size and its memory pressure flag from one measurement."""
         self.limit, self.used_bytes = limit, used_bytes
         if limit.limit_bytes != self.budget.limit_bytes:
-            # Adopt the new limit, because the container was resized in place. Buffers keep their sizes until
-            # a restart.
+            # The memory limit changes when the container is resized in place. Use the new limit from now on,
+            # although buffers keep their sizes until a restart.
             self.budget = replace(self.budget, limit_bytes=limit.limit_bytes)
             self.log_budget()
         percent = RELIEF_PERCENT if self.under_pressure else PRESSURE_PERCENT
@@ -107,8 +107,8 @@ class MemoryMonitor:
 
     def _sample(self) -> None:
         if self.used_bytes * 100 >= self.limit.limit_bytes * RELIEF_PERCENT:
-            # Return free heap pages to the operating system before measuring, so that they do not
-            # trigger or prolong the memory alarm.
+            # Free heap pages count as used memory and could trigger or prolong the memory alarm. When usage is
+            # high, return them to the operating system before measuring.
             system.release_free_memory()
         try:
             limit = system.read_limit(self._configured_bytes, self._limit_files)

@@ -51,8 +51,8 @@ def find_cgroup_limit_files(root: Path = ROOT) -> list[Path]:
         kind, options = file_system[0], file_system[-1].split(",")
         if kind not in own or (kind == "cgroup" and "memory" not in options):
             continue
-        # Inside a container, the mount usually starts at the container's own cgroup, while
-        # /proc/self/cgroup may show the full path on the host.
+        # /proc/self/cgroup may show the cgroup's full path on the host, but a container usually mounts only its own
+        # part of the hierarchy. Make the path relative to the root of the mount (`mount[3]`).
         is_inside = own[kind].is_relative_to(mount[3]) and ".." not in own[kind].parts
         parts = own[kind].relative_to(mount[3]).parts if is_inside else ()
         for depth in range(len(parts) + 1):

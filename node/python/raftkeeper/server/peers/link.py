@@ -79,7 +79,7 @@ class Link(MessageStream, asyncio.Protocol):
     Nothing else may write to its transport.
     """
 
-    # The Rust base class is initialized in __new__.
+    # The Rust base class, `MessageStream`, takes its arguments in __new__ rather than in __init__.
     def __new__(
         cls, context: LinkContext, transport: asyncio.Transport, hello: Hello, **_: bool
     ) -> Self:
@@ -189,8 +189,8 @@ class Link(MessageStream, asyncio.Protocol):
             spent_bytes = 0
         if self._queue:
             self._context.metrics.window_waits += 1
-        # The credit is the number of bytes that may bypass the queue. It is 0 while frames are still queued, so new
-        # frames cannot overtake them.
+        # `credit_bytes` is how much may be sent directly, bypassing the queue. It is 0 while any frames are queued,
+        # so that new frames cannot overtake them.
         self.credit_bytes = max(0, allowance - spent_bytes)
         self._granted_bytes = spent_bytes + self.credit_bytes
 

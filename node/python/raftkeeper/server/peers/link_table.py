@@ -295,8 +295,8 @@ class LinkTable:
             rejection = check_acceptor(response, hello)
             by_us = True
             if rejection is None:
-                # No other link to this peer can exist. If an incoming connection had completed first, this task
-                # would have been canceled.
+                # No other link to this peer can exist, because establishing a link from an incoming connection
+                # would have canceled this outgoing handshake.
                 self.establish(connection, response, dialed_by_us=True)
                 return True
         else:

@@ -98,9 +98,9 @@ class Listener:
             # A task that is canceled before it starts never runs its cleanup code, so close the
             # socket in a callback.
             task.add_done_callback(partial(_close_if_cancelled, sock))
-            # Wait for the handshake work queued from this address before accepting another
-            # connection. Otherwise a flood of new connections would evict handshakes before they
-            # can finish.
+            # The number of concurrent handshakes is limited, so a flood of new connections could evict handshakes
+            # before they finish. Let the queued handshake work for this address run before accepting another
+            # connection.
             await self._scheduler.wait_turn(Lane.PEER_HANDSHAKES, address[0])
 
     def _evict_handshake(self) -> None:
@@ -115,8 +115,8 @@ class Listener:
         oldest.cancel()
 
     async def _handshake(self, sock: socket.socket) -> None:
-        # Keep a reference to the protocol object, because with TLS uvloop returns a wrapper instead
-        # of the object itself.
+        # Create the protocol object here instead of using the one that `connect_accepted_socket` returns. With TLS,
+        # uvloop returns a wrapper instead of the original object.
         connection = PeerConnection()
         try:
             prepare(sock)
@@ -132,7 +132,7 @@ class Listener:
         except asyncio.CancelledError:
             _abort(connection, sock)
             raise
-        except Exception as error:  # top-level handler: a bug must not close the port
+        except Exception as error:  # an unexpected error must not stop the listener
             log.critical("peer.listener_error", exc_info=error)
             _abort(connection, sock)
 
@@ -142,9 +142,9 @@ class Listener:
         if tls is None:
             await loop.connect_accepted_socket(lambda: connection, sock)
         else:
-            # The event loop starts the CPU-intensive TLS handshake as soon as it is given the
-            # socket. Wait for the ClientHello first, so that the scheduler controls when the
-            # handshake runs.
+            # TLS handshakes are CPU-intensive, and the event loop runs them outside the scheduler once it owns the
+            # socket. Hand the socket over only after the ClientHello has arrived, so that the scheduler decides
+            # when the handshake starts.
             await wait_readable(sock)
             await loop.connect_accepted_socket(
                 lambda: connection,
@@ -164,8 +164,8 @@ class Listener:
             return
         connection = peer.connection
         host = connection.peer.rpartition(":")[0]
-        # Do not log the member ID that an unauthenticated peer claims, because the peer could vary
-        # the ID to bypass the suppression of duplicate log lines.
+        # Duplicate rejections are logged only once per peer name. An unauthenticated peer could flood the log by
+        # claiming a different member ID each time, so leave the ID out of its name.
         name = "unauthenticated peer" if peer.rejection else f"member {peer.hello.member_id}"
         self._rejections.record(f"{name} at {host}", rejection, by_us=True)
         connection.write(encode_rejection(rejection))

@@ -58,7 +58,8 @@ class MemberTickets:
         self._check_member(principal)
         if self._overdue is None or self._overdue.done():
             result: Future[tuple[bytes, Sign]] = Future()
-            # Marking the future as running prevents it from being canceled.
+            # A timeout in `wait_for` would cancel the future while the thread is still using it. Mark the future as
+            # running, so that it cannot be canceled.
             result.set_running_or_notify_cancel()
             # Use a daemon thread, so that an unresponsive KDC blocks neither the event loop nor
             # process exit.
@@ -105,7 +106,8 @@ def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
     """Process the peer's final token, and return the token to send in response."""
     with _translate_errors():
         result = context.step(token)
-        # gssapi may defer an error from `step` until these attributes are read.
+        # gssapi may defer an error from `step` until `complete` or `actual_flags` is read, so read them inside
+        # `_translate_errors`.
         if not context.complete or MUTUAL not in context.actual_flags:
             raise AuthenticationFailed("mutual Kerberos authentication did not complete")
     return result or b""

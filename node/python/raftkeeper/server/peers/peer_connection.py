@@ -296,5 +296,5 @@ class Dialer:
     async def _attempt_once(self, attempt: int) -> None:
         try:
             await self._try(attempt)
-        except Exception as error:  # top-level handler; a bug must not stop the retries
+        except Exception as error:  # an unexpected error must not stop the retries
             log.critical("peer.dialer_error", exc_info=error)

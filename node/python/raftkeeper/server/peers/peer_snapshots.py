@@ -152,8 +152,8 @@ class SnapshotServer:
             covers_index = _number(request, "covers_index")
             file = await loop.run_in_executor(self._thread, self._snapshots.newest)
             if file is not None and self._sent.pop(member_id, None) == (file.index, file.term):
-                # A repeated request for the same snapshot means that the member could not use the
-                # previous copy. Check the local snapshot file for corruption.
+                # The member is asking again for a snapshot that it has already been sent, so it could not use that
+                # copy. Check whether the local snapshot file is corrupt.
                 self._thread.submit(file.close)
                 await loop.run_in_executor(self._thread, self._snapshots.quarantine_corrupt)
                 file = await loop.run_in_executor(self._thread, self._snapshots.newest)
@@ -372,8 +372,8 @@ class SnapshotFetcher:
         try:
             incoming = await asyncio.wrap_future(receiving)
         except asyncio.CancelledError:
-            # Close the file on the worker thread, so that the close is ordered after the pending
-            # open.
+            # The worker thread may still be opening the snapshot file. Queue the close on the same thread, so that
+            # it runs after the open.
             self._thread.submit(_close, receiving)
             raise
         finished = False

@@ -60,14 +60,14 @@ class SendWindow:
         self._is_delayed = (
             was_full and round_trip_us > self._round_trip_us + link_limits.QUEUE_DELAY_US // 2
         )
-        # Slow start (RFC 5681): count a fragment twice if it was not delayed by queueing. The window then doubles
-        # with each round trip.
+        # The window grows with the number of recently acknowledged bytes. Count a fragment twice if it was not
+        # delayed by queueing, so that the window doubles every round trip, as in TCP slow start (RFC 5681).
         is_queued = round_trip_us > self._round_trip_us + link_limits.UNQUEUED_DELAY_US
         credit = length if is_queued else 2 * length
         self._delivered.append((now_us, credit))
         self._delivered_bytes += credit
-        # Keep an extra quarter of a round trip in the window, as headroom for bursts on
-        # high-latency links.
+        # The window is based on the bytes acknowledged within one round trip plus the allowed queueing delay.
+        # Extend that period by a quarter of a round trip, as headroom for bursts on high-latency links.
         since_us = now_us - self._round_trip_us * 5 // 4 - link_limits.QUEUE_DELAY_US
         while self._delivered[0][0] < since_us:
             self._delivered_bytes -= self._delivered.popleft()[1]

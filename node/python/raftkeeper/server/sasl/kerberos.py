@@ -68,8 +68,8 @@ class KerberosExchange:
             self._has_offered = True
             return StepResult(context.wrap(NO_LAYER, encrypt=False).message)
         chosen = context.unwrap(token).message
-        # The rest of the token is the requested authorization ID. Like ZooKeeper, ignore that ID
-        # and use the ticket's principal.
+        # The first four bytes hold the chosen security layer and buffer size, and the rest is the requested
+        # authorization ID. Like ZooKeeper, ignore that ID and use the ticket's principal.
         if len(chosen) < LAYER_BYTES or chosen[0] != NO_LAYER[0]:
             raise AuthenticationFailed(
                 "client requested a Kerberos security layer, which is not supported"

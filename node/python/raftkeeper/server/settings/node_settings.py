@@ -32,8 +32,8 @@ def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) 
             peer_names=peer.tls_names,
         )
     tickets = open_tickets(peer) if peer.kerberos_keytab else None
-    # Without TLS or Kerberos, peers must authenticate with a shared secret. If none is configured, use the per-user
-    # default, which validation allows only on loopback addresses.
+    # Without TLS or Kerberos, peers must authenticate with a shared secret. If none is configured, use the current
+    # user's default secret file. Config validation permits this only if `peer.listen` is a loopback address.
     secret_file = (
         None
         if (tls or tickets) and not peer.secret_file

@@ -49,7 +49,7 @@ class ConfigReloader:
         self._had_terminal = os.isatty(_STANDARD_ERROR)
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._on_signal)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGHUP})  # blocked by `exec_with`
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGHUP})  # `exec_with` blocked SIGHUP
 
     async def run(self) -> None:
         """Reload after each SIGHUP until canceled. Signals that arrive during a reload trigger one more reload."""
@@ -57,8 +57,8 @@ class ConfigReloader:
             await self._requested.wait()
             self._requested.clear()
             try:
-                # Run the child from a thread, because the event loop's subprocess support uses
-                # fork, which stalls a process with a large heap.
+                # `_load` starts a subprocess. Call it in a thread instead of using the event loop's subprocess
+                # support, which forks and would stall a process with a large heap.
                 loaded = await asyncio.to_thread(self._load)
             except (OSError, ValueError, subprocess.TimeoutExpired) as error:
                 log.error(

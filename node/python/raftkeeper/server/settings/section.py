@@ -129,7 +129,7 @@ def _format_value(value: object) -> str:
 
 def _as_json(value: object) -> str:
     text = json.dumps(value, ensure_ascii=False, default=str)
-    # Show NaN and Infinity in lowercase.
+    # JSON writes `NaN` and `Infinity` with capital letters. Show them in lowercase instead.
     return text.lower() if isinstance(value, float) else text
 
 

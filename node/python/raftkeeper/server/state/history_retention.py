@@ -204,8 +204,8 @@ class HistoryRetention:
         if any(meta.index not in kept for meta, _ in headers[self._config.snapshot.retain :]):
             self._headers = None
             await asyncio.to_thread(snapshots.release, kept)
-        # Purge if that would free disk space. Also purge once after a restart, because Raft initially loads the
-        # entire log on disk. The purge makes Raft drop the entries that are kept only as history.
+        # Purge the log if that would free disk space. Also purge once after a restart. Raft starts out tracking
+        # every entry on disk, and the purge makes it forget the entries that are retained only as history.
         is_due = self._writer.bytes_until(first) or (plan.extra_bytes and not self._has_purged)
         if is_due and not self._snapshotter.why_blocked():
             self._has_purged = True
@@ -218,7 +218,7 @@ class HistoryRetention:
         # `free_percent_min` alone may not leave room for the next snapshot.
         working_bytes = 2 * (config.storage.segment_bytes + snapshot_bytes)
         shortfall_bytes = 0
-        for directory in (LOG, SNAPSHOTS):  # They may be on different volumes.
+        for directory in (LOG, SNAPSHOTS):  # The two directories may be on different volumes.
             usage = shutil.disk_usage(self._data.path / directory)
             reserve_bytes = max(usage.total * config.history.free_percent_min // 100, working_bytes)
             shortfall_bytes = max(shortfall_bytes, reserve_bytes - usage.free)

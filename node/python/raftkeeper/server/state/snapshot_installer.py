@@ -132,9 +132,8 @@ class SnapshotInstaller:
         purpose, self._fetching = self._fetching, None
         if meta is None:
             if purpose is Purpose.CATCH_UP:
-                # Delay reporting the failure, to avoid a tight retry loop: the Raft core ignores
-                # new snapshot offers until it receives the report. The transport has already logged
-                # the cause.
+                # The Raft core ignores new snapshot offers until it is told that the fetch failed. Tell it only
+                # after a delay, to avoid a tight retry loop. The transport has already logged the cause.
                 self._loop.call_later(
                     limits.SNAPSHOT_FETCH_RETRY_S, self._runner.guarded, self._core.snapshot_failed
                 )
@@ -252,8 +251,8 @@ class SnapshotInstaller:
         elif self._step is Step.WAITING:
             self._remove_others(meta)
         else:
-            # Offer the snapshot even if the Raft core no longer needs it. The offer ends the core's current fetch,
-            # and until then the core cannot start another.
+            # The Raft core cannot start another fetch until the current one has ended, and offering a snapshot ends
+            # it. So offer this snapshot even if the core no longer needs it.
             self._offer(meta)
             if not is_ahead:
                 self._restore(meta)
@@ -298,7 +297,7 @@ class SnapshotInstaller:
         if steps is not self._restoring:
             return
         if self._clients.connected:
-            # Wait for the disconnected clients' sockets to close.
+            # Clients are disconnected before a restore. Wait until all of their sockets have closed.
             pause_s = limits.DISCONNECT_POLL_S
         elif self._run_for_a_slice(steps):
             self._finish(meta)

@@ -36,7 +36,8 @@ async def recover_and_load(
     recovery = asyncio.create_task(asyncio.to_thread(directory.recover))
     engine, loaded = new_engine(), None
     try:
-        # Ignore errors here. Recovery or the second attempt reports them, unless an older snapshot can be used.
+        # To save time, load the newest snapshot while recovery is still verifying the directory. Ignore errors for
+        # now: recovery either reports them or selects a snapshot, which is then loaded below.
         with suppress(OSError, StorageError, CorruptData):
             if newest := directory.snapshots.newest_unverified():
                 await _load(engine, directory.snapshots, newest)

@@ -90,8 +90,8 @@ class Snapshotter:
         if self._task is not None and not self._task.done():
             self._task.cancel()
         if self._job is not None:
-            # Cancel the write job as well as the task, because the worker thread may be about to
-            # finish the file.
+            # Canceling the task does not stop the worker thread, which could still finish the snapshot file. Cancel
+            # its write job too.
             self._job.cancel()
 
     def on_install(self, meta: SnapshotMeta) -> None:
@@ -153,8 +153,8 @@ class Snapshotter:
 
     async def _take_and_purge(self) -> None:
         started_us = self._clock.now_us()
-        # Look up the newest snapshot on disk instead of using the cached index, because the cached
-        # snapshot may have been quarantined as corrupt.
+        # The last snapshot may since have been quarantined as corrupt. Look up the newest snapshot on disk instead
+        # of relying on `last_index`.
         newest_index = await asyncio.get_running_loop().run_in_executor(
             self._thread, self._data.snapshots.newest_index
         )
@@ -182,13 +182,14 @@ class Snapshotter:
         """
         core, writer, snapshots = self._core, self._writer, self._data.snapshots
         keep_bytes = limits.FOLLOWER_LOG_FACTOR * self._settings.every_log_bytes
-        # Do not purge beyond the applied index, because a snapshot that was just received may be ahead of it.
+        # A snapshot that was just received from another member may be ahead of the applied index. Do not purge
+        # entries that have not been applied yet.
         index = min(snapshots.purge_index(writer.before_tail), core.applied_index)
         history_bytes = writer.bytes_until(core.first_index - 1)
         if writer.metrics()["log_disk_bytes"] - history_bytes < keep_bytes:
             index = min(index, core.first_needed_index - 1)
-        # Compact Raft's view of the log even if older entries stay on disk as history (`keep_from`). A follower
-        # that needs those entries catches up faster from a snapshot.
+        # Older entries may stay on disk as history (`keep_from`), but compact them in the Raft core anyway. A
+        # follower that is so far behind catches up faster from a snapshot than from the log.
         if first := writer.first_index_after_purge(index):
             core.compact(min(first - 1, core.applied_index))
         return writer.purge(

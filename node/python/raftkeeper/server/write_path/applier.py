@@ -94,8 +94,8 @@ class Applier:
         for position, (index, _, kind, payload) in enumerate(entries):
             is_late = position > 0 and self._clock.now_us() - began_us >= limits.REPLAY_SLICE_US
             if is_late or not engine.apply(index, payload if kind == BATCH else b"", began_us):
-                # This entry cannot be finished in this event loop iteration. Queue it and all later
-                # entries for the next iteration.
+                # The time slice has run out, or the engine has not finished applying this entry. Queue this entry
+                # and all later ones for the next event loop iteration.
                 rest = entries[position:]
                 self._waiting.append(_Range(index, rest[-1].index, iter(rest)))
                 self._work_soon()

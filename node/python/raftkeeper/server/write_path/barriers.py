@@ -51,7 +51,7 @@ class Barriers:
             token, index = grant.token, grant.index
             if token > 0:
                 if token >= self._failed:
-                    self._failed = 0  # this barrier also covers the failed one
+                    self._failed = 0  # a later barrier passed, so skip retrying the failed one
                 self._engine.complete_barrier(token, index)
             elif token in self._pending:
                 on_passed, wait_for_apply = self._pending.pop(token)

@@ -75,8 +75,8 @@ class _Pacer:
 class LeaderBatcher:
     """Proposes the write batches of the leader and its followers, combining several of them in one log entry.
 
-    A single-member ensemble keeps only one entry in flight, because it waits only for its own disk. The next batch
-    accumulates in the meantime.
+    With a single member, there is no network round trip for pipelining to hide, so only one entry is in flight.
+    The next batch accumulates while that entry is written to disk.
     """
 
     def __init__(
@@ -111,8 +111,8 @@ class LeaderBatcher:
         core, pacer = self._core, self._pacer
         if not core.may_propose or self._writer.available_bytes < self._record_bytes_max:
             return False
-        # Apply backpressure when the log cache is full, because entries stay in memory until they
-        # are committed and durable locally.
+        # Entries cannot be evicted from the log cache until they are committed and durable locally. Stop proposing
+        # while the cache is full, to bound its memory use.
         if core.log.cached_bytes > self._log_bytes_max:
             return False
         in_flight = core.log.last_index - core.commit_index
@@ -180,7 +180,7 @@ class ForwardingBatcher:
     def propose(self) -> bool:
         core, pacer = self._core, self._pacer
         if self._followed != (core.leader_id, core.term):
-            return False  # pending batches must be resent to the new leader first
+            return False  # the leader or term has changed, so pending batches must be resent first
         is_busy = self._engine.pending_batch_count >= limits.FORWARDED_BATCHES_UNPACED
         if is_busy and pacer.should_wait(limits.FORWARD_INTERVAL_US):
             return False

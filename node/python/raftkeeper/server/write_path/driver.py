@@ -193,16 +193,16 @@ class Driver:
         if self.barriers.granted and not self.applier.blocked:
             self.barriers.pass_applied()
         if self._membership_uncommitted:
-            # Repeat these updates until the membership entry commits. The Raft core uses a new membership as
-            # soon as the entry is appended, but other components must wait for the commit.
+            # A membership takes effect in the Raft core as soon as its entry is appended, but other components must
+            # wait until the entry commits. Keep notifying them until it has committed.
             self.peering.connect_new_members()
             self.reconfigs.publish()
             self._membership_uncommitted = self.core.commit_index < self.core.config_index
         if not self.peering.may_serve and self.applier.is_empty:
             self.serving_gate.begin()
             if self.peering.may_serve:
-                # Replicate this member's memory limit before accepting clients, so that it applies to their
-                # first writes.
+                # Replicate this member's memory limit before accepting clients, so that the limit is enforced from
+                # the first client write.
                 self.memory_alarm.tick(is_current=True)
                 self.runner.schedule()
         if self.waiters.waiting:

@@ -78,8 +78,8 @@ class StorageHealth:
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
             return "a disk write is stalled"
-        # If the previous write was very slow, lag alone does not disqualify this member. With such disks every
-        # member lags at times, so `DiskLatency` compares the members instead.
+        # A member that is behind is normally ineligible, unless its previous disk write was also very slow. With
+        # disks that slow, every member falls behind at times, so leave it to `DiskLatency` to compare the members.
         return self.behind if patience < self._stall_samples else ""
 
     @property
@@ -119,8 +119,8 @@ class StorageHealth:
         applied, was_stalled = core.applied_index, self.stalled
         self._samples_since_apply = self._samples_since_apply + 1 if applied == self._applied else 0
         self._applied = applied
-        # A member that is behind must halve its lag before it counts as recovered, so that its
-        # status does not flap near the lag threshold.
+        # A member is behind if it has not applied the commit index from the oldest sample. To recover, it must
+        # reach the commit index from a sample half as old, so that its status does not flap.
         _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
         appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
         self.stalled = self.behind = ""

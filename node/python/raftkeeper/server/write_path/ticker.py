@@ -55,8 +55,8 @@ class Ticker:
         driver.reconfigs.tick()
         driver.leases.tick(now_us)
         driver.advance()
-        # Maintenance runs only on Raft ticks. Allow it up to half a tick early, so that it runs on the tick closest
-        # to its due time.
+        # `_on_slow_tick` can only run on a Raft tick. Allow it to run up to half a tick early, so that it runs on
+        # the tick closest to its due time.
         if now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us:
             self._slow_due_us = now_us + int(limits.SLOW_TICK_S * 1_000_000)
             self._on_slow_tick(now_us)
@@ -75,7 +75,8 @@ class Ticker:
             driver.leader_placement.tick(
                 ineligible=ineligible, slow_disk=driver.disk_latency.is_slow
             )
-            # Tell the leader whether this member can take over. A member that is still catching up cannot.
+            # Tell the leader whether this member can take over leadership. A member that is still catching up is
+            # ineligible.
             driver.peering.send_eligibility(
                 driver.leader_placement.ineligible or driver.serving_gate.waits_for()
             )
@@ -83,12 +84,13 @@ class Ticker:
             driver.consistency.tick()
         driver.memory_alarm.tick(is_current=driver.serving.is_set())
         driver.peering.drop_removed_links()
-        # Propose new client addresses only if no feature level change was just proposed. Both are
-        # membership changes, and only one membership change can be in progress.
+        # Raising the feature level and updating client addresses are both membership changes, and only one can be
+        # in progress at a time. Update the addresses only if no new level was just proposed.
         if not driver.peering.levels.tick():
             driver.peering.client_addresses.tick()
         if driver.draining:
-            # Include connections that the engine has released but whose sockets are still closing.
+            # The engine stops counting a connection before its socket has finished closing. Count such connections
+            # as remaining clients too.
             left = driver.engine.drain(limits.DRAIN_PER_TICK)
             driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()

@@ -21,7 +21,8 @@ def scenario(run: Run) -> None:
     alone.request("check", path="/admin", version=-1)
     alone.probe_connection()
     _reconfig(run)
-    # createSession is internal: only a handshake may create a session.
+    # Send createSession (opcode -10) as an ordinary request. Clients may not do this, because only a handshake can
+    # create a session.
     nested = run.client("op -10")
     nested.request_raw("op-10", b"", code=-10)
     nested.ping()

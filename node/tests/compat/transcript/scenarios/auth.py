@@ -21,7 +21,8 @@ def scenario(run: Run) -> None:
     a.auth("digest", b"carol:other")
     a.who_am_i()
     a.create("/auth/both", b"", acl=[(31, "auth", "ignored")])
-    # Other users are denied access. Full digests are shown only with the ADMIN permission.
+    # Client b has not authenticated as bob, so it is denied access. Once b is allowed to read, getACL still hides
+    # the password digests, because b lacks the ADMIN permission.
     b = run.client("b")
     b.get_data("/auth/bob")
     b.get_acl("/auth/bob")
@@ -100,7 +101,7 @@ def _failed_authentication(run: Run) -> None:
     odd.who_am_i()
     odd.request("auth", xid=5, type=0, scheme="digest", auth=b"fay:pw")
     odd.who_am_i()
-    # A resumed session must authenticate again.
+    # Credentials belong to the connection, so a client must authenticate again after it resumes its session.
     odd.drop()
     again = run.reconnect("again", odd)
     again.who_am_i()

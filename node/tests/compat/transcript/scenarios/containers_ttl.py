@@ -38,9 +38,9 @@ def scenario(run: Run) -> None:
         a.create_ttl(f"/kinds/ttl{ttl_ms}", ttl_ms)
     for flags in (PERSISTENT, EPHEMERAL, SEQUENTIAL, CONTAINER, 7, -1):
         a.create_ttl(f"/kinds/t-flags{flags}", 3_600_000, flags=flags)
-    # Do not send createTTL with a non-TTL mode and a TTL of -1. ZooKeeper logs such a request,
-    # crashes, and then crashes again on every restart. test_transcript.py checks that RaftKeeper
-    # rejects the request.
+    # One case is deliberately left out: createTTL with a non-TTL mode and a TTL of -1. ZooKeeper writes that
+    # request to its transaction log, crashes, and crashes again on every restart. test_transcript.py checks that
+    # RaftKeeper rejects the request.
     a.multi(container_op("/kinds/mc"), ttl_op("/kinds/mt", 3_600_000), create_op("/kinds/mc/x"))
     a.multi(container_op("/kinds/mc2"), ttl_op("/kinds/mt2", 0))
     a.multi(ttl_op("/kinds/mt3", 3_600_000, flags=PERSISTENT))
@@ -50,8 +50,8 @@ def scenario(run: Run) -> None:
     # Clients may not send deleteContainer, which is internal to the server.
     intruder = run.client("intruder")
     intruder.delete_container("/kinds/mt")
-    # ZooKeeper disconnects the client after deleteContainer. Reconnect to check that the session survives on both
-    # servers.
+    # ZooKeeper disconnects a client that sends deleteContainer. Reconnect to check that the session survives, on
+    # both ZooKeeper and RaftKeeper.
     intruder.drop()
     run.reconnect("intruder again", intruder).close_session()
     a.exists("/kinds/mt")

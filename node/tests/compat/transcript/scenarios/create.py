@@ -29,7 +29,8 @@ def scenario(run: Run) -> None:
         a.create("/create/bad", b"x", flags=flags)
         a.create2("/create/bad", b"x", flags=flags)
     a.exists("/create/bad")
-    # The server validates a create in this order: mode, ACL, parent, then the znode itself.
+    # Send invalid creates, some with several faults, to see which error is reported. The server checks the mode
+    # first, then the ACL, the parent and the znode itself.
     a.create("/create/mode0-", b"again")
     a.create2("/create/mode0-", b"again")
     a.create("/create/no/parent", b"x")

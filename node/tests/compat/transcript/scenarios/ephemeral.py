@@ -57,8 +57,8 @@ def _expiry(run: Run) -> None:
     patient.drop()
     run.reconnect("patient no more", patient, timeout_ms=SHORT_TIMEOUT_MS)
     b.exists("/ephemeral/z", watch=True)
-    # An ensemble takes longer to expire the session, because it first waits out the lease of the old connection
-    # (see docs/reference/divergence.md).
+    # Wait longer on an ensemble. The old connection may still hold a lease based on the longer timeout, and the
+    # session cannot expire until that lease ends (see docs/reference/divergence.md).
     b.await_event(EXPIRY_DEADLINE_S * (2 if run.is_ensemble else 1))
     dropped = run.client("dropped", timeout_ms=SHORT_TIMEOUT_MS)
     dropped.create("/ephemeral/y", b"", flags=EPHEMERAL)

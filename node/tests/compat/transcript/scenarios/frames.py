@@ -27,7 +27,7 @@ def scenario(run: Run) -> None:
     _expect_disconnect(run, "the most negative length", struct.pack(">i", -(2**31)))
     for length in range(8):
         _short(run, length)
-    # Send invalid frame lengths before the handshake.
+    # On new connections, send malformed data in place of the handshake.
     for shown, data in {
         "a negative length": struct.pack(">i", -1),
         "2 GiB": struct.pack(">i", 2**31 - 1),

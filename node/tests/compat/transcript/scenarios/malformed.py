@@ -135,8 +135,8 @@ def _multis(run: Run) -> None:
         body = encode_request("auth", {"type": 0, "scheme": "digest", "auth": b"u:p"})
         client.request_raw("auth", body[:cut])
         client.ping()
-    # Dynamic reconfiguration is disabled, so RaftKeeper rejects the request without parsing its
-    # body.
+    # Send a reconfig request with an empty body. RaftKeeper rejects it without parsing the body, because dynamic
+    # reconfiguration is disabled.
     client = run.client("reconfig cut")
     client.request_raw("reconfig", b"")
     client.ping()

@@ -26,7 +26,7 @@ def scenario(run: Run) -> None:
     _set(a, "/order", b"w3")
     _get(a, "/order")
     a.drain()
-    # Requests that do not access the tree are also answered in order.
+    # Pipeline writes with requests such as whoAmI, sync and addWatch. The responses must still arrive in order.
     _set(a, "/order", b"p1")
     a.send("whoAmI")
     a.send("sync", path="/order")

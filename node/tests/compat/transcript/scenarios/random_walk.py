@@ -118,7 +118,8 @@ class Walk:
             action = self._choose(self._actions)
             actor = self._random.randrange(len(self._clients))
             action(self._clients[actor])
-            # Ping another session to collect the watch events that were sent to it.
+            # The request may have triggered another session's watches. Ping the next session to read any events
+            # that it has received.
             self._clients[(actor + 1) % len(self._clients)].ping()
 
     # Random choices of paths and arguments

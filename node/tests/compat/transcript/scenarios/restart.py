@@ -42,7 +42,8 @@ def _restart(run: Run, name: str, *, orderly: bool) -> None:
     b.get_data(f"{root}/m")
     b.get_data(f"{root}/digest")
     b.get_acl(f"{root}/digest")
-    # The abandoned session expires. Its ephemeral znode is deleted, which triggers the watch.
+    # The `abandoned` client never reconnected after the restart, so its session expires. That deletes its ephemeral
+    # znode and triggers b's child watch.
     b.await_event(EXPIRY_DEADLINE_S)
     b.create(f"{root}/s-", b"", flags=SEQUENTIAL)
     b.get_children2(root)

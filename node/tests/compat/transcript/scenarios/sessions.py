@@ -9,10 +9,11 @@ from ..run import Run
 def scenario(run: Run) -> None:
     a = run.client("a")
     a.create("/session", b"")
-    # Timeouts are clamped to the server's bounds.
+    # The server clamps the requested session timeout to its configured minimum and maximum.
     for timeout_ms in (0, -1, 1, 999, 1_000, 1_001, 12_345, 40_000, 40_001, 2**31 - 1, -(2**31)):
         run.client(f"timeout {timeout_ms}", timeout_ms=timeout_ms).ping()
-    # The handshake is 44 bytes long without the read-only flag and 45 bytes with the flag.
+    # Older clients omit the read-only flag at the end of the handshake. Try a handshake without the flag and one
+    # with it.
     run.client("old", read_only=None).ping()
     run.client("readonly", read_only=True).ping()
     for protocol in (1, -1, 7):
@@ -89,7 +90,7 @@ def _closing(run: Run) -> None:
     d = run.client("d3")
     d.request("closeSession", xid=2**31 - 1)
     d.await_disconnect()
-    # Send a ping with an xid other than the reserved value -2.
+    # Pings normally use the reserved xid -2. Also send one with an ordinary xid.
     e = run.client("e3")
     e.ping()
     e.request("ping", xid=9)

@@ -22,7 +22,7 @@ def scenario(run: Run) -> None:
     a.create("/zookeeper/mine/e", b"", flags=EPHEMERAL)
     a.delete("/zookeeper/mine/e")
     a.delete("/zookeeper/mine")
-    # Create a soft quota the way ZooKeeper's shell does. Soft limits only warn.
+    # Create a soft quota the way ZooKeeper's shell does. Exceeding it logs a warning but does not fail the write.
     a.create("/limited", b"12345")
     a.create("/limited/a", b"12345")
     a.create(QUOTA, None)

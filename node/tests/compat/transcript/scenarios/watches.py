@@ -18,7 +18,7 @@ def scenario(run: Run) -> None:
     w.ping()
     a.set_data("/watch", b"2")
     w.ping()
-    # Failed writes and setACL do not trigger a watch.
+    # A data watch is not triggered by a failed write, by setACL, or by creating a child.
     w.get_data("/watch", watch=True)
     a.set_data("/watch", b"3", version=99)
     a.set_acl("/watch", [(31, "world", "anyone")])

@@ -104,7 +104,7 @@ async def test_source_change_after_cutover_never_overwrites_a_target_write(
     write(source, "/a", b"late")
     target.at = at
     conflicts = await copy.follow_late(["/a"])
-    if target.at >= 0:  # the competing write was never injected
+    if target.at >= 0:  # the copy finished before the competing write was due
         assert (conflicts, read(target, "/a")) == ([], b"late")
     else:
         assert (conflicts, read(target, "/a")) == (["/a"], b"theirs")

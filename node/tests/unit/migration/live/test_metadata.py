@@ -185,8 +185,8 @@ async def test_value_near_request_size_limit_is_copied() -> None:
     await copy.copy_all(0)
     assert (findings.created, dump(target)) == (130, dump(source))
     assert max(sizes) <= limit
-    # A second copy must skip unchanged values. A large value is written in two requests, so rewriting it would
-    # briefly leave it truncated.
+    # Copy again, and check that unchanged values are not rewritten. A large value is written in two requests, so
+    # rewriting it would leave it truncated between them.
     changed = findings.changed
     await copy.copy_all(0)
     assert (findings.changed, dump(target)) == (changed, dump(source))

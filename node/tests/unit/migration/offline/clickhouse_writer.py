@@ -94,7 +94,7 @@ def znode(version: int, node: Znode, lists: dict[int, bytes]) -> bytes:
     if version < 6:
         out.append(struct.pack("<i", len(node.data)))
     out.append(struct.pack("<iq", 7, node.pzxid))
-    counter = 12345 if node.owner > 0 else node.creates  # unused for ephemeral znodes
+    counter = 12345 if node.owner > 0 else node.creates  # ephemeral znodes get an arbitrary value
     out.append(struct.pack("<q" if version >= 7 else "<i", counter))
     if version in {4, 5}:
         out.append(u64(200))

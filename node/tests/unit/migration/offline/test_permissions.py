@@ -20,7 +20,8 @@ def test_permission_error_names_the_directory_and_suggests_a_fix(
     (volume / "data").mkdir(parents=True)
     volume.chmod(mode)
     assert explain_denial(volume / "data") == ""
-    # Only root can change a directory's owner, so simulate the denied access by patching `os.access`.
+    # Making the directory inaccessible would mean changing its owner, which requires root. Patch `os.access` to
+    # simulate that instead.
     monkeypatch.setattr(os, "access", lambda path, _: path != volume)
     message, status = explain_denial(volume / "data"), volume.stat()
     assert f"{volume} has owner {status.st_uid}:{status.st_gid} and mode 0{mode:o}" in message

@@ -207,7 +207,8 @@ def test_corrupt_sector_is_not_mistaken_for_end_of_log(tmp_path: Path, zeros: in
     original = log(server.transactions, zeros=0)
     for turn in range(120):
         corrupt, pos = bytearray(original), 512 * rng.randrange(len(original) // 512 - 1)
-        # On odd iterations, start the corruption at an entry boundary.
+        # On odd iterations, start the corruption at an entry boundary, so that it overwrites the entry's length
+        # field.
         if turn % 2:
             pos = len(log(server.transactions[: rng.randrange(290)], zeros=0))
         corrupt[pos : pos + 512] = rng.randbytes(512)

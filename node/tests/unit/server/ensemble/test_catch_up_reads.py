@@ -115,7 +115,7 @@ def test_catch_up_reads_respect_the_rate_limit(fixture: Fixture) -> None:
 
 
 def test_tiny_rate_limit_delay_does_not_busy_loop(fixture: Fixture) -> None:
-    fixture.core.config.append_bytes_max = 0  # no burst allowance
+    fixture.core.config.append_bytes_max = 0  # Do not let the rate limiter allow bursts.
     fixture.set_rate(1_004_000_000)
     fixture.request(2, 3)
     fixture.loop.turn()
@@ -127,7 +127,7 @@ def test_tiny_rate_limit_delay_does_not_busy_loop(fixture: Fixture) -> None:
 
 
 def test_catch_up_reads_are_served_round_robin(fixture: Fixture) -> None:
-    fixture.core.config.append_bytes_max = 0  # no burst allowance
+    fixture.core.config.append_bytes_max = 0  # Do not let the rate limiter allow bursts.
     fixture.request(2, 3)
     assert fixture.run(ENTRY_US // 2) == 1
     assert fixture.run(ENTRY_US) == 1
@@ -149,7 +149,7 @@ def test_catch_up_rate_limit_scales_to_stay_above_the_write_rate(fixture: Fixtur
 
 
 def test_small_entries_count_as_a_minimum_size_toward_the_rate_limit(fixture: Fixture) -> None:
-    fixture.core.config.append_bytes_max = 0  # no burst allowance, and one entry per read
+    fixture.core.config.append_bytes_max = 0  # Allow no bursts, and read one entry at a time.
     fixture.set_rate(limits.CATCH_UP_ENTRY_COST_BYTES * 100)
     fixture.writer.records = [(1, 1, 2, b"x")]
     fixture.request(2)

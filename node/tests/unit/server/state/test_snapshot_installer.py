@@ -275,7 +275,7 @@ def test_repair_snapshot_is_not_loaded_until_the_log_catches_up_to_it() -> None:
     fixture.installer.on_mismatch(MAJORITY)
     fixture.installer.on_snapshot(meta_of(50))
     fixture.on_kept(None)
-    fixture.core.commit_index = 50  # the real `install_snapshot` advances the commit index
+    fixture.core.commit_index = 50  # as the real `install_snapshot` would do
     for applying in (10, 49):
         fixture.core.applying_index = applying
         fixture.installer.tick()
@@ -310,7 +310,7 @@ def test_no_fetch_starts_while_a_snapshot_is_loading() -> None:
     assert len(fixture.links.fetches) == 1
 
 
-def test_repair_requests_a_snapshot_that_leaves_no_gap_before_the_log() -> None:
+def test_snapshot_requested_for_repair_is_contiguous_with_the_log() -> None:
     fixture = Fixture()
     fixture.apply_up_to(60)
     fixture.writer.first_index = 55

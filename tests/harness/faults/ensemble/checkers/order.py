@@ -88,7 +88,7 @@ def _is_second_half(record: Record) -> bool:
 def _zxid(record: Record, seen: Observations) -> int:
     """Return the operation's zxid, or 0 if it is unknown."""
     if record.has_response:
-        # Session expiries have no zxid, so use 0.
+        # A session expiry is recorded as a response, but has no zxid.
         return 0 if record.kind == Kind.EXPIRED else record.zxid
     revealed = seen.revealed.get(record.value)
     return revealed.zxid if revealed is not None else 0

@@ -49,7 +49,7 @@ fn request_path(op: i32, body: &[u8]) -> Option<&str> {
         _ => {}
     }
     let path = reader.buf().ok()??;
-    // Truncation can split a character, so keep only the valid prefix.
+    // Truncating the path can split a multi-byte UTF-8 character, so keep only the prefix that is valid UTF-8.
     let path = path[..path.len().min(PATH_BYTES_MAX)].utf8_chunks().next()?.valid();
     path.starts_with('/').then_some(path)
 }

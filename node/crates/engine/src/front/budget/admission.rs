@@ -78,13 +78,14 @@ impl Admission<'_> {
         if connection.queue.is_empty() && !is_write {
             return false;
         }
-        // Let a connection with few outstanding bytes exceed the memory limit for requests by 50%, so that heavy
-        // clients cannot block light ones.
+        // Queued requests may use at most `share` bytes in total. Raise this limit by 50% for a connection with few
+        // outstanding bytes, so that heavy clients cannot block light ones.
         let share = self.config.memory_bytes_max / REQUEST_SHARE;
         let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
         self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
             || is_busy(connection, self.config)
-            // Do not queue an oversized read, because it would take memory away from writes.
+            // Reads and writes share the memory for queued requests. Leave an oversized read in the input buffer
+            // instead of queuing it, so that it does not crowd out writes.
             || (!is_write && self.is_oversized(frame))
             || (is_write && self.must_delay_write(connection))
     }
@@ -179,8 +180,8 @@ impl Admission<'_> {
     /// Returns the client memory that is not attributed to any single connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
-        // Cap this amount at three quarters of the budget. Evicting connections does not free shared memory, so
-        // without the cap, an overrun would evict every connection to no effect.
+        // Connections are evicted when the memory budget is exceeded, but that does not free this shared memory.
+        // Count it as at most three quarters of the budget, or it alone could cause every connection to be evicted.
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 

@@ -179,8 +179,9 @@ impl Connection {
         let driver_copy =
             if self.state == State::AwaitingDriver { self.last_request_bytes } else { 0 };
         let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + driver_copy;
-        // If the client is slow, count its queued reads as `blocked` rather than `queued`, so that they do not use
-        // up the memory limit for writes.
+        // A client's requests also stay queued while it is slow to read responses or is waiting for memory. Count
+        // them as `blocked` rather than `queued`, so that they do not use up the memory available for other
+        // clients' writes.
         let parked =
             if self.pause == Pause::Responses || self.waits_for_memory { queued } else { 0 };
         Usage {

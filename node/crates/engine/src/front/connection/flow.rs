@@ -52,8 +52,9 @@ impl Connections {
         if connection.state == State::Closed || connection.stopped {
             return;
         }
-        // At the node-wide limit, keep reading from connections with no outstanding requests, as ZooKeeper does.
-        // Otherwise a slow disk would delay their pings.
+        // When the node as a whole is at its request limit (`full`), stop only the connections that have
+        // outstanding requests, as ZooKeeper does. Otherwise a slow disk would also delay the pings of idle
+        // clients.
         let adds_to_overload = full && connection.outstanding() > 0;
         if adds_to_overload || is_busy(connection, config) || has_backlog(connection) {
             self.stop(id);
@@ -131,8 +132,8 @@ fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> b
 
 /// Returns whether the connection already has input that cannot be processed yet, so that reading more would not help.
 const fn has_backlog(connection: &Connection) -> bool {
-    // Clients may pipeline a few requests before their session is open. Keep reading in that case, so that a
-    // disconnect is still detected.
+    // A client may send a few requests before its session is open, and they have to wait. Keep reading from its
+    // socket anyway, because a disconnect is detected only by reading.
     let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);
     connection.is_blocked && !(is_starting && connection.input.len() <= SMALL_BYTES)
 }

@@ -428,7 +428,8 @@ impl Connections {
         self.get(id)?;
         let number = id as u32;
         let slot = &mut self.slots[number as usize];
-        // Retire a slot once its generation counter is exhausted, so that no connection ID is issued twice.
+        // A connection ID consists of a slot number and the slot's generation. Do not reuse a slot whose generation
+        // has reached the maximum, so that no ID is issued twice.
         if slot.generation < u32::MAX {
             self.free.push(number);
         }

@@ -65,7 +65,9 @@ impl Batches {
     pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
         let is_reconnect = header.op == ops::ATTACH_SESSION;
         let has_space = if is_reconnect {
-            // Keep reconnects in order. An abandoned attempt that is applied after its retry disconnects the client.
+            // Do not let a reconnect overtake one in the backlog, which may be an earlier attempt by the same
+            // client. If that attempt were applied last, it would take the session away from the client's current
+            // connection.
             let follows_reconnect =
                 self.backlog.peek().is_some_and(|first| first.header.op == ops::ATTACH_SESSION);
             !follows_reconnect && self.filling.bytes() < self.bytes_max

@@ -106,8 +106,9 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Start a new batch sequence, with a `run` higher than any known for this member. If the log turns out
-            // to hold an even higher `run`, the state machine ignores the new batches and this node tries again.
+            // Batch numbering restarts, so choose a generation (`run`) higher than any known for this member. If
+            // the log turns out to contain an even higher generation, the state machine ignores the new batches and
+            // this node chooses again.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;
@@ -127,8 +128,8 @@ impl Proposals {
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);
-        // Also discard the batches that are still being built, because a connection's later writes must not be applied
-        // after its earlier writes were lost.
+        // Also discard the batches that are still being built. They may hold writes that a client sent after its
+        // abandoned writes, and applying only the later ones would break the client's write order.
         self.batches.discard(sets, |_| {});
     }
 }

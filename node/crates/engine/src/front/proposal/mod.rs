@@ -126,7 +126,8 @@ impl Proposals {
     pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
         match op {
             ops::MULTI_READ => config.clickhouse_frame_bytes_max(),
-            // Limit the size of a write, so that the written data still fits in a read response.
+            // Limit a write to half of `unsent_bytes_max`, so that the response to a later read of the same data
+            // does not exceed that limit.
             _ if is_write(op) && op != ops::RECONFIG => {
                 self.large_write_bytes_max.min(config.unsent_bytes_max / 2)
             }

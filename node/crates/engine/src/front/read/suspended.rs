@@ -63,7 +63,8 @@ impl SuspendedRead {
             if matches!(self.delivery, Delivery::Measuring { .. }) {
                 self.delivery = Delivery::Buffered;
             }
-            // Free the partial response, so that its memory does not cause this or another connection to be closed.
+            // The read has failed, so free its partial response now. Otherwise the unused data would count against
+            // the memory budget and could cause a connection to be evicted.
             self.response.truncate(REPLY_HEADER_BYTES);
             self.response.shrink_to_fit();
         }

@@ -220,8 +220,8 @@ impl ReadContext<'_> {
             if task.is_reading() {
                 self.read_some(task, body)?;
             } else if self.machine.is_unfinished() {
-                // Stop until the partly applied write has finished, because restoring a watch must read a
-                // consistent tree.
+                // A write is only partly applied, and restoring a watch requires a consistent tree. Stop here, and
+                // continue after the write has finished.
                 break;
             } else if let Some((offset, watch)) = task.watches.pop_front() {
                 self.catch_up(path_at(body, offset), watch, task);

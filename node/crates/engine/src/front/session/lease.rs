@@ -103,8 +103,8 @@ impl Sessions {
         }
         self.lease.renewed_us = now_us;
         if required {
-            // Until now this member was the only one in the ensemble, and therefore the leader. Treat all
-            // earlier client activity as acknowledged by the leader.
+            // Leases become required when a single-member ensemble grows. This member was the leader until now, so
+            // treat all earlier client activity as acknowledged by the leader.
             for Connection { lease, session, .. } in connections.iter_mut() {
                 if !self.touches.expiring.contains_key(session) {
                     lease.acknowledged_us = lease.acknowledged_us.and(Some(lease.active_us));
@@ -224,7 +224,8 @@ impl Sessions {
     /// Detaches the session from a connection whose lease has expired, and returns the reason for closing the
     /// connection.
     pub fn end_lease(&mut self, connection: &Connection) -> &'static str {
-        // This disconnect is not client activity, so it must not extend the session.
+        // Keep the time of the client's last activity. The server is closing this connection, so the disconnect
+        // must not extend the session.
         self.tracker.detach(connection.session, connection.id, connection.touched_us);
         if self.lease.suspended {
             "this member is unable to keep up with the committed log"

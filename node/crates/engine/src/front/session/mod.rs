@@ -112,8 +112,9 @@ impl Sessions {
             self.tracker.open(opened.session, opened.timeout_ms);
         }
         let attached = effects.attached.as_ref()?;
-        // If the session has moved away from another member, that member may still hold a lease on it. The previous
-        // member can keep serving the session until it applies this log entry.
+        // If the session has moved away from another member, that member may still hold a lease and serve the
+        // session until it applies this log entry. Tell the tracker, so that the session does not expire before
+        // that lease ends.
         let is_leased_elsewhere = self.lease.required
             && attached.previous_owner.is_some_and(|(origin, _)| origin != config.origin);
         self.tracker.reopen(attached.session, attached.timeout_ms, is_leased_elsewhere);

@@ -112,7 +112,8 @@ impl Sessions {
     /// Returns whether the next activity report should be sent early, because a session lease is running out or a
     /// client is reconnecting.
     pub fn has_urgent_touches(&self, now_us: i64) -> bool {
-        // This member does not know how long a reconnecting session has been idle, so assume that it is about to expire.
+        // A reconnect is always urgent. This member does not know how long the session has been idle, so it may be
+        // about to expire.
         let first = self.touches.unattached.keys().next();
         first.is_some_and(|&(kind, _)| kind == Unattached::Reconnecting)
             || self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
@@ -131,16 +132,16 @@ impl Sessions {
         }
         let touches = &mut self.touches;
         touches.reports_taken += 1;
-        // Offset the report number by `origin`, which is random for each process. This prevents an acknowledgement
-        // sent before a restart from matching a new report.
+        // The leader's acknowledgement identifies a report by its number. Offset the number by `origin`, which is
+        // random for each process, so that an acknowledgement from before a restart cannot match a new report.
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
         let records = |report: &Report| report.activity.len() + report.unattached.len();
         let free = TOUCHES_IN_FLIGHT_MAX - touches.in_flight.iter().map(records).sum::<usize>();
         let count = REPORT_SESSIONS_MAX.min(free).min(touches.unreported.len());
-        // Sessions without a connection have a separate limit per report, so that a reconnect storm cannot crowd
-        // out the lease renewals of connected clients.
+        // Sessions without a connection get only the capacity that connected sessions leave unused, up to their own
+        // limit per report. A reconnect storm therefore cannot crowd out the lease renewals of connected clients.
         let unattached: Vec<_> = core::iter::from_fn(|| touches.unattached.pop_first())
             .take(REPORT_SESSIONS_MAX.min(free - count))
             .collect();
@@ -226,8 +227,9 @@ impl Sessions {
     /// Returns whether the leader can safely grant a session lease of `timeout_ms`. This is safe only if the
     /// session cannot expire within `timeout_ms` of the reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
-        // The session may be unknown here because the follower applied its creation first. Renewing its lease is
-        // still safe: on the leader, the session's timeout has not started yet.
+        // A follower may apply a session's creation before the leader does, and then report a session that the
+        // leader does not know yet. Granting a lease is safe in that case, because the leader has not started the
+        // session's timeout.
         machine.session(session).map_or(session >= machine.next_session_id(), |view| {
             timeout_ms <= view.timeout_ms
                 && self.touches.expiring.get(&session) != Some(&view.owner)
@@ -251,8 +253,8 @@ const TOUCH_BYTES: usize = 8 + 4 + 4;
 
 fn put_touch(out: &mut Vec<u8>, session: i64, age_us: i64, timeout_ms: i32) {
     out.put_i64(session);
-    // Clamp the age at 0. It can be negative, because an I/O thread may have read the clock later than the
-    // caller.
+    // The age of the client's last activity can be negative, because an I/O thread may have recorded the activity
+    // after the caller read the clock. Clamp it at 0.
     out.put_u32(u32::try_from(age_us.max(0) / 1000).unwrap_or(u32::MAX));
     out.put_i32(timeout_ms);
 }

@@ -170,8 +170,8 @@ impl SessionTracker {
 
     /// Advances the session clock at a tick, by at most one tick interval. `now_us` is the monotonic clock.
     pub fn advance(&mut self, now_us: i64) {
-        // Measure from the previous tick. An I/O thread may already have advanced `self.now_us`, so measuring
-        // from there would count the same interval twice.
+        // Compute the session time from the previous tick, not from `self.now_us`. An I/O thread may have advanced
+        // `self.now_us` through `observe` since that tick, and the elapsed time would then be counted twice.
         let session_us = self.session_time_us(now_us);
         self.last_tick_us = Some((now_us, session_us));
         self.now_us = self.now_us.max(session_us);
@@ -210,7 +210,8 @@ impl SessionTracker {
             let (key, mut sessions) = bucket.remove_entry();
             for at in 0..sessions.len() {
                 if out.len() == EXPIRIES_PER_TICK_MAX || deleted >= EXPIRED_ZNODES_PER_TICK {
-                    // Limit the work per tick, because after a leader change all sessions can expire at the same time.
+                    // Leave the remaining sessions for the next tick. After a leader change, all sessions can
+                    // expire at once, which is too much work for one tick.
                     self.wheel.insert(key, sessions.split_off(at));
                     return;
                 }

@@ -73,8 +73,8 @@ impl Shape {
         let mut output_bytes = 0;
         bench.longest_turn = 0;
         let memory = allocation_counter::measure(|| output_bytes = bench.run(op, body).len());
-        // A call may exceed its work budget to finish the current znode and to estimate the size of a suspended
-        // response.
+        // A call may exceed its work limit of `STEPS_MAX` slightly: it finishes the current znode, and estimates
+        // the response size if it suspends the read. `extra` allows for both.
         let extra = 2000 + 10 * self.znode_bytes.min(5000) + 2 * body.len().min(16_000);
         let steps_max = STEPS_MAX + extra as u64;
         assert!(bench.longest_turn <= steps_max, "{label}: a turn of {} steps", bench.longest_turn);

@@ -208,8 +208,8 @@ fn quota_statistics_do_not_depend_on_the_order_of_deletion() {
     };
     let [.., quota, _, limits, data] = *PATHS else { unreachable!() };
     for last in [ops::REMOVE_RECURSIVE, ops::CLOSE_SESSION] {
-        // After the restore, the two members assign freed znode IDs in opposite orders. Their quota statistics must
-        // still match.
+        // The live member and the restored member reuse freed znode IDs in opposite orders, so they delete the two
+        // recreated znodes in opposite orders. Their quota statistics must still match.
         check_restores(&[
             step(ops::DELETE, limits, false),
             step(ops::DELETE, data, false),

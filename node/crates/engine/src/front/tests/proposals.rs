@@ -17,7 +17,8 @@ impl Trio {
     fn new(batch_bytes_max: usize) -> Self {
         let mut nodes =
             [Node::with(Config { batch_bytes_max, ..config() }), Node::member(2), Node::member(3)];
-        // Open each session through a temporary leader, because these tests apply entries only on the leader.
+        // Opening a session commits a log entry. Commit it through a throwaway leader, so that the leader under
+        // test never has to replicate entries to the other two nodes.
         let conns = nodes.each_mut().map(|node| client_of(node, &mut Node::member(9)).conn);
         Self { nodes, conns }
     }

@@ -171,7 +171,8 @@ fn reconnect_overtakes_queued_writes_of_equal_size() {
     }
     let next = |node: &mut Node| operations(&node.front.take_entry(1).unwrap_or_default());
     assert_eq!(next(&mut node), [ops::SET_DATA; 2]);
-    // Fill the next batch, so that the last of these reconnects has to queue.
+    // Send more reconnects than fit in one batch, so that some of them have to queue along with the remaining
+    // writes.
     for _ in 0..40 {
         reconnect(&mut node, moving);
     }

@@ -50,8 +50,8 @@ fn streamed_response_matches_the_buffered_response() {
             }
         });
         assert!(rest.is_empty() && expected.len() > 4_000_000);
-        // Allow for 1.6 MB of output from the first call, plus the temporary copies made while the buffer
-        // grows.
+        // The first engine call produces up to 1.6 MB of output. The limit is higher than that because the output
+        // buffer is copied as it grows.
         assert!(memory.bytes_max < 6_000_000, "{memory:?}");
         assert!(!bench.node.front.machine.store().is_pinned());
     }

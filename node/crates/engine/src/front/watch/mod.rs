@@ -187,8 +187,8 @@ impl Watches {
     fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
         let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
         self.ledger.set(conn, own + more);
-        // Free the leftover watches of closed connections. To keep this call short, stop as soon as the new watch
-        // fits.
+        // Watches of closed connections still use memory until they are swept, so free those first. Stop as soon as
+        // the new watch fits, to keep this call short.
         let target = unreserved.max(self.bytes);
         let has_space = loop {
             while self.bytes + more > target && !self.disconnected.is_empty() {
@@ -434,8 +434,7 @@ impl Watches {
         let (was, is) = (u32::from(data(before) > 0), u32::from(data(after) > 0));
         let path = &mut self.paths[number as usize];
         recount(&mut path.in_data_table, &mut self.data_paths, was, is);
-        // Skip the per-connection counters of a closed connection, which has already been removed from
-        // `by_conn`.
+        // A closed connection has already been removed from `by_conn`, so it has no counters left to update.
         let Some(watching) = self.by_conn.get_mut(&conn) else { return };
         recount(&mut watching.in_data_table, &mut self.data_conns, was, is);
         if after == 0 {

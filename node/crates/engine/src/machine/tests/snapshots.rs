@@ -154,7 +154,8 @@ fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
         reason(&without_session),
         Some("the number of ACLs, sessions or members does not match the trailer")
     );
-    // Flip a bit in znode data, which only the digest can detect.
+    // Flip a bit in a znode's data. The snapshot is still well formed, so only the digest check can detect the
+    // change.
     let mut changed = bytes.clone();
     let data_at = changed.windows(5).position(|window| window == b"/c=52" || window == b"bytes");
     changed[data_at.unwrap_or_default()] ^= 1;

@@ -94,8 +94,8 @@ fn new_znodes_get_correct_timestamps_after_a_forward_clock_jump_is_corrected() {
     assert_eq!(ctime(&world, "/ttl"), Some(now));
     world.time_ms = now + 1_001;
     assert_eq!(collect(&mut world, "/ttl", czxid), ErrorCode::OK);
-    // After a small backward clock jump, new znodes keep getting the latest timestamp seen so far. A log entry
-    // without a timestamp does not change the time either.
+    // After a small backward clock jump, new znodes get the latest timestamp seen so far. The same applies to
+    // znodes created by a log entry that has no timestamp.
     world.time_ms -= hour;
     assert_eq!(world.create("/behind"), ErrorCode::OK);
     assert_eq!(ctime(&world, "/behind"), Some(now + 1_001));

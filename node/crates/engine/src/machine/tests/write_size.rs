@@ -17,8 +17,8 @@ fn failure(world: &mut World, operations: &[(i32, Vec<u8>)]) -> Option<ErrorCode
 fn recursive_deletes_in_one_multi_share_the_write_size_limit() {
     let mut world = World::new();
     for top in ["a", "b"] {
-        // Use 1 MiB paths to reach the size limit quickly: each one counts as 256 znodes. Insert the znodes
-        // directly, because create requests would take too long.
+        // A znode with a 1 MiB path counts as 256 znodes toward the write size limit, so such paths reach the limit
+        // quickly. Insert the znodes directly, because create requests would take too long.
         let mut link = |parent, name: &str| {
             world.machine.tree.link(parent, name, None, &Meta::default()).unwrap_or(ROOT)
         };

@@ -75,10 +75,10 @@ fn well_formed_snapshot_records_that_do_not_form_a_tree_are_rejected() {
         assert_eq!(restored(&siblings).is_ok(), is_chain);
     }
     assert!(restored(&[root(), record(5, 0, "a"), record(5, 0, "b")]).is_err());
-    // Two znodes claim the same previous sibling.
+    // The restore must fail if two znodes have the same previous sibling.
     let (second, third) = (record_after(5, 6, 0, "b"), record_after(5, 7, 0, "c"));
     assert!(restored(&[root(), record(5, 0, "a"), second, third]).is_err());
-    // The previous sibling is the root, a free slot or the child of another znode.
+    // The restore must fail if a znode's previous sibling is the root, does not exist or has a different parent.
     assert!(restored(&[root(), record_after(0, 5, u32::MAX, "a")]).is_err());
     assert!(restored(&[root(), record_after(6, 5, u32::MAX, "a")]).is_err());
     let cousin = record_after(6, 7, 0, "c");

@@ -49,8 +49,8 @@ impl Inserts {
         let path = block_path(paths, &block);
         let lock = format!("{}/block_numbers/all/block-", paths.table);
         outbox.multi(Step::AllocateBlock, Some(scheduled), |multi| {
-            // Check that the deduplication block does not exist by creating and deleting it. The create fails the
-            // multi if the block exists.
+            // Check for a duplicate insert by creating and then deleting the block's deduplication znode. If that
+            // znode already exists, the create fails, and so does the whole multi.
             multi.add(Op::Create(&path, b"", CreateMode::Persistent));
             multi.add(Op::Delete(&path));
             multi.add(Op::Create(&lock, b"", CreateMode::EphemeralSequential));
@@ -116,7 +116,8 @@ impl Inserts {
             LogEntry { source_replica: paths.replica, block: String::new(), part, merged_parts };
         outbox.multi(Step::ProposeMerge, None, |multi| {
             append_to_log(paths, multi, &entry);
-            // ClickHouse increments the log's version to detect concurrent merge decisions.
+            // Increment the version of the log znode, as ClickHouse does to detect that two replicas are scheduling
+            // merges at the same time.
             multi.add(Op::Set(&paths.log, b""));
         });
     }

@@ -39,8 +39,8 @@ impl LogTrimmer {
             _ => (),
         }
         self.is_busy = false;
-        // Retry immediately if the log is full. Inserts are paused then, so no watch event would trigger another
-        // trim.
+        // Trims are normally triggered by the watch events that inserts cause, but inserts pause while the log is
+        // full. In that case, start the next trim immediately.
         self.start_if_longer_than(LOG_ENTRIES_MAX - 1, paths, outbox);
     }
 

@@ -72,7 +72,8 @@ impl Replication {
             Step::ReadLog if reply.error == 0 => self.enqueue(paths, outbox, &reply.values)?,
             Step::Enqueue if reply.error == 0 => self.on_enqueued(paths, outbox, &reply.values)?,
             _ => {
-                // The round failed before it changed anything, so repeat it.
+                // A request failed before this round of replication changed anything, so the round can safely be
+                // repeated.
                 self.needs_another_round = true;
                 self.end_round(paths, outbox);
             }

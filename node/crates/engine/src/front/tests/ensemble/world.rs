@@ -93,7 +93,8 @@ impl World {
     /// Simulates a reconnect to the leader, after which the node resends all pending batches.
     pub fn resend_batches(&mut self, at: usize, rng: &mut Rng) {
         if rng.below(2) == 0 {
-            // Drop every batch in flight, so that no later batch arrives without its predecessors.
+            // Simulate the loss of the batches in flight. Drop all of them, so that no batch can arrive after an
+            // earlier one was lost.
             self.inbox.clear();
             self.sent = [0; NODES];
         }
@@ -254,7 +255,8 @@ impl World {
             if !link.closed {
                 assert!(link.open && link.waiting.is_empty(), "seed {seed}: missing response");
             }
-            // The applied writes of a connection must be a prefix of its requests.
+            // A connection's writes must be applied in order and without gaps. If one write is lost, no later write
+            // may be applied.
             let applied: Vec<bool> =
                 link.writes.iter().map(|(path, _)| machine.zxids(path).is_some()).collect();
             assert!(applied.is_sorted_by(|a, b| a >= b), "seed {seed}: {applied:?}");
