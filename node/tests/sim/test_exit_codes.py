@@ -1,5 +1,8 @@
 """Tests for the exit codes and output of the simulator's command line."""
 
+import subprocess
+import sys
+
 import pytest
 
 from harness.sim import __main__ as sim
@@ -39,3 +42,9 @@ def test_single_seed_run_prints_options_and_result(capsys: pytest.CaptureFixture
     printed = capsys.readouterr().out
     assert "loss_per_mille" in printed
     assert "seed 1 (core): ok" in printed
+
+
+def test_command_runs_seeds_in_several_processes() -> None:
+    command = [sys.executable, "-m", "harness.sim", "--jobs=2", "--seeds=2", "--level=core"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=100, check=True)
+    assert "2 seeds requested, 0 failed" in done.stdout

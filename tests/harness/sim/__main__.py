@@ -10,7 +10,6 @@ different ways, the most severe failure sets the code: safety violation, then cr
 """
 
 import argparse
-import gc
 import sys
 import time
 from collections import Counter
@@ -21,14 +20,12 @@ from pathlib import Path
 
 from harness.sim.failure import Kind
 from harness.sim.mutations.core import MUTATIONS
-from harness.sim.run import LEVELS, Outcome, run_seed
+from harness.sim.run import LEVELS, Job, Outcome, run_job, run_seed
 
 FAILURES_MAX = 20
 """The number of failures after which a run stops, unless --keep-going is given."""
 PROGRESS_S = 20.0
 _SEVERITY = (Kind.SAFETY, Kind.CRASH, Kind.LIVENESS)
-
-Job = tuple[int, str, str]
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -120,20 +117,10 @@ def _run_many(jobs: list[Job], processes: int, keep_going: bool) -> list[Outcome
 
 def _outcomes(jobs: Iterable[Job], processes: int) -> Generator[Outcome, None, None]:
     if processes <= 1:
-        yield from map(_run_one, jobs)
+        yield from map(run_job, jobs)
         return
     with get_context("spawn").Pool(processes) as pool:
-        yield from pool.imap_unordered(_run_one, jobs, chunksize=4)
-
-
-def _run_one(job: Job) -> Outcome:
-    seed, level, mutation = job
-    # Disable garbage collection for speed. Most objects stay alive until the simulation ends.
-    gc.disable()
-    try:
-        return run_seed(seed, level=level, mutation=mutation, keep="none")
-    finally:
-        gc.enable()
+        yield from pool.imap_unordered(run_job, jobs, chunksize=4)
 
 
 def _report_failure(outcome: Outcome) -> None:

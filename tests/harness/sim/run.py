@@ -1,5 +1,6 @@
 """Runs the simulation for one seed. Used by the tests and the command line."""
 
+import gc
 import logging
 import time
 from collections.abc import Iterator, MutableMapping
@@ -61,6 +62,24 @@ def _silence() -> Iterator[None]:
     finally:
         structlog.configure(**before)
         storage.setLevel(level)
+
+
+Job = tuple[int, str, str]
+"""The seed, the simulation level, and the name of the injected bug or ''."""
+
+
+def run_job(job: Job) -> Outcome:
+    """Run one simulation without keeping its trace.
+
+    Worker processes call this function. It cannot be in `__main__.py`, because they do not import that module.
+    """
+    seed, level, mutation = job
+    # Disable garbage collection for speed. Most objects stay alive until the simulation ends.
+    gc.disable()
+    try:
+        return run_seed(seed, level=level, mutation=mutation, keep="none")
+    finally:
+        gc.enable()
 
 
 def run_seed(seed: int, *, level: str = "core", mutation: str = "", keep: str = "last") -> Outcome:
