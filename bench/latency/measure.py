@@ -52,8 +52,8 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
     for case in part.cases:
         if case.rtt_ms != rtt_ms:
             rtt_ms = case.rtt_ms
-            # Warm up the systems at the new round-trip time. All systems share one delaying proxy, so the idle ones
-            # also adapt while another is under load. The warm-up time can therefore be divided among them.
+            # Let the systems settle at the new round-trip time. They share one delay proxy, so the new delay applies
+            # to all of them at once, and each needs load for only part of the warm-up period.
             for system in systems:
                 system.run(case, _load(case, NEW_RTT_WARM_UP_S / len(systems)))
         samples = _sample(part, case, systems)

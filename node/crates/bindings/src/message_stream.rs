@@ -82,8 +82,8 @@ impl MessageStream {
         }
         let class = message.get_type();
         let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
-        // A droppable message is dropped when too many bytes are unsent. Control messages bypass the queue of bulk
-        // data, so for them the bytes in that queue are not counted.
+        // If `may_drop` is set, drop the message when the send backlog exceeds the limit. Control messages skip the
+        // bulk queue, so raise their limit by the size of that queue.
         let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
         if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);

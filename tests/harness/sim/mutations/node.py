@@ -95,7 +95,7 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
     def take(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
         """Apply an entry as if the snapshot had omitted the batch sequence numbers.
 
-        After a restore, a sender's batches are dropped unless its first batch has been seen since.
+        A restore forgets each sender's sequence number, so its batches are dropped until number 1 arrives.
         """
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")

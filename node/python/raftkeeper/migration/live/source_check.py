@@ -47,9 +47,9 @@ async def check_source(server: Server, session: Session) -> str:
     if connections is None:
         if await _drops_unknown_requests(server):
             raise MigrationError(
-                f"cannot verify that {member} has no clients: it behaves like RaftKeeper 2.x, and does not report its"
-                f" clients. {EFFECT}. Add srvr to its four_letter_word_white_list, or use --skip-source-check if you"
-                " know that it has no clients"
+                f"cannot verify that {member} has no clients: srvr returned no connection count, and the member"
+                f" behaves like RaftKeeper 2.x. {EFFECT}. Add srvr to four_letter_word_white_list, or use"
+                " --skip-source-check if no clients are connected"
             )
         return ""
     if not status.startswith("RaftKeeper version") or await _is_standalone(server, session, status):

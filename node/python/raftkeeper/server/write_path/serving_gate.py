@@ -61,7 +61,7 @@ class ServingGate:
         """Histogram of the time that this node took to catch up, after startup or after it stopped serving."""
         self._behind_since_us = self._clock.now_us()
         self.removed = ""
-        """An explanation that this member was removed from the ensemble, or '' if it is still a member."""
+        """The message to report once this member has been removed from the ensemble. Empty until then."""
 
     def begin(self) -> None:
         """Start serving if this node has caught up. The leader of a new ensemble first proposes the bootstrap entry."""

@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn session_expiries_per_tick_are_limited_by_the_number_of_ephemeral_znodes() {
+    fn expiry_of_sessions_with_many_ephemeral_znodes_is_spread_over_several_ticks() {
         let mut clock = clock();
         for session in HEAVY..HEAVY + 5 {
             clock.open(session, 100);
