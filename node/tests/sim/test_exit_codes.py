@@ -28,7 +28,7 @@ def test_exit_code_reflects_most_severe_failure(
     monkeypatch: pytest.MonkeyPatch, kinds: list[Kind], code: int
 ) -> None:
     outcomes = iter([outcome(kind) for kind in kinds])
-    monkeypatch.setattr(sim, "run_seed", lambda *_, **__: next(outcomes, outcome(None)))
+    monkeypatch.setattr(sim, "run_job", lambda _: next(outcomes, outcome(None)))
     assert sim.main(["--seeds", "4", "--level", "core"]) == code
 
 
