@@ -390,7 +390,7 @@ bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper 
 	$(BIN)/python bench/run.py $(BENCH)
 
 .PHONY: bench-latency
-bench-latency: $(NEEDS) need-java $(ENGINE_READY) ## Compare latency under load with ZooKeeper (12 minutes)
+bench-latency: $(NEEDS) need-java $(ENGINE_READY) ## Compare latency under load with ZooKeeper (14 minutes)
 	cd bench && $(CURDIR)/$(BIN)/python -m latency $(BENCH)
 
 .PHONY: bench-trees
@@ -398,7 +398,7 @@ bench-trees: $(NEEDS) need-java $(ENGINE_READY) ## Measure memory, snapshots and
 	$(BIN)/python bench/trees.py $(ARGS)
 
 .PHONY: bench-clients
-bench-clients: $(NEEDS) $(ENGINE_READY) ## Measure a failover with 300,000 clients (5 minutes, 8 GiB of memory)
+bench-clients: $(NEEDS) need-java $(ENGINE_READY) ## Measure a failover with 300,000 clients (5 minutes, 8 GiB of memory)
 	$(BIN)/python bench/many_clients.py --page docs/internals/many-clients.md $(ARGS)
 
 .PHONY: compat

@@ -1,4 +1,4 @@
-"""Draw the throughput chart of README.md, and save the charts of all benchmarks.
+"""Draw the throughput chart of docs/internals/benchmarks.md, and save the charts of all benchmarks.
 
 `make bench` draws it after a complete run. To redraw it: python bench/chart.py build/bench-report/benchmarks.json
 """

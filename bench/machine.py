@@ -21,14 +21,21 @@ def describe(data_directory: Path) -> dict[str, str]:
         "disk": _disk(data_directory),
         "other load": f"load average {os.getloadavg()[0]:.1f} at the start",
         "Java": _first_line(["java", "-version"]),
-        "ZooKeeper": f"{ZOOKEEPER_VERSION}, -Xmx2g each (4g with one server and many znodes), fsync on",
+        "ZooKeeper": f"{ZOOKEEPER_VERSION}, -Xmx2g each, fsync on",
         "node": f"commit {commit(REPOSITORY)}",
     }
 
 
 def commit(checkout: Path) -> str:
-    """Return the commit of a checkout, with the suffix `-dirty` if it has uncommitted changes."""
-    return _first_line(["git", "-C", str(checkout), "describe", "--always", "--dirty"])
+    """Return the commit of a checkout, with the suffix `-dirty` if it has uncommitted changes outside docs/.
+
+    Changes in docs/ are ignored, because the benchmarks write their results there.
+    """
+    git = ["git", "-C", str(checkout)]
+    changed = subprocess.run(
+        [*git, "diff", "--quiet", "HEAD", "--", ":!docs"], check=False
+    ).returncode
+    return _first_line([*git, "describe", "--always"]) + ("-dirty" if changed else "")
 
 
 def provenance(command: str) -> str:

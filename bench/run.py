@@ -1,7 +1,7 @@
 """Compare RaftKeeper with ZooKeeper, standalone and as three-member ensembles (`make bench`).
 
 Writes the report to build/bench-report. A complete report also updates docs/internals/benchmarks.md
-and the chart in README.md.
+and its chart.
 """
 
 from __future__ import annotations

@@ -95,9 +95,12 @@ def measure_node(
     with node:
         empty, created = processes.resident_bytes(node.pid), 0
         for znodes in sizes:
-            in_snapshot = max(created, znodes // 2, znodes - REPLAYED_ZNODES)
-            _grow(node, created, in_snapshot)
-            snapshot = _take_snapshot(node, in_snapshot)
+            # With the default settings, a small tree has not reached its first snapshot.
+            in_snapshot, snapshot = created, None
+            if znodes >= 2 * REPLAYED_ZNODES and znodes - REPLAYED_ZNODES > created:
+                in_snapshot = znodes - REPLAYED_ZNODES
+                _grow(node, created, in_snapshot)
+                snapshot = _take_snapshot(node, in_snapshot)
             _grow(node, in_snapshot, znodes)
             created = znodes
             memory = Memory(empty, processes.resident_bytes(node.pid))
@@ -218,10 +221,13 @@ garbage, so its live heap after a full collection is listed too. Snapshots are t
 ## Restart until the first read
 
 {restarts}
-The last column divides RaftKeeper's wall time by that of the row's server, over both restarts.
+The last column divides RaftKeeper's wall time by that of the row's server, over both restarts. Each restart is
+measured once.
 
-RaftKeeper loads a snapshot and replays the last {REPLAYED_ZNODES:,} creates, or half of a smaller tree. That is about
-half of the log between two snapshots with the default settings. SIGTERM takes no snapshot unless `snapshot.on_exit` is
+RaftKeeper loads a snapshot and replays the last {REPLAYED_ZNODES:,} creates, which is about half of the log between two
+snapshots with the default settings. A tree of less than twice that size is replayed in full. RaftKeeper's znodes were
+created in multis, and ZooKeeper's one by one.
+SIGTERM takes no snapshot unless `snapshot.on_exit` is
 set, so both restarts do the same work. The node retains one snapshot and no history here. With the defaults, it also
 verifies the older log while it loads the snapshot. ZooKeeper runs with its default snapshot settings. Files are read
 from the page cache as far as they fit.

@@ -41,7 +41,7 @@ class Case:
 class Timing:
     """The number and duration of the samples of a part."""
 
-    samples: int = 9
+    samples: int = 10
     """The total number of samples per case.
 
     The systems share this total, so adding a baseline system does not lengthen the run.
@@ -119,7 +119,7 @@ PARTS = (
         "TLS",
         "Clients connect with TLS, without client certificates. Traffic between members is not encrypted. "
         "ZooKeeper uses Netty, which it requires for TLS, and its default TLS provider.",
-        Setup((Case(_SET), Case(_MIXED)), jvm_warm_up_s=55, tls=True),
+        Setup((Case(_SET), Case(_MIXED)), jvm_warm_up_s=60, tls=True),
         (Case(_SET, 2_000), Case(_SET), Case(_MIXED)),
     ),
     Part(
@@ -129,7 +129,7 @@ PARTS = (
         "direction. All clients connect to one member, without delay. RaftKeeper's election timeout is ten "
         "times the longest round trip, as [recommended](../operating/sizing.md#network-and-connections). "
         f"ZooKeeper's `globalOutstandingLimit` is {WAN_OUTSTANDING_LIMIT:,}, because the default throttles a follower.",
-        Setup((Case(_SET),), jvm_warm_up_s=35, wan=True),
+        Setup((Case(_SET),), jvm_warm_up_s=60, wan=True),
         tuple(
             Case(_SET, rate, rtt_ms=rtt_ms, member=member)
             for rtt_ms in ROUND_TRIPS_MS
