@@ -4,7 +4,6 @@ The driver replays the log afterwards. A corrupt file aborts startup with an err
 file and a remedy.
 """
 
-import asyncio
 import os
 import secrets
 from contextlib import suppress
@@ -29,6 +28,7 @@ from raftkeeper.server.state.forced_recovery import (
 )
 from raftkeeper.server.state.recovered_state import build_core
 from raftkeeper.server.state.snapshot_loader import recover_and_load
+from raftkeeper.server.threads import finish_in_thread
 from raftkeeper.storage import (
     CORRUPTION_HINT,
     DataDirectory,
@@ -157,7 +157,7 @@ async def open_data(
         NodeError: The data does not match the configuration or this release.
         CorruptData: The data is corrupt.
     """
-    await asyncio.to_thread(_apply_recovery_setting, config, directory)
+    await finish_in_thread(lambda: _apply_recovery_setting(config, directory))
     try:
         identity, bootstrap = await find_identity(config, directory, transport)
 
@@ -166,9 +166,9 @@ async def open_data(
             engine.set_member(identity.member_id)
             return engine
 
-        began_us = clock.now_us()
-        recovered, engine = await recover_and_load(directory, new_engine)
-        snapshot_load_us = clock.now_us() - began_us if recovered.snapshot else 0
+        recovered, engine, snapshot_load_us = await recover_and_load(
+            directory, new_engine, clock.now_us
+        )
         core = build_core(_build_core_config(config, identity), recovered, directory.path)
         _log_lost_tail(recovered)
     except MembershipTooNew as error:

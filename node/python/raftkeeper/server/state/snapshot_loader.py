@@ -9,13 +9,14 @@ import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.system import release_free_memory
 from raftkeeper.server.node_error import CorruptData
 from raftkeeper.server.state.recovered_state import restore_in_steps
+from raftkeeper.server.threads import finish_in_thread
 from raftkeeper.storage import DataDirectory, Recovered, SnapshotMeta, SnapshotStore, StorageError
 
 log = get_logger(__name__)
@@ -24,40 +25,61 @@ READ_AHEAD_BYTES: Final = 1024 * 1024
 """Amount of decompressed data that the reader thread prepares while the engine restores the previous data."""
 
 
+class LoadedState(NamedTuple):
+    """A recovered data directory, and a new engine that holds its snapshot."""
+
+    recovered: Recovered
+    engine: Engine
+    snapshot_load_us: int
+    """The time spent loading the recovered snapshot, or 0 if there is none."""
+
+
 async def recover_and_load(
-    directory: DataDirectory, new_engine: Callable[[], Engine]
-) -> tuple[Recovered, Engine]:
-    """Recover the data directory, and return the result and a new engine that holds the recovered snapshot.
+    directory: DataDirectory, new_engine: Callable[[], Engine], now_us: Callable[[], int]
+) -> LoadedState:
+    """Recover the data directory and load its snapshot. If cancelled, wait until recovery has stopped writing.
 
     Raises:
         StorageError: A file is corrupt, missing or inconsistent with the others.
         CorruptData: The snapshot has valid checksums, but its content is inconsistent.
     """
-    recovery = asyncio.create_task(asyncio.to_thread(directory.recover))
-    engine, loaded = new_engine(), None
+    engine, newest, load_us = new_engine(), None, None
+    recovery = asyncio.create_task(finish_in_thread(directory.recover))
+
+    async def load(snapshot: SnapshotMeta) -> int | None:
+        """Return the load time, or None as soon as recovery has failed or selected another snapshot."""
+        began_us = now_us()
+        for _ in _restore(engine, directory.snapshots, snapshot):
+            await asyncio.sleep(0)
+            if recovery.done() and (recovery.exception() or recovery.result().snapshot != snapshot):
+                return None
+        return now_us() - began_us
+
     try:
-        # To save time, load the newest snapshot while recovery is still verifying the directory. Ignore errors for
-        # now: recovery either reports them or selects a snapshot, which is then loaded below.
-        with suppress(OSError, StorageError, CorruptData):
-            if newest := directory.snapshots.newest_unverified():
-                await _load(engine, directory.snapshots, newest)
-            loaded = newest
+        # To save time, load the newest snapshot while recovery is still verifying the directory. Ignore read errors
+        # for now: recovery either reports them or selects a snapshot, which is then loaded below.
+        try:
+            with suppress(OSError, StorageError):
+                if newest := directory.snapshots.newest_unverified():
+                    load_us = await load(newest)
+        except CorruptData:
+            if (await recovery).snapshot == newest:
+                raise
         recovered = await recovery
     finally:
         recovery.cancel()
-    if loaded is None or loaded != recovered.snapshot:
+        await asyncio.gather(recovery, return_exceptions=True)
+    if load_us is None or newest != recovered.snapshot:
         engine = new_engine()
-        if recovered.snapshot is not None:
-            await _load(engine, directory.snapshots, recovered.snapshot)
+        load_us = await load(recovered.snapshot) if recovered.snapshot else None
     release_free_memory()
-    return recovered, engine
+    return LoadedState(recovered, engine, load_us or 0)
 
 
-async def _load(engine: Engine, snapshots: SnapshotStore, snapshot: SnapshotMeta) -> None:
+def _restore(engine: Engine, snapshots: SnapshotStore, snapshot: SnapshotMeta) -> Iterator[None]:
     log.info("snapshot.restore", index=snapshot.index, zxid=f"0x{snapshot.zxid:x}")
     try:
-        for _ in restore_in_steps(engine, _read_ahead(snapshots.read(snapshot))):
-            await asyncio.sleep(0)
+        yield from restore_in_steps(engine, _read_ahead(snapshots.read(snapshot)))
     except EngineError as error:
         raise CorruptData(
             f"snapshot {snapshot.index} is inconsistent: {error}; move it out of the snapshots "
