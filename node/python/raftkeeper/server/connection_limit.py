@@ -24,6 +24,9 @@ TLS_CONNECTION_BYTES: Final = 11 * 1024
 CONNECTIONS_MAX: Final = 1_000_000
 """Upper bound on the derived limit, equal to the highest value of client.connections_max."""
 
+LOW_CONNECTION_LIMIT: Final = 10_000
+"""The node logs a warning if the open file limit lowers the derived connection limit below this value."""
+
 RESERVE_PARTS: Final = 8
 """Clients that resume a session may exceed the connection limit by `limit / RESERVE_PARTS` connections."""
 
@@ -64,8 +67,13 @@ def establish_connection_limit(client: "Client", budget: MemoryBudget) -> Connec
     # `connections_max` is set explicitly, give up that reserve before lowering the limit.
     fitting = sockets if client.connections_max else _without_reserve(sockets)
     if fitting < total:
-        if client.connections_max:
-            log.warning("client.connections_max_lowered", configured=total, effective=fitting)
+        if client.connections_max or fitting < LOW_CONNECTION_LIMIT:
+            log.warning(
+                "client.connections_max_lowered",
+                wanted=total,
+                effective=fitting,
+                hint="raise the open file limit (ulimit -n, or LimitNOFILE in a systemd unit)",
+            )
         total, source = fitting, "open_files"
     per_address = client.connections_per_address_max
     if per_address < 0:

@@ -66,10 +66,10 @@ A callback that appears to run longer was descheduled by the operating system. I
 that.
 """
 
-SPARE_DESCRIPTORS: Final = 256
+SPARE_DESCRIPTORS: Final = 288
 """Number of file descriptors that are reserved for uses other than client connections.
 
-96 are for the HTTP listeners, 64 for peer handshakes, 50 for peer links, and the rest for files and libraries.
+96 are for the HTTP listeners, 64 for peer handshakes, 82 for peer links, and the rest for files and libraries.
 """
 
 # Limits on log output

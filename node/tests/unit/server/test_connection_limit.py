@@ -3,6 +3,7 @@
 import resource
 
 import pytest
+from structlog.testing import capture_logs
 
 from raftkeeper.server import limits
 from raftkeeper.server.connection_limit import ConnectionLimit, establish_connection_limit
@@ -74,3 +75,15 @@ def test_overcommitted_memory_budget_still_allows_connections(process: Process) 
 def test_open_file_limit_too_low_for_any_connection_is_an_error(process: Process) -> None:
     with pytest.raises(NodeError, match="ulimit -n"):
         process.start(1024, 200)
+
+
+@pytest.mark.parametrize(
+    ("memory_mib", "open_files", "warns"),
+    [(1024, 4096, True), (4096, 65_536, False), (256, MANY_FILES, False)],
+)
+def test_warning_is_logged_if_open_files_make_the_default_limit_low(
+    process: Process, memory_mib: int, open_files: int, *, warns: bool
+) -> None:
+    with capture_logs() as lines:
+        process.start(memory_mib, open_files)
+    assert any("ulimit -n" in line.get("hint", "") for line in lines) == warns
