@@ -5,11 +5,13 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -17,13 +19,16 @@ from harness.cluster import Ensemble, Node
 from harness.cluster.certificates import CertificateAuthority
 from harness.command import run_command
 from harness.polling import wait_until
-from raftkeeper.bench import datasets, runs
-from raftkeeper.bench.connections import open_client, open_sessions
+from raftkeeper.bench import connections, datasets, runs
+from raftkeeper.bench.connections import OpenSession, open_client, open_sessions
 from raftkeeper.bench.errors import BenchError
 from raftkeeper.bench.options import Dataset, Load, Servers, Tls, Workload
 from raftkeeper.bench.results import Progress, Result
 from raftkeeper.bench.subtrees import temporary_subtree
+from raftkeeper.cli.bench import _follow
+from raftkeeper.client import wire
 from raftkeeper.client.wire import AclEntry
+from raftkeeper.client.znodes import handshake
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import list_subtree
 
@@ -330,3 +335,40 @@ def test_workloads_run_on_three_members_with_and_without_client_certificates(
                 run_operations(servers, dataset, load_of(Workload.CLICKHOUSE, connections=8), 150)
             with open_client(servers) as client:
                 assert client.children("/")[0] == ["zookeeper"]
+
+
+def test_open_sessions_are_pinged_while_others_are_still_opening(
+    servers: Servers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first, pinged = threading.Lock(), threading.Event()
+    open_session, ping = connections._open, connections._ping
+
+    def open_first_and_delay_others(*arguments: Any) -> OpenSession:
+        assert first.acquire(blocking=False) or pinged.wait(TIMEOUT_S)
+        return open_session(*arguments)
+
+    def record_ping(sessions: list[OpenSession]) -> None:
+        ping(sessions)
+        pinged.set()
+
+    monkeypatch.setattr(connections, "_open", open_first_and_delay_others)
+    monkeypatch.setattr(connections, "_ping", record_ping)
+    monkeypatch.setattr(connections, "ping_interval_s", lambda _: 0)
+    for session in open_sessions(servers, 2):
+        response = handshake.exchange(session.connection, wire.request_frame(7, wire.CLOSE_SESSION))
+        assert int.from_bytes(response[:4]) == 7, "a ping response was left unread"
+
+
+def test_ctrl_c_after_the_measurement_does_not_mark_it_as_interrupted(
+    servers: Servers, dataset: Dataset, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    load = replace(load_of(Workload.CREATE), measured_s=0.05)
+    with runs.start(servers, dataset, load) as running:
+
+        def interrupt_after_the_window(**_: object) -> None:
+            wait_until(running.is_window_over, "the end of the measurement")
+            raise KeyboardInterrupt
+
+        monkeypatch.setattr(running, "wait", interrupt_after_the_window)
+        _, is_interrupted = _follow(running, load)
+    assert not is_interrupted

@@ -3,8 +3,9 @@
 import resource
 import socket
 import ssl
+import time
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -24,6 +25,8 @@ This is enough for a server to commit many sessions with one fsync, and stays be
 50.
 """
 SPARE_DESCRIPTORS: Final = 300
+PINGS_PER_TIMEOUT: Final = 3
+PING_CHECK_INTERVAL_S: Final = 0.25
 
 
 class OpenSession(NamedTuple):
@@ -77,6 +80,7 @@ def open_sessions(servers: Servers, count: int) -> list[OpenSession]:
         try:
             for number in range(count):
                 futures.append(pool.submit(_open, options, endpoints[number % len(endpoints)], tls))  # noqa: PERF401  the handler needs the partial list
+            _ping_until_all_open(futures)
             return [future.result() for future in futures]
         except BaseException:
             pool.shutdown(cancel_futures=True)
@@ -87,6 +91,38 @@ def open_sessions(servers: Servers, count: int) -> list[OpenSession]:
                             wire.request_frame(1, wire.CLOSE_SESSION)
                         )
             raise
+
+
+def ping_interval_s(sessions: list[OpenSession]) -> float:
+    """Return the interval between pings that keeps all of the sessions alive."""
+    return min(session.timeout_ms for session in sessions) / 1000 / PINGS_PER_TIMEOUT
+
+
+def _ping_until_all_open(futures: list[Future[OpenSession]]) -> None:
+    """Keep the open sessions alive, because opening the rest can take longer than the session timeout."""
+    pinged_at_s = time.monotonic()
+    while True:
+        done, pending = wait(futures, PING_CHECK_INTERVAL_S, FIRST_EXCEPTION)
+        sessions = [future.result() for future in done]
+        if not pending:
+            return
+        if sessions and time.monotonic() - pinged_at_s >= ping_interval_s(sessions):
+            pinged_at_s = time.monotonic()
+            _ping(sessions)
+
+
+def _ping(sessions: list[OpenSession]) -> None:
+    # Send all pings before reading any response, so that they take only one round trip in total.
+    try:
+        for session in sessions:
+            session.connection.sendall(wire.ping_frame())
+        for session in sessions:
+            handshake.receive_frame(session.connection)
+    except OSError as error:
+        raise BenchError(
+            f"lost the connection to {session.address} while opening the other sessions: "
+            f"{error.strerror or error}"
+        ) from error
 
 
 def _open(

@@ -7,13 +7,17 @@ from contextlib import contextmanager
 from typing import Final
 
 from raftkeeper._engine import LoadPlan, LoadRun
-from raftkeeper.bench.connections import connect_options, open_client, open_sessions
+from raftkeeper.bench.connections import (
+    connect_options,
+    open_client,
+    open_sessions,
+    ping_interval_s,
+)
 from raftkeeper.bench.errors import BenchError
 from raftkeeper.bench.options import Dataset, Load, Servers
 from raftkeeper.bench.results import Latency, Progress, Result
 from raftkeeper.bench.subtrees import create_znodes, delete_subtree, unique_path
 
-PINGS_PER_TIMEOUT: Final = 3
 PROGRESS_INTERVAL_S: Final = 0.1
 FINISH_POLL_S: Final = 0.005
 
@@ -23,11 +27,10 @@ class Run:
 
     def __init__(self, servers: Servers, plan: LoadPlan, load: Load) -> None:
         sessions = open_sessions(servers, load.connections)
-        timeout_s = min(session.timeout_ms for session in sessions) / 1000
         self._load = load
         self._addresses = [session.address for session in sessions]
         self._threads = LoadRun(
-            plan, [session.connection for session in sessions], timeout_s / PINGS_PER_TIMEOUT
+            plan, [session.connection for session in sessions], ping_interval_s(sessions)
         )
         self._result: Result | None = None
 
@@ -50,6 +53,10 @@ class Run:
                 on_progress(Progress(threads.elapsed_s(), threads.completed()))
             at_edge()
         return self.stop()
+
+    def is_window_over(self) -> bool:
+        """Return whether the planned end of the measurement window has passed."""
+        return self._threads.elapsed_s() >= self._load.warm_up_s + self._load.measured_s
 
     def stop(self) -> Result:
         """End the measurement window if it is still open, close the sessions, and return the result."""

@@ -159,7 +159,7 @@ def bench(
                 )
         with runs.start(servers, dataset, load, is_temporary=True) as running:
             result, is_interrupted = _follow(running, load)
-            # Print before the cleanup, so that the result survives if the cleanup fails.
+            # Print before deleting the temporary subtree, so that the result survives if the deletion fails.
             print_result(
                 bench_report.describe(load, dataset, result, is_interrupted=is_interrupted),
                 bench_report.format_report(load, result, is_interrupted=is_interrupted),
@@ -189,7 +189,7 @@ def _interrupt_on_termination() -> None:
 
 
 def _follow(running: "Run", load: Load) -> tuple[Result, bool]:
-    """Show the progress of a run. Return its result, and whether it was interrupted."""
+    """Show the progress of a run. Return its result, and whether Ctrl-C shortened the measurement."""
     with progress_bar() as show:
 
         def on_progress(progress: Progress) -> None:
@@ -204,5 +204,6 @@ def _follow(running: "Run", load: Load) -> tuple[Result, bool]:
         try:
             return running.wait(on_progress=on_progress), False
         except KeyboardInterrupt:
+            is_interrupted = not running.is_window_over()
             show("Stopping", 0, 0)
-            return running.stop(), True
+            return running.stop(), is_interrupted

@@ -146,6 +146,11 @@ def _authenticate_with_sasl(connection: Stream, credential: str) -> bool:
 def exchange(connection: Stream, frame: bytes) -> bytes:
     """Send one frame, and return the payload of the next frame that the server sends."""
     connection.sendall(frame)
+    return receive_frame(connection)
+
+
+def receive_frame(connection: Stream) -> bytes:
+    """Return the payload of the next frame that the server sends."""
     length = int.from_bytes(_receive(connection, 4), "big")
     if length > HANDSHAKE_FRAME_BYTES_MAX:
         raise ConnectionError("the server does not use the ZooKeeper protocol on this port")
