@@ -165,10 +165,15 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     for name, setting in numbers.items():
         if name in reader:
             value = reader.number(name, 0)
-            # ZooKeeper treats a connection limit of 0 or less as unlimited. RaftKeeper accepts only 0 with that
-            # meaning, so convert negative values to 0.
+            # ZooKeeper treats a connection limit of 0 or less as unlimited. The closest equivalent is 0, which
+            # disables the per-address limit and derives the total limit from the node's resources.
             is_limit = name in {"maxCnxns", "maxClientCnxns"}
             translation.put(setting, max(value, 0) if is_limit else value, name)
+            if name == "maxCnxns" and value <= 0:
+                translation.changes.append(
+                    f"maxCnxns={value}: the number of connections is not unlimited; the limit is "
+                    "derived from the memory limit and the open file limit"
+                )
 
 
 def _put_commands(translation: Translation, reader: SettingReader) -> None:

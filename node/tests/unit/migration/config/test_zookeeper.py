@@ -475,3 +475,11 @@ def test_security_setting_with_unknown_effect_is_an_error(
     (tmp_path / "zoo.cfg").write_text("clientPort=2181")
     assert main(["config", "translate", str(tmp_path / "zoo.cfg")]) == 2
     assert f"cannot translate the security setting {setting}" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("limit", "is_reported"), [(-1, True), (0, True), (500, False)])
+def test_unlimited_connections_are_reported_as_a_change(
+    server: ServerFiles, limit: int, *, is_reported: bool
+) -> None:
+    comment = server.translate(f"maxCnxns={limit}").comment
+    assert ("not unlimited" in comment) == is_reported
