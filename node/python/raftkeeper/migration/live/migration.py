@@ -423,15 +423,14 @@ class Migration:
 
     async def _cut_over(self, copy: TreeCopy, source: Session, importer: Importer) -> CutoverResult:
         """Copy the remaining changes until no more arrive, then compare the digests."""
-        now = asyncio.get_running_loop().time
         started_at = self.changes.stopped_at_s
         self._phase = "cutting over"
         if not self._can_watch and not self._is_scan_final:
             await self._scan(copy, source)
-        scanned_at = now()  # the cutover timeout starts after the scan
+        scanned_at = _now_s()  # the cutover timeout starts after the scan
         event_count = -1
         while event_count != self.changes.event_count:
-            if now() - scanned_at > CUTOVER_TIMEOUT_S:
+            if _now_s() - scanned_at > CUTOVER_TIMEOUT_S:
                 last = next(reversed(self.changes.paths), self._plan.root)
                 raise MigrationError(
                     f"the source is still changing (most recently {last}); stop its writers first"
@@ -444,7 +443,7 @@ class Migration:
         self._since = source.zxid
         source_digest, target_digest = self._ledger.digests()
         cutover = CutoverResult(
-            len(self._ledger), source_digest, target_digest, round((now() - started_at) * 1000)
+            len(self._ledger), source_digest, target_digest, round((_now_s() - started_at) * 1000)
         )
         if problem := self.outcome.findings.first_problem():
             self._notify(f"read the report before starting writers on the target: {problem}")
@@ -490,3 +489,7 @@ class Migration:
             missing = sum(not digest for digest in self._ledger.find(found).values())
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
         cutover.is_confirmed = True
+
+
+def _now_s() -> float:
+    return asyncio.get_running_loop().time()

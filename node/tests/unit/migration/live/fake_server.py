@@ -84,8 +84,6 @@ class FakeServer:
         self.client = superuser(engine)
         self.server = Server("")
         """The address to connect to."""
-        self.delay_s = 0.0
-        """Delay before each response."""
         self.watches: Callable[[], bool] = lambda: False
         """Called on each addWatch to decide whether to accept it. Accepted watches never fire."""
         self.call: Callable[[bytes], Reply] = self.client.call
@@ -131,7 +129,6 @@ class FakeServer:
             await reader.readexactly(int.from_bytes(start))
             writer.write(SESSION)
             while response := self._respond(await self._read_request(reader)):
-                await asyncio.sleep(self.delay_s)
                 writer.write(wire.buffer(response))
         writer.close()
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from typing import Any
 
 import pytest
 from tests.unit.migration.live.fake_server import (
@@ -19,7 +20,7 @@ from raftkeeper.client.session import Reply
 from raftkeeper.migration.live.findings import Findings
 from raftkeeper.migration.live.importer import Importer
 from raftkeeper.migration.live.ledger import Ledger
-from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.migration import CUTOVER_TIMEOUT_S, Migration, Plan
 from raftkeeper.migration.live.reading import TreeReader
 from raftkeeper.migration.live.tree_copy import TreeCopy
 
@@ -47,19 +48,27 @@ async def test_resume_is_not_suggested_if_the_source_stops_after_cutover(
 async def test_slow_final_scan_does_not_count_against_cutover_deadline(
     source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.2)
+    loop, scan, skipped_s = asyncio.get_running_loop(), Migration._scan, 0.0
+
+    async def slow_scan(*arguments: Any) -> None:
+        nonlocal skipped_s
+        await scan(*arguments)
+        if migration.changes.writers_stopped:
+            skipped_s += 2 * CUTOVER_TIMEOUT_S
 
     def notify(line: str) -> None:
-        source.delay_s = 0.0
         if "following changes" in line:
-            source.delay_s = 0.3
             migration.changes.cut_over()
 
+    monkeypatch.setattr(Migration, "_scan", slow_scan)
+    monkeypatch.setattr(
+        "raftkeeper.migration.live.migration._now_s", lambda: loop.time() + skipped_s
+    )
     migration = Migration(Plan(source.server, target.server), notify)
     outcome = await migration.run()
     assert outcome.is_done
     assert outcome.cutover is not None
-    assert outcome.cutover.pause_ms > 200
+    assert outcome.cutover.pause_ms > CUTOVER_TIMEOUT_S * 1000
 
 
 @pytest.mark.parametrize(("losses", "warned"), [(1, False), (2, True)])
