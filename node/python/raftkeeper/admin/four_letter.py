@@ -12,6 +12,7 @@ from time import gmtime, strftime
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.monitoring import describe_mode
+from raftkeeper.client.wire import format_hex
 from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRejected
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.system import release_free_memory
@@ -155,10 +156,10 @@ def _cons(view: NodeView, parts: NodeParts, peer: str = "") -> Iterator[str]:
     for row in monitoring.connections(parts):
         established_ms = wall_ms - (now_us - row["established_us"]) // 1000
         yield (
-            f"{_client(row)},sent={row['sent']},sid=0x{row['session'] & 0xFFFF_FFFF_FFFF_FFFF:x}"
+            f"{_client(row)},sent={row['sent']},sid={format_hex(row['session'])}"
             f",lop={row['last_op']},est={established_ms},to={row['timeout_ms']}"
-            f",lcxid=0x{row['last_cxid'] & 0xFFFF_FFFF_FFFF_FFFF:x}"
-            f",lzxid=0x{row['last_zxid'] & 0xFFFF_FFFF_FFFF_FFFF:x}"
+            f",lcxid={format_hex(row['last_cxid'])}"
+            f",lzxid={format_hex(row['last_zxid'])}"
             f",lresp={row['last_response_us'] // 1000},llat={row['last_latency']}"
             f",minlat={row['min_latency']},avglat={int(row['avg_latency'])}"
             f",maxlat={row['max_latency']})\n"
@@ -212,7 +213,7 @@ def _dump(view: NodeView, parts: NodeParts) -> Iterator[str]:
     yield f"Connections dump:\nConnections Sets (1)/({connected}):\n"
     yield f"{connected} expire at {_date(view.clock.wall_ms())}:\n"
     for row in monitoring.connections(parts):
-        yield f"\tip: /{row['peer']} sessionId: {_hex(row['session'])}\n"
+        yield f"\tip: /{row['peer']} sessionId: {format_hex(row['session'])}\n"
 
 
 def _expiring(view: NodeView, parts: NodeParts) -> Iterator[str]:
@@ -226,7 +227,7 @@ def _expiring(view: NodeView, parts: NodeParts) -> Iterator[str]:
     for second in sorted(sets):
         yield f"{len(sets[second])} expire at {_date(second * 1000)}:\n"
         for session in sets[second]:
-            yield f"\t{_hex(session)}\n"
+            yield f"\t{format_hex(session)}\n"
 
 
 def _wchs(_view: NodeView, parts: NodeParts) -> str:
@@ -243,7 +244,7 @@ def _wchp(_view: NodeView, parts: NodeParts) -> Iterator[str]:
     for path, sessions in parts.engine.watched_paths():
         yield f"{path}\n" if sessions else ""
         for session in sessions:
-            yield f"\t{_hex(session)}\n"
+            yield f"\t{format_hex(session)}\n"
     yield "\n"
 
 
@@ -251,7 +252,7 @@ def _by_session(rows: Iterable[tuple[int, list[str]]], end: str) -> Iterator[str
     """Yield each session followed by its paths. Consecutive rows of one session are merged."""
     last = None
     for session, paths in rows:
-        yield f"{_hex(session)}{end}" if paths and session != last else ""
+        yield f"{format_hex(session)}{end}" if paths and session != last else ""
         last = session if paths else last
         for path in paths:
             yield f"\t{path}\n"
@@ -350,10 +351,6 @@ def _yield_leadership(parts: NodeParts) -> bool:
 def _format_number(value: object) -> str:
     """Format a value, rounding floats to at most four decimals: `0.0`, `0.1234`."""
     return str(round(value, 4)) if isinstance(value, float) else str(value)
-
-
-def _hex(session: int) -> str:
-    return f"0x{session & 0xFFFF_FFFF_FFFF_FFFF:x}"
 
 
 def _date(wall_ms: int) -> str:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from raftkeeper._engine import Engine, EngineError, describe_entry
 from raftkeeper.backup.local_engine import empty_engine
+from raftkeeper.client.wire import format_hex
 from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, MembershipTooNew, RaftConfig
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.state.recovered_state import build_core, load_state
@@ -314,8 +315,8 @@ def describe_record(record: Record) -> tuple[int, list[str]]:
     for batch in entry["batches"]:
         sender = f"member {batch['member']}" if batch["sequence"] else "leader"
         for request in batch["requests"]:
-            session = request["session"] & 0xFFFF_FFFF_FFFF_FFFF
-            origin = f"session 0x{session:x} xid {request['xid']}" if session else sender
+            session = request["session"]
+            origin = f"session {format_hex(session)} xid {request['xid']}" if session else sender
             lines.append(f"{origin}: {request['text']}")
     return int(entry["time_ms"]), lines
 

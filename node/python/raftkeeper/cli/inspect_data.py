@@ -24,6 +24,7 @@ from raftkeeper.cli.output import (
     print_text,
     progress_bar,
 )
+from raftkeeper.client.wire import format_hex
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.storage import SnapshotMeta
 
@@ -193,9 +194,9 @@ def _print_tree(
     if not as_json:
         print(f"# entry {tree.index}, zxid 0x{tree.zxid:x}, {len(tree.sessions)} sessions")
         for session, timeout_ms in tree.sessions:
-            print(f"# session 0x{session & 0xFFFF_FFFF_FFFF_FFFF:x}, timeout {timeout_ms} ms")
+            print(f"# session {format_hex(session)}, timeout {timeout_ms} ms")
     for znode in tree.walk():
-        owner = znode.owner & 0xFFFF_FFFF_FFFF_FFFF
+        owner = format_hex(znode.owner)
         if as_json:
             row: dict[str, Any] = {
                 "path": znode.path,
@@ -203,14 +204,14 @@ def _print_tree(
                 "version": znode.version,
                 "czxid": f"0x{znode.czxid:x}",
                 "mzxid": f"0x{znode.mzxid:x}",
-                "owner": f"0x{owner:x}",
+                "owner": owner,
                 "children": znode.children,
             }
             if with_data:
                 row["data_hex"] = znode.data.hex()
             print(json.dumps(row))
             continue
-        ephemeral = f", ephemeral owner 0x{owner:x}" if owner else ""
+        ephemeral = f", ephemeral owner {owner}" if znode.owner else ""
         line = f"{znode.path}  {len(znode.data)} bytes, version {znode.version}{ephemeral}"
         print_text(f"{line}  {znode.data!r}" if with_data else line, multiline=False)
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from raftkeeper.client.wire import format_hex
 from raftkeeper.migration.offline.source import Loaded
 from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
 
@@ -107,7 +108,7 @@ class Report:
             "keeps_sessions": self.keeps_sessions,
             "sessions_with_ephemerals": [
                 {
-                    "session": f"0x{session & (1 << 64) - 1:x}",
+                    "session": format_hex(session),
                     "timeout_ms": timeout,
                     "ephemerals": count,
                 }
@@ -127,7 +128,7 @@ class Report:
         if self.counts["sessions"]:
             lines.append(SESSIONS_KEPT if self.keeps_sessions else SESSIONS_EXPIRED)
         lines += [
-            f"  session 0x{session & (1 << 64) - 1:x}: {count} ephemeral znodes, timeout {timeout} ms"
+            f"  session {format_hex(session)}: {count} ephemeral znodes, timeout {timeout} ms"
             for session, timeout, count in self.sessions
         ]
         return "\n".join([*lines, *self.warnings])
