@@ -72,7 +72,7 @@ class Client(Section):
         description="Maximum number of client connections. If 0, the limit is derived from the memory "
         "limit and the open file limit: about 17,000 with 1 GiB of memory. Any other value is "
         "lowered at startup if the open file limit is too low. Clients that resume an existing "
-        "session may exceed the limit by an eighth.",
+        "session may exceed the limit by an eighth, but not client.connections_per_address_max.",
     )
     connections_per_address_max: int = Field(
         -1,
@@ -80,7 +80,9 @@ class Client(Section):
         le=1_000_000,
         description="Maximum number of connections from one IP address; 0 for no limit. If -1, the limit "
         "is three quarters of the total limit (client.connections_max), so that one "
-        "misbehaving host cannot lock out the others. ZooKeeper's default is 60.",
+        "misbehaving host cannot lock out the others. The limit also applies to clients that "
+        "resume a session, so set it to 0 if all clients connect through one proxy. "
+        "ZooKeeper's default is 60.",
     )
     frame_bytes_max: int = Field(
         0xFFFFF,
