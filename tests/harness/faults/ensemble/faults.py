@@ -242,6 +242,8 @@ async def fill_disk(context: FaultContext) -> None:
     ensemble = context.ensemble
 
     async def rejects_writes() -> bool:
+        # Fill the disk again on every poll, because the node frees space by deleting its history.
+        ensemble.testbed.fill(slot)
         status = await ensemble.status(slot)
         return status is not None and bool(status["disk"]["writes_rejected"])
 
@@ -249,7 +251,6 @@ async def fill_disk(context: FaultContext) -> None:
         status = await ensemble.status(slot)
         return status is not None and not status["disk"]["writes_rejected"]
 
-    ensemble.testbed.fill(slot)
     try:
         await ensemble.until(rejects_writes, f"node {slot} rejects writes", FULL_DEADLINE_S)
         await context.hold()
