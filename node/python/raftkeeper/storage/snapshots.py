@@ -70,6 +70,12 @@ class SnapshotStore:
         self._lock = threading.Lock()
         self._received: list[str] = []
         """The file names of the snapshots that this process received, oldest first."""
+        self._protected = ""
+        """The file name of the last received snapshot, which retention skips until the next local snapshot begins.
+
+        A snapshot that repairs diverged state can be older than all local ones. Retention would otherwise remove it
+        before it is loaded.
+        """
 
     def newest_valid(self, cluster_id: bytes) -> tuple[SnapshotMeta | None, StorageError | None]:
         """Find the newest snapshot that passes verification, logging and skipping corrupt ones.
@@ -137,6 +143,7 @@ class SnapshotStore:
         newest = next(iter(self._positions()), None)
         if newest is not None and newest.index >= meta.index:
             raise ValueError(f"a snapshot at entry {newest.index} already exists")
+        self._protected = ""
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
         with translate_os_errors(path, "creating a snapshot"):
             return SnapshotJob(self, self._files, path, meta)
@@ -231,6 +238,7 @@ class SnapshotStore:
             positions = self._positions()
             existing = {position.path.name for position in positions} - {name}
             self._received = [*(other for other in self._received if other in existing), name]
+            self._protected = name
             if positions[0].index == index:
                 self._remove_old(self._is_history)
         return replace(meta, installed=True)
@@ -283,7 +291,7 @@ class SnapshotStore:
     def _remove_old(self, is_kept: Callable[[int], bool]) -> None:
         """Remove snapshots beyond the retention count, oldest first, unless `is_kept` accepts their index."""
         for position in reversed(self._positions()[self._options.snapshots_kept :]):
-            if not is_kept(position.index):
+            if not is_kept(position.index) and position.path.name != self._protected:
                 self._files.remove(position.path)
                 self._files.sync_directory(self._directory)
 

@@ -220,6 +220,20 @@ def test_matching_log_is_kept_after_received_snapshot() -> None:
     assert (recovered.restart, recovered.first_index, recovered.last_index) == (None, 1, 60)
 
 
+def test_retention_skips_a_received_snapshot_until_the_next_local_one_begins() -> None:
+    data, writer = Follower().start()
+    for index in (60, 70, 80):
+        data.snapshots.begin(meta_of(index, 4)).finish()
+    in_progress = data.snapshots.begin(meta_of(90, 4))
+    meta = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
+    in_progress.finish()
+    data.snapshots.release([90])
+    assert list(data.snapshots.read(meta)) == CHUNKS
+    data.snapshots.begin(meta_of(100, 4)).finish()
+    assert 50 not in [header.index for header, _ in data.snapshots.headers()]
+    writer.close()
+
+
 def test_cleanup_keeps_the_received_snapshot_and_deletes_a_newer_local_one() -> None:
     data, writer = Follower().start()
     for index in (40, 70):
