@@ -99,7 +99,9 @@ def paused(node: Node) -> Iterator[None]:
 
 @contextmanager
 def start_bench(address: str, *arguments: str) -> Iterator[subprocess.Popen[str]]:
-    command = [sys.executable, "-m", "raftkeeper", "bench", "--server", address, *SHORT, *arguments]
+    # A test runner in the background ignores SIGINT and SIGHUP, and the command would inherit that.
+    command = ["env", "--default-signal=INT,HUP", sys.executable, "-m", "raftkeeper", "bench"]
+    command += ["--server", address, *SHORT, *arguments]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
