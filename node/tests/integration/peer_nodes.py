@@ -21,6 +21,9 @@ from raftkeeper.storage import Identity
 
 CLUSTER = b"c" * 16
 
+_serving: set["PeerNode"] = set()
+"""The nodes that have been started and not yet stopped."""
+
 
 def disk(member_id: int) -> bytes:
     """Return the incarnation ID that identifies a member's data directory."""
@@ -68,6 +71,7 @@ class PeerNode:
     ) -> "PeerNode":
         """Start listening, with no known members."""
         await self.transport.start(self.socket)
+        _serving.add(self)
         self.join(cluster_id, incarnation, snapshots, why_no_snapshot)
         return self
 
@@ -152,6 +156,7 @@ def bound(port: int = 0) -> socket.socket:
 
 
 async def stop(*nodes: PeerNode) -> None:
+    _serving.difference_update(nodes)
     await asyncio.gather(*(node.transport.stop() for node in nodes))
     for _ in range(50):
         await asyncio.sleep(0)  # Let rejected connections finish closing.
@@ -175,8 +180,16 @@ def on_uvloop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., N
     uvloop differs from asyncio in write batching, TLS and socket errors.
     """
 
+    async def run_and_stop_nodes(*arguments: Any, **named: Any) -> None:
+        _serving.clear()  # Forget the nodes of earlier event loops.
+        try:
+            await test(*arguments, **named)
+        finally:
+            # A failed test leaves its nodes running, and their open sockets can make closing the loop hang.
+            await stop(*_serving)
+
     @functools.wraps(test)
     def run(*arguments: Any, **named: Any) -> None:
-        uvloop.run(test(*arguments, **named))
+        uvloop.run(run_and_stop_nodes(*arguments, **named))
 
     return run
