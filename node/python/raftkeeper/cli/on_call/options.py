@@ -1,4 +1,4 @@
-"""Options, confirmation prompts and output helpers shared by the diagnostic commands."""
+"""Options and output helpers shared by the diagnostic commands."""
 
 import sys
 from collections.abc import Iterable
@@ -11,12 +11,11 @@ from raftkeeper.cli.connection import parse_credentials
 from raftkeeper.cli.durations import parse_duration_ms
 from raftkeeper.cli.ensemble import admin_options
 from raftkeeper.cli.on_call.text import paragraph
-from raftkeeper.cli.output import fail, print_json
+from raftkeeper.cli.output import print_json
 from raftkeeper.client.admin import AdminClient
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.reports import Report
 from raftkeeper.protocol.admin_models.fields import DURATION_MS_MAX, PAGE_ROWS_MAX
-from raftkeeper.server.node_error import EXIT_USAGE
 
 Admin = Annotated[AdminClient, admin_options(5.0)]
 AclAuthOption = Annotated[
@@ -32,7 +31,6 @@ AclAuthOption = Annotated[
 LimitOption = Annotated[
     int, typer.Option(min=1, max=PAGE_ROWS_MAX, help="Maximum number of rows in each list.")
 ]
-YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
 def connect(client: AdminClient, auth: list[str] | None = None) -> Diagnostics:
@@ -57,21 +55,6 @@ def parse_period_ms(text: str) -> int:
     if not 0 < period_ms <= DURATION_MS_MAX:
         raise typer.BadParameter(f"expected 1s to 24h, got {text!r}", param_hint="--for")
     return period_ms
-
-
-def confirm(effect: str, question: str, *, yes: bool) -> None:
-    """Show the effect of an action on standard error, and exit unless the user agrees to it."""
-    print(f"{effect}\n", file=sys.stderr, flush=True)
-    if yes:
-        return
-    if not sys.stdin.isatty():
-        fail(
-            "nothing was changed, because standard input is not a terminal",
-            hint="pass --yes to confirm",
-            exit_code=EXIT_USAGE,
-        )
-    if not typer.confirm(question, err=True):
-        fail("canceled; nothing was changed")
 
 
 def print_report(report: Report, sections: Iterable[str], *, as_json: bool) -> None:

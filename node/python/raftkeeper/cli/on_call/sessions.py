@@ -13,14 +13,13 @@ from raftkeeper.cli.on_call.options import (
     AclAuthOption,
     Admin,
     LimitOption,
-    YesOption,
-    confirm,
     connect,
     parse_period_ms,
     print_report,
 )
 from raftkeeper.cli.on_call.text import Rows, paragraph, section
 from raftkeeper.cli.output import format_fields, format_table, format_time, print_result
+from raftkeeper.cli.plans import DryRunOption, YesOption, confirm
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.reports import ActivityReport, ClosePreview, SessionOrder, SessionReport
 from raftkeeper.diagnostics.sessions import parse_id
@@ -112,12 +111,7 @@ def show_session(
 def close_session(
     session: SessionArgument,
     *,
-    dry_run: Annotated[
-        bool,
-        typer.Option(
-            "--dry-run", help="Show what closing the session would affect, without closing it."
-        ),
-    ] = False,
+    dry_run: DryRunOption = False,
     yes: YesOption = False,
     as_json: JsonOption = False,
     client: Admin,

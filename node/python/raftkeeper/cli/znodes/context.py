@@ -10,6 +10,7 @@ from enum import Enum, auto
 from typing import Any
 
 from raftkeeper.cli.output import print_json, print_text, terminal_safe
+from raftkeeper.cli.plans import ask
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError, ZnodeError
@@ -156,10 +157,7 @@ class Context:
         is_attended = self.front_end is FrontEnd.PROMPT or (
             self.front_end is FrontEnd.SUBCOMMAND and sys.stdin.isatty() and sys.stderr.isatty()
         )
-        if not is_attended:
-            return True
-        print(f"{terminal_safe(question)} [y/N] ", end="", file=sys.stderr, flush=True)
-        return sys.stdin.readline().strip().lower() in {"y", "yes"}
+        return not is_attended or ask(question)
 
     @contextmanager
     def until_interrupted(self) -> Iterator[None]:

@@ -7,6 +7,7 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.plans import DryRunOption, YesOption
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
@@ -20,13 +21,6 @@ UNDELETABLE: Final = frozenset({"/", "/zookeeper", "/zookeeper/config", "/zookee
 DATA_HELP: Final = (
     "Data to store in the znode. Outside the shell, pass - to read the data from standard input."
 )
-
-YesOption = Annotated[
-    bool, typer.Option("--yes", "-y", help="Delete a subtree without asking for confirmation.")
-]
-DryRunOption = Annotated[
-    bool, typer.Option("--dry-run", help="Count the znodes of the subtree, but delete nothing.")
-]
 
 commands = ZnodeCommands()
 
