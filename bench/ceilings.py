@@ -133,7 +133,9 @@ def measure(ensemble: Ensemble, operation: str, locked_us: float) -> Cost:
 def applied(node: Server) -> float:
     """Return the node's applied index, which advances by one per batch."""
     with urllib.request.urlopen(f"http://{node.host}:{node.metrics_port}/metrics") as page:
-        found = re.search(r"^raft_applied_index (\S+)$", page.read().decode(), re.MULTILINE)
+        found = re.search(
+            r"^raftkeeper_raft_applied_index (\S+)$", page.read().decode(), re.MULTILINE
+        )
     assert found is not None
     return float(found[1])
 

@@ -48,7 +48,7 @@ ROWS: dict[str, tuple[Panel, ...]] = {
     "Cluster": (
         Panel(
             "Serving",
-            ((f"serving{NODE}", "{{pod}}"),),
+            ((f"raftkeeper_serving{NODE}", "{{pod}}"),),
             "bool",
             "1 while the member is serving requests.",
         ),
@@ -72,14 +72,14 @@ ROWS: dict[str, tuple[Panel, ...]] = {
         Panel("Sessions", ((f"global_sessions{NODE}", "{{pod}}"),)),
         Panel(
             "Read latency (p99)",
-            ((quantile(0.99, "request_read_latency_seconds"), "{{pod}}"),),
+            ((quantile(0.99, "raftkeeper_request_read_latency_seconds"), "{{pod}}"),),
             "s",
         ),
         Panel(
             "Write latency (p50, p99)",
             (
-                (quantile(0.5, "request_write_latency_seconds"), "p50 {{pod}}"),
-                (quantile(0.99, "request_write_latency_seconds"), "p99 {{pod}}"),
+                (quantile(0.5, "raftkeeper_request_write_latency_seconds"), "p50 {{pod}}"),
+                (quantile(0.99, "raftkeeper_request_write_latency_seconds"), "p99 {{pod}}"),
             ),
             "s",
         ),
@@ -92,15 +92,25 @@ ROWS: dict[str, tuple[Panel, ...]] = {
             "short",
             "The current leader.",
         ),
-        Panel("Term", ((f"max(raft_term{NODE})", "term"),), text="Increases with each election."),
+        Panel(
+            "Term",
+            ((f"max(raftkeeper_raft_term{NODE})", "term"),),
+            text="Increases with each election.",
+        ),
         Panel(
             "Replication lag",
-            ((f"raft_member_lag_entries{NODE}", "member {{member}}"),),
+            ((f"raftkeeper_raft_member_lag_entries{NODE}", "member {{member}}"),),
             text="Committed entries that each member has not replicated, as reported by the leader.",
         ),
         Panel("Commits", ((rate("commit_count"), "{{pod}}"),), "ops"),
-        Panel("Log fsync duration (p99)", ((quantile(0.99, "log_fsync_seconds"), "{{pod}}"),), "s"),
-        Panel("Apply duration (p99)", ((quantile(0.99, "apply_seconds"), "{{pod}}"),), "s"),
+        Panel(
+            "Log fsync duration (p99)",
+            ((quantile(0.99, "raftkeeper_log_fsync_seconds"), "{{pod}}"),),
+            "s",
+        ),
+        Panel(
+            "Apply duration (p99)", ((quantile(0.99, "raftkeeper_apply_seconds"), "{{pod}}"),), "s"
+        ),
     ),
     "Data and process": (
         Panel("Znodes", ((f"znode_count{NODE}", "{{pod}}"),)),
@@ -108,33 +118,40 @@ ROWS: dict[str, tuple[Panel, ...]] = {
         Panel(
             "Memory",
             (
-                (f"resident_memory_bytes{NODE}", "process {{pod}}"),
-                (f"memory_bytes{NODE}", "tables {{pod}}"),
-                (f"memory_limit_bytes{NODE}", "limit {{pod}}"),
+                (f"process_resident_memory_bytes{NODE}", "process {{pod}}"),
+                (f"raftkeeper_engine_memory_bytes{NODE}", "tables {{pod}}"),
+                (f"raftkeeper_memory_limit_bytes{NODE}", "limit {{pod}}"),
             ),
             "bytes",
         ),
         Panel(
             "State size and capacity",
             (
-                (f"max(state_bytes{NODE})", "state"),
-                (f"state_capacity_bytes{NODE}", "capacity {{pod}}"),
+                (f"max(raftkeeper_state_bytes{NODE})", "state"),
+                (f"raftkeeper_state_capacity_bytes{NODE}", "capacity {{pod}}"),
             ),
             "bytes",
         ),
         Panel(
             "Memory alarm",
-            ((f"max(memory_alarm{NODE})", "alarm"), (f"memory_pressure{NODE}", "pressure {{pod}}")),
+            (
+                (f"max(raftkeeper_memory_alarm{NODE})", "alarm"),
+                (f"raftkeeper_memory_pressure{NODE}", "pressure {{pod}}"),
+            ),
         ),
         Panel(
             "Event loop stalls",
-            ((rate("loop_stalls"), "{{pod}}"),),
+            ((rate("raftkeeper_loop_stalls_total"), "{{pod}}"),),
             text="Any stall suggests that the member needs more CPU.",
         ),
-        Panel("Snapshot duration (p99)", ((quantile(0.99, "snapshot_seconds"), "{{pod}}"),), "s"),
+        Panel(
+            "Snapshot duration (p99)",
+            ((quantile(0.99, "raftkeeper_snapshot_seconds"), "{{pod}}"),),
+            "s",
+        ),
         Panel(
             "Writes rejected",
-            ((f"writes_rejected{NODE}", "{{pod}}"),),
+            ((f"raftkeeper_writes_rejected{NODE}", "{{pod}}"),),
             "bool",
             "1 while a member rejects writes because its log cannot grow, usually because its volume is full.",
         ),
@@ -198,9 +215,10 @@ def build_dashboard() -> dict[str, Any]:
         "templating": {
             "list": [
                 _source(),
-                _variable("namespace", "label_values(serving, namespace)"),
+                _variable("namespace", "label_values(raftkeeper_serving, namespace)"),
                 _variable(
-                    "cluster", 'label_values(serving{namespace="$namespace"}, raftkeeper_cluster)'
+                    "cluster",
+                    'label_values(raftkeeper_serving{namespace="$namespace"}, raftkeeper_cluster)',
                 ),
             ]
         },

@@ -79,6 +79,14 @@ def test_monitoring_guide_lists_every_absent_metric(
     assert sorted(name for name in absent if not any(fnmatch(name, one) for one in listed)) == []
 
 
+def test_only_zookeepers_metrics_lack_the_prefix(
+    node: ScrapedMetrics, zookeeper: ScrapedMetrics
+) -> None:
+    own = node.types.keys() - zookeeper.types.keys()
+    # ZooKeeper reported `followers` until 3.5, and exporters' dashboards still use it.
+    assert {name for name in own if not name.startswith("raftkeeper_")} == {"followers"}
+
+
 def test_metrics_shared_with_zookeeper_have_the_same_types(
     node: ScrapedMetrics, zookeeper: ScrapedMetrics
 ) -> None:

@@ -249,7 +249,7 @@ def test_stalled_handshakes_do_not_block_other_clients(
             secure.sendall(b"ruok")
             assert secure.recv(100) == b"imok"
         assert bool(node.metric("tls_handshake_exceeded")) == takes_slots
-        assert bool(node.metric("connection_slots_evicted")) == takes_slots
+        assert bool(node.metric("raftkeeper_connection_slots_evicted_total")) == takes_slots
 
 
 def test_shutdown_does_not_wait_for_pending_handshakes(tmp_path: Path) -> None:

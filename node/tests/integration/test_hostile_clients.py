@@ -118,7 +118,7 @@ def test_connections_above_the_per_address_limit_are_rejected(tmp_path: Path) ->
 def test_node_at_its_connection_limit_accepts_only_resumed_sessions(tmp_path: Path) -> None:
     limits = {"client_connections_max": 16, "client_connections_per_address_max": 0}
     with Node(tmp_path, **limits) as node, ExitStack() as stack:  # type: ignore[arg-type]
-        assert node.metric("connections_max") == 16
+        assert node.metric("raftkeeper_connections_max") == 16
         assert 'connection_limit_info{source="setting"} 1.0' in node.http_get("/metrics")
         moving, *_ = [stack.enter_context(RawClient(node.port)).handshake() for _ in range(16)]
         assert session_of(node.port) == 0

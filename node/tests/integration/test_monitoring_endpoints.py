@@ -97,9 +97,9 @@ def test_metrics_are_valid_prometheus_text(node: Node) -> None:
             if "le" not in sample.labels:
                 samples[sample.name] = sample.value
     assert (samples["znode_count"], samples["num_alive_connections"]) == (5, 1)
-    assert samples["request_write_latency_seconds_count"] >= 1
-    assert samples["request_read_latency_seconds_sum"] > 0
-    assert samples["log_fsync_seconds_count"] >= 1
+    assert samples["raftkeeper_request_write_latency_seconds_count"] >= 1
+    assert samples["raftkeeper_request_read_latency_seconds_sum"] > 0
+    assert samples["raftkeeper_log_fsync_seconds_count"] >= 1
 
 
 @pytest.mark.usefixtures("client")

@@ -390,10 +390,13 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
             def is_compacted(number: int) -> bool:
                 client.retry(client.set, "/early", b"overwritten")
                 admin.take_snapshot(ensemble.endpoint(number))
-                return ensemble.nodes[number].metric("raft_log_first_index") > 10
+                return ensemble.nodes[number].metric("raftkeeper_raft_log_first_index") > 10
 
             wait_until(lambda: is_compacted(1) and is_compacted(2), "Raft compacts its log")
-            wait_until(lambda: ensemble.nodes[1].metric("history_bytes"), "the history is measured")
+            wait_until(
+                lambda: ensemble.nodes[1].metric("raftkeeper_history_bytes"),
+                "the history is measured",
+            )
 
             # Member 3 catches up from a snapshot, so its history does not include the original value of /early.
             ensemble.nodes[3].start()
@@ -413,5 +416,5 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
         first_segment = node.data_directory / "log" / f"{1:020d}.log"
         wait_until(lambda: not first_segment.exists(), "the history is released")
         assert len(list((node.data_directory / "snapshots").glob("*.snap"))) == 1
-        assert node.metric("history_early_releases_total") == 1
+        assert node.metric("raftkeeper_history_early_releases_total") == 1
         assert read_windows(source)[0].member_id == 2

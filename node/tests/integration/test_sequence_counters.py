@@ -13,7 +13,7 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
-METRIC = "raftkeeper_sequence_counter_usage_ratio"
+METRIC = "raftkeeper_sequence_usage_ratio"
 
 pytestmark = pytest.mark.slow
 

@@ -230,7 +230,7 @@ def observe(node: Node, reason: str, *, patient: bool) -> dict[str, object]:
         "/commands/ruok": commands["ruok"]["error"],
         "/health/live": json.loads(node.http_get("/health/live"))["live"],
         "/health/ready": (code, ready["state"], reason in ready["reason"]),
-        "/metrics": (node.metric("serving"), states),
+        "/metrics": (node.metric("raftkeeper_serving"), states),
         "/v1/status": (status["ready"], status["state"], reason in status["reason"]),
         "/v1/summary": (summary["serving"], summary["state"], reason in summary["reason"]),
         "raftkeeper status": assess_health([reports[0].condition()])[0] is not Health.UNAVAILABLE,
@@ -264,7 +264,7 @@ def test_tools_diagnose_a_member_without_a_quorum(tmp_path: Path) -> None:
         (report,) = probe_ensemble([node.address], 60)
         assert (report.role, "a majority of the voters" in report.error) == ("no_quorum", True)
         assert "last_log_idx" in node.four_letter("lgif")
-        assert node.metric("raft_has_leader") == 0
+        assert node.metric("raftkeeper_raft_has_leader") == 0
         access = Access((f"{node.host}:{node.admin_port}",), TOKEN, None, 60.0)
         overview = Diagnostics(access, refresh_s=0.0).overview()
         assert overview.health is Health.UNAVAILABLE

@@ -152,7 +152,7 @@ def test_heavy_read_load_does_not_cause_an_election(ensemble: Ensemble, connect:
     client = connect(ensemble.hosts())
     client.create("/written")
     client.create("/read", b"x" * 100)
-    term = _metric_line(ensemble.nodes[leader], "raft_term")
+    term = _metric_line(ensemble.nodes[leader], "raftkeeper_raft_term")
     done = threading.Event()
 
     def read_continuously() -> None:
@@ -177,7 +177,7 @@ def test_heavy_read_load_does_not_cause_an_election(ensemble: Ensemble, connect:
         for reader in readers:
             reader.result(timeout=20)
     assert ensemble.leader() == leader
-    assert _metric_line(ensemble.nodes[leader], "raft_term") == term
+    assert _metric_line(ensemble.nodes[leader], "raftkeeper_raft_term") == term
 
 
 def test_graceful_leader_shutdown_does_not_fail_writes(

@@ -13,10 +13,12 @@ from typing import Any
 
 import pytest
 import yaml
+from prometheus_client import generate_latest
 from tests.fake_api.rbac import granted
 from tests.manifests.clusters import OPERATOR, make_cluster
 
 import raftkeeper_operator
+from raftkeeper.admin.prometheus import exported_name
 from raftkeeper_operator.api.conditions import NORMAL_REASONS, Reason, runbook_page
 from raftkeeper_operator.api.crd import RESOURCES, build_crd
 from raftkeeper_operator.app.metrics import Metrics
@@ -151,6 +153,7 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
         ]
     )
     known = set(re.findall(r'"([a-z][a-z0-9_]{2,})"', sources))
+    known = {exported_name(key) for key in known}
     known |= {family.name for family in Metrics("0").registry.collect()}
     known |= {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
     known |= {
@@ -170,6 +173,26 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
         if word not in known and re.sub(r"_(bucket|total)$", "", word) not in known
     }
     assert missing == set()
+
+
+@pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not on PATH")
+def test_promtool_accepts_the_alerts_the_dashboard_and_the_operators_metrics(
+    tmp_path: Path,
+) -> None:
+    rows = tool("make_dashboard").ROWS.values()
+    queries = [query for row in rows for panel in row for query, _ in panel.queries]
+    panels = [
+        {"record": f"panel_{number}", "expr": query.replace("$__rate_interval", "1m")}
+        for number, query in enumerate(queries)
+    ]
+    guide = (ROOT / "docs/operating/monitoring.md").read_text(encoding="utf-8")
+    documented = yaml.safe_load(re.findall(r"```yaml\n(groups:.*?)```", guide, re.DOTALL)[0])
+    rules = tmp_path / "rules.yaml"
+    groups = [{"name": "shipped", "rules": alerts() + panels}, *documented["groups"]]
+    rules.write_text(yaml.safe_dump({"groups": groups}))
+    subprocess.run(["promtool", "check", "rules", rules], check=True)
+    exposition = generate_latest(Metrics("0").registry)
+    subprocess.run(["promtool", "check", "metrics"], input=exposition, check=True)
 
 
 def test_not_ready_and_no_leader_alerts_exclude_hibernated_clusters() -> None:

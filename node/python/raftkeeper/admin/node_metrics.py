@@ -32,7 +32,7 @@ COUNTERS = frozenset(
         "sessionless_connections_expired skip_learner_request_to_next_processor_count snap_count "
         "snapshot_error_count snapshot_rate_limited_count stale_replies stale_requests stale_requests_dropped "
         "stale_sessions_expired sync_processor_request_queued throttled_ops tls_handshake_exceeded "
-        "unrecoverable_error_count unsuccessful_handshake"
+        "unrecoverable_error_count unsuccessful_handshake quota_exceeded_error_per_namespace"
     ).split()
 )
 """The metrics that ZooKeeper declares as counters. As in ZooKeeper, they have no `_total` suffix."""

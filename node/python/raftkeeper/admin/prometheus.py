@@ -1,11 +1,13 @@
 """Prometheus metrics: those of ZooKeeper, with the same names and types, and RaftKeeper's own.
 
+The code refers to a metric by its key, which is also its name in `mntr`. See `exported_name` for its name here.
+
 Values are read at scrape time, so they add no cost to requests. Latencies are exported twice: as summaries, like
 ZooKeeper's, and as histograms, which can be aggregated across nodes.
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import accumulate
 
@@ -28,16 +30,16 @@ from raftkeeper.server.write_path.driver_metrics import Histogram
 
 COUNTERS = node_metrics.COUNTERS | frozenset(
     (
-        "session_leases_expired "
+        "session_leases_expired history_early_releases_total "
         "audit_lines_dropped batches_discarded batches_skipped clients_ahead_count connections_shed "
         "reads_aborted reads_streamed reads_suspended writes_too_large "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
         "quota_exceeded_count memory_rejected_writes_total client_memory_waits connection_slots_evicted "
-        "peer_window_waits quota_exceeded_error_per_namespace"
+        "peer_window_waits"
     ).split()
 )
-"""The names of all counter metrics, both ZooKeeper's and RaftKeeper's own."""
+"""The keys of all counter metrics, both ZooKeeper's and RaftKeeper's own."""
 
 DURATIONS = {
     "fsynctime": "log_fsync_seconds",
@@ -52,13 +54,18 @@ DURATIONS = {
 PROCESS_ALIASES = {
     "process_open_fds": "open_file_descriptor_count",
     "process_max_fds": "max_file_descriptor_count",
-    "process_resident_memory_bytes": "resident_memory_bytes",
-    "process_virtual_memory_bytes": "virtual_memory_bytes",
 }
-"""Maps Prometheus's standard process metrics to their names in `mntr`.
+"""Maps Prometheus's standard process metrics to ZooKeeper's metrics with the same values.
 
 prometheus_client's ProcessCollector would list every file descriptor on the event loop, one per client.
 """
+
+RENAMED = {
+    "memory_bytes": "raftkeeper_engine_memory_bytes",
+    "resident_memory_bytes": "process_resident_memory_bytes",
+    "virtual_memory_bytes": "process_virtual_memory_bytes",
+}
+"""The exceptions to the rule in `exported_name`."""
 
 QUOTA_METRICS = (
     "quota_count_limit_per_namespace",
@@ -88,10 +95,8 @@ class NodeCollector(Collector):
         view, parts = self._view, self._view.parts
         state = assess_serving(view).state
         yield _scalar("serving", int(state.is_serving))
-        yield _labeled(
-            "raftkeeper_member_state", "state", {one: one is state for one in ServingState}
-        )
-        yield _scalar("raftkeeper_info", 1, version=view.version, mode=describe_mode(view))
+        yield _labeled("member_state", "state", {one: one is state for one in ServingState})
+        yield _scalar("info", 1, version=view.version, mode=describe_mode(view))
         yield _scalar("connection_limit_info", 1, source=view.connection_limit.source)
         yield from _credential_files(view)
         if parts is None:
@@ -103,7 +108,7 @@ class NodeCollector(Collector):
         for name, value in {**numbers, **ensemble_metrics(view, parts)}.items():
             if not isinstance(value, str):
                 yield _scalar(name, value)
-        yield _scalar("raftkeeper_sequence_counter_usage_ratio", read_counter_usage(parts.engine))
+        yield _scalar("sequence_usage_ratio", read_counter_usage(parts.engine))
         for name, source in PROCESS_ALIASES.items():
             if source in numbers:
                 yield _scalar(name, numbers[source])
@@ -121,7 +126,7 @@ async def render_metrics(view: NodeView) -> bytes:
     chunks = []
     for count, family in enumerate(NodeCollector(view).collect(), 1):
         chunk = generate_latest(_SingleFamily(family))
-        if family.type == "counter":
+        if family.name in node_metrics.COUNTERS:
             # ZooKeeper's counter names have no `_total` suffix, but prometheus_client adds one in the HELP and TYPE
             # lines. Remove it, so that those lines match the sample name.
             chunk = chunk.replace(f"{family.name}_total ".encode(), f"{family.name} ".encode(), 2)
@@ -139,17 +144,35 @@ class _SingleFamily(Collector):
         return [self._family]
 
 
-def _scalar(name: str, value: float, **labels: str) -> Metric:
-    family = Metric(name, _help(name), "counter" if name in COUNTERS else "gauge")
-    family.add_sample(name, labels, value)
+def exported_name(key: str) -> str:
+    """Return a metric's name in /metrics.
+
+    ZooKeeper's metrics keep their names. Ours follow Prometheus's naming conventions: they have the prefix
+    `raftkeeper_`, and a counter ends in `_total`.
+    """
+    if key in RENAMED or key not in OWN:
+        return RENAMED.get(key, key)
+    if key in COUNTERS:
+        key = key.removesuffix("_total").removesuffix("_count") + "_total"
+    return f"raftkeeper_{key}"
+
+
+def _family(key: str, samples: Iterable[tuple[dict[str, str], float]]) -> Metric:
+    name = exported_name(key)
+    family = Metric(
+        name.removesuffix("_total"), _help(key), "counter" if key in COUNTERS else "gauge"
+    )
+    for labels, value in samples:
+        family.add_sample(name, labels, value)
     return family
 
 
-def _labeled(name: str, label: str, values: Mapping[str, float]) -> Metric:
-    family = Metric(name, _help(name), "counter" if name in COUNTERS else "gauge")
-    for key, value in values.items():
-        family.add_sample(name, {label: key}, value)
-    return family
+def _scalar(key: str, value: float, **labels: str) -> Metric:
+    return _family(key, [(labels, value)])
+
+
+def _labeled(key: str, label: str, values: Mapping[str, float]) -> Metric:
+    return _family(key, (({label: name}, value) for name, value in values.items()))
 
 
 def _credential_files(view: NodeView) -> list[Metric]:
@@ -157,11 +180,11 @@ def _credential_files(view: NodeView) -> list[Metric]:
     failed = {name: bool(files.error) for name, files in watched.items()}
     failed["config"] = view.config_reload_failed()
     start, expiry, ca_expiry = (
-        GaugeMetricFamily(name, _help(name), labels=["setting", "position"])
+        GaugeMetricFamily(exported_name(name), _help(name), labels=["setting", "position"])
         for name in (
-            "raftkeeper_certificate_start_timestamp_seconds",
-            "raftkeeper_certificate_expiry_timestamp_seconds",
-            "raftkeeper_ca_expiry_timestamp_seconds",
+            "certificate_start_timestamp_seconds",
+            "certificate_expiry_timestamp_seconds",
+            "ca_expiry_timestamp_seconds",
         )
     )
     for setting, files in watched.items():
@@ -171,7 +194,7 @@ def _credential_files(view: NodeView) -> list[Metric]:
                 expiry.add_metric([setting, position], until)
             for position, _, until in _validity(loaded.trusted):
                 ca_expiry.add_metric([setting, position], until)
-    return [_labeled("raftkeeper_reload_failed", "setting", failed), start, expiry, ca_expiry]
+    return [_labeled("reload_failed", "setting", failed), start, expiry, ca_expiry]
 
 
 def _validity(certificates: Sequence[bytes]) -> Iterator[tuple[str, int, int]]:
@@ -186,13 +209,13 @@ def _quotas(parts: NodeParts) -> Iterator[Metric]:
     for column, name in enumerate(QUOTA_METRICS):
         yield _labeled(name, "key", {top: values[column] for top, values in totals.items()})
     yield _labeled("quota_exceeded_error_per_namespace", "key", parts.engine.quota_errors())
-    yield _scalar("raftkeeper_quotas_omitted", omitted)
+    yield _scalar("quotas_omitted", omitted)
 
 
 def _replication_progress(parts: NodeParts) -> list[Metric]:
     """Return gauges of each member's match index and lag, or an empty list if this member is not the leader."""
     match, lag = (
-        GaugeMetricFamily(name, _help(name), labels=["member"])
+        GaugeMetricFamily(exported_name(name), _help(name), labels=["member"])
         for name in ("raft_member_match_index", "raft_member_lag_entries")
     )
     for member, match_index, lag_entries in member_progress(parts):
@@ -212,14 +235,16 @@ def _summary(name: str, values: Histogram, divisor: int) -> Metric:
 def _histogram(name: str, values_us: Histogram) -> Metric:
     bounds = (str(bound / US_PER_S) for bound in values_us.bounds)
     buckets = [*zip(bounds, accumulate(values_us.counts), strict=False), ("+Inf", values_us.count)]
-    return HistogramMetricFamily(name, _help(name), buckets, values_us.total / US_PER_S)
+    return HistogramMetricFamily(
+        exported_name(name), _help(name), buckets, values_us.total / US_PER_S
+    )
 
 
 def _help(name: str) -> str:
-    return HELP.get(name) or f"ZooKeeper's {name}"
+    return OWN.get(name) or f"ZooKeeper's {name}"
 
 
-HELP = {
+OWN = {
     "apply_seconds": "Event loop time spent applying committed entries and responding",
     "audit_lines_dropped": "Audit records dropped because the disk was full or too slow",
     "batches_discarded": "Write batches that were discarded; the connections waiting for them were closed",
@@ -227,7 +252,7 @@ HELP = {
     "client_memory_waits": "Large requests delayed by client.memory_bytes_max",
     "clients_ahead_count": "Clients rejected because they had seen a newer zxid than this member's latest",
     "connection_slots_evicted": "Connections evicted to free a connection or TLS handshake slot for another client",
-    "connection_limit_info": "What determines connections_max, as a label: setting, memory or open_files",
+    "connection_limit_info": "What determines the connection limit, as a label: setting, memory or open_files",
     "connections_max": "Number of client connections at which this member rejects new sessions",
     "connections_shed": "Connections closed because client.memory_bytes_max was reached, one write triggered too "
     "many watch events, or too many requests waited behind a throttle",
@@ -257,8 +282,6 @@ HELP = {
     "memory_reserve_used_bytes": "Part of the reserve for small writes during the memory alarm that is in use",
     "memory_used_bytes": "Unreclaimable memory that counts against the limit of this member",
     "peer_window_waits": "Times that appends or forwarded writes waited for a peer link's send window",
-    "process_cpu_seconds_total": "Total user and system CPU time",
-    "process_start_time_seconds": "Start time of the process, in seconds since the Unix epoch",
     "quota_exceeded_count": "Writes that exceeded a hard quota",
     "raft_applied_index": "Index of the last applied log entry",
     "raft_commit_index": "Index of the last committed log entry",
@@ -269,14 +292,14 @@ HELP = {
     "raft_member_lag_entries": "Committed entries that the member has not replicated yet",
     "raft_member_match_index": "Highest log index known to be durable on the member",
     "raft_term": "Current Raft term",
-    "raftkeeper_ca_expiry_timestamp_seconds": "Expiry of a certificate in a port's CA file",
-    "raftkeeper_certificate_expiry_timestamp_seconds": "Expiry of a certificate that a port presents",
-    "raftkeeper_certificate_start_timestamp_seconds": "Start of the validity of a certificate that a port presents",
-    "raftkeeper_info": "Version and mode of this node, as labels",
-    "raftkeeper_member_state": "1 for the current state of this member, and 0 for the other states",
-    "raftkeeper_sequence_counter_usage_ratio": "Highest sequence counter in use, as a fraction of its limit",
-    "raftkeeper_quotas_omitted": "Quotas that the per-namespace metrics omit, because of their number or path length",
-    "raftkeeper_reload_failed": "1 while the current files of a setting cannot be loaded",
+    "ca_expiry_timestamp_seconds": "Expiry of a certificate in a port's CA file",
+    "certificate_expiry_timestamp_seconds": "Expiry of a certificate that a port presents",
+    "certificate_start_timestamp_seconds": "Start of the validity of a certificate that a port presents",
+    "info": "Version and mode of this node, as labels",
+    "member_state": "1 for the current state of this member, and 0 for the other states",
+    "sequence_usage_ratio": "Highest sequence counter in use, as a fraction of its limit",
+    "quotas_omitted": "Quotas that the per-namespace metrics omit, because of their number or path length",
+    "reload_failed": "1 while the current files of a setting cannot be loaded",
     "read_history_bytes": "Memory used by old znode values retained for long-running reads",
     "reads_aborted": "Reads aborted because they exceeded the response size limit or delayed writes for too long",
     "reads_streamed": "Reads whose response was sent in parts because of its size",
@@ -294,9 +317,9 @@ HELP = {
     "snapshot_slice_seconds": "Event loop time spent on each incremental step of writing a snapshot",
     "state_bytes": "Size of the replicated state, the same on all members",
     "state_capacity_bytes": "Largest state size that this member can hold",
-    "state_limit_bytes": "State size that triggers the memory alarm (the lowest state_capacity_bytes of any voter)",
+    "state_limit_bytes": "State size that triggers the memory alarm (the lowest capacity of any voter)",
     "virtual_memory_bytes": "Virtual memory size of the process",
     "writes_rejected": "1 while writes are rejected because the log cannot grow",
     "writes_too_large": "Writes that exceeded the size limit of an atomic write",
 }
-"""Descriptions of the metrics that ZooKeeper does not have."""
+"""The descriptions of the metrics that ZooKeeper does not have, by key."""

@@ -31,7 +31,7 @@ def run_away(node: Node) -> None:
                     client.create("/runaway")
                     while not client.create(f"/runaway/{next(names)}-", bytes(size), flags).error:
                         pass
-    assert node.metric("memory_alarm") == 1
+    assert node.metric("raftkeeper_memory_alarm") == 1
 
 
 def test_clickhouse_removes_data_and_reconnects_despite_runaway_writers(tmp_path: Path) -> None:
@@ -66,6 +66,6 @@ def test_clickhouse_removes_data_and_reconnects_despite_runaway_writers(tmp_path
 
         with pytest.raises(QueryError):
             insert_forever()
-        assert node.metric("memory_alarm") == 1
+        assert node.metric("raftkeeper_memory_alarm") == 1
         engine.query("TRUNCATE TABLE t")
         assert engine.query("SELECT count() FROM t") == [["0"]]

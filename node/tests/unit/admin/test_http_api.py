@@ -16,7 +16,7 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper._engine import Engine
 from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
-from raftkeeper.admin.prometheus import COUNTERS, FAMILIES_PER_STEP, render_metrics
+from raftkeeper.admin.prometheus import COUNTERS, FAMILIES_PER_STEP, exported_name, render_metrics
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
@@ -171,7 +171,7 @@ async def test_pipelined_requests_do_not_delay_health_probes(
     view.http_connections_evicted = 9
     view.scheduler.resume(Lane.HTTP)
     for _ in range(100):
-        await reader.readuntil(b"\nhttp_connections_evicted ")
+        await reader.readuntil(b"\nraftkeeper_http_connections_evicted_total ")
         assert await reader.readline() == b"9.0\n"
     writer.close()
 
@@ -239,7 +239,7 @@ async def test_monotonic_metrics_are_declared_as_counters() -> None:
     lines = (await render_metrics(view)).decode().splitlines()
     kinds = dict(line.split()[2:] for line in lines if line.startswith("# TYPE"))
     counters = {name for name, kind in kinds.items() if kind == "counter"}
-    assert counters == COUNTERS
+    assert counters == set(map(exported_name, COUNTERS))
     growing = {
         name
         for name in engine.metrics()
@@ -253,19 +253,21 @@ async def test_monotonic_metrics_are_declared_as_counters() -> None:
         "auth_failed_count",
     }
     watched = {f"node_{kind}_watch_count" for kind in ("created", "deleted", "changed", "children")}
-    assert growing - gauges - watched <= counters
+    assert growing - gauges - watched <= COUNTERS
     assert {kinds[name] for name in watched} == {"summary"}
 
 
 async def test_latency_histogram_has_cumulative_buckets_in_seconds() -> None:
     page = (await render_metrics(build_view())).decode()
-    lines = [line for line in page.splitlines() if line.startswith("request_read_latency")]
+    lines = [
+        line for line in page.splitlines() if line.startswith("raftkeeper_request_read_latency")
+    ]
     assert lines == [
-        'request_read_latency_seconds_bucket{le="0.0001"} 3.0',
-        'request_read_latency_seconds_bucket{le="0.001"} 4.0',
-        'request_read_latency_seconds_bucket{le="+Inf"} 4.0',
-        "request_read_latency_seconds_count 4.0",
-        "request_read_latency_seconds_sum 0.0009",
+        'raftkeeper_request_read_latency_seconds_bucket{le="0.0001"} 3.0',
+        'raftkeeper_request_read_latency_seconds_bucket{le="0.001"} 4.0',
+        'raftkeeper_request_read_latency_seconds_bucket{le="+Inf"} 4.0',
+        "raftkeeper_request_read_latency_seconds_count 4.0",
+        "raftkeeper_request_read_latency_seconds_sum 0.0009",
     ]
 
 

@@ -35,7 +35,7 @@ ALERTS: Final = (
         "RaftKeeperNoLeader",
         # Suppress this alert while the cluster is hibernated. The hibernation metric comes from the operator, so
         # this works only if Prometheus scrapes the operator too.
-        "(max(raft_has_leader{SERIES}) == 0 or absent(raft_has_leader{SERIES}))"
+        "(max(raftkeeper_raft_has_leader{SERIES}) == 0 or absent(raftkeeper_raft_has_leader{SERIES}))"
         " unless on () max(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}) == 1",
         "1m",
         "critical",
@@ -44,7 +44,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemberDown",
-        "up{SERIES} == 0 or serving{SERIES} == 0",
+        "up{SERIES} == 0 or raftkeeper_serving{SERIES} == 0",
         "5m",
         "warning",
         "member {{ $labels.pod }} of {CLUSTER} is not serving clients",
@@ -52,7 +52,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemberLagging",
-        "max by (member) (raft_member_lag_entries{SERIES}) > 10000",
+        "max by (member) (raftkeeper_raft_member_lag_entries{SERIES}) > 10000",
         "5m",
         "warning",
         "member {{ $labels.member }} of {CLUSTER} is {{ $value }} entries behind",
@@ -60,7 +60,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperWritesRejected",
-        "max by (pod) (writes_rejected{SERIES}) == 1",
+        "max by (pod) (raftkeeper_writes_rejected{SERIES}) == 1",
         "1m",
         "critical",
         "the volume of {{ $labels.pod }} in {CLUSTER} is full: writes are rejected",
@@ -77,8 +77,8 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemoryNearlyFull",
-        "max(state_bytes{SERIES} / (state_limit_bytes{SERIES} > 0)) > 0.8"
-        " or max(memory_used_bytes{SERIES} / memory_limit_bytes{SERIES}) > 0.8",
+        "max(raftkeeper_state_bytes{SERIES} / (raftkeeper_state_limit_bytes{SERIES} > 0)) > 0.8"
+        " or max(raftkeeper_memory_used_bytes{SERIES} / raftkeeper_memory_limit_bytes{SERIES}) > 0.8",
         "1m",
         "warning",
         "{CLUSTER} uses over 80% of its memory budget: raise resources.limits.memory, or delete znodes",
@@ -88,7 +88,7 @@ ALERTS: Final = (
         "RaftKeeperMemoryAlarm",
         # Use a time window to prevent flapping: at the memory limit, each delete clears the alarm and the
         # next create raises it again.
-        "max(max_over_time(memory_alarm{SERIES}[2m])) == 1",
+        "max(max_over_time(raftkeeper_memory_alarm{SERIES}[2m])) == 1",
         "0m",
         "critical",
         "{CLUSTER} rejects writes that add data: raise resources.limits.memory, or delete znodes",
@@ -96,7 +96,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperSequenceCounterNearLimit",
-        "max(raftkeeper_sequence_counter_usage_ratio{SERIES}) >= 0.75",
+        "max(raftkeeper_sequence_usage_ratio{SERIES}) >= 0.75",
         "5m",
         "warning",
         "a sequence counter in {CLUSTER} has used over 75% of its range",
@@ -105,7 +105,7 @@ ALERTS: Final = (
     Alert(
         "RaftKeeperSlowFsync",
         "histogram_quantile(0.99, sum by (le, pod)"
-        " (rate(log_fsync_seconds_bucket{SERIES}[5m]))) > 0.2",
+        " (rate(raftkeeper_log_fsync_seconds_bucket{SERIES}[5m]))) > 0.2",
         "10m",
         "warning",
         "p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of {CLUSTER}",
@@ -113,7 +113,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperLeaderChanges",
-        "changes(max(raft_term{SERIES})[15m:30s]) > 3",
+        "changes(max(raftkeeper_raft_term{SERIES})[15m:30s]) > 3",
         "0m",
         "warning",
         "the leader of {CLUSTER} changed {{ $value }} times within 15 minutes",

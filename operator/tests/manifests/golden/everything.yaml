@@ -381,7 +381,7 @@ spec:
   - name: raftkeeper.default.zoo
     rules:
     - alert: RaftKeeperNoLeader
-      expr: (max(raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}) == 0 or absent(raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}))
+      expr: (max(raftkeeper_raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}) == 0 or absent(raftkeeper_raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}))
         unless on () max(raftkeeper_operator_cluster_hibernated{namespace="default",cluster="zoo"}) ==
         1
       for: 1m
@@ -392,7 +392,7 @@ spec:
         summary: default/zoo has no leader and cannot serve writes
         runbook: docs/runbook/quorum-lost.md
     - alert: RaftKeeperMemberDown
-      expr: up{namespace="default",raftkeeper_cluster="zoo"} == 0 or serving{namespace="default",raftkeeper_cluster="zoo"}
+      expr: up{namespace="default",raftkeeper_cluster="zoo"} == 0 or raftkeeper_serving{namespace="default",raftkeeper_cluster="zoo"}
         == 0
       for: 5m
       labels:
@@ -402,8 +402,8 @@ spec:
         summary: member {{ $labels.pod }} of default/zoo is not serving clients
         runbook: docs/runbook/member-down.md
     - alert: RaftKeeperMemberLagging
-      expr: max by (member) (raft_member_lag_entries{namespace="default",raftkeeper_cluster="zoo"}) >
-        10000
+      expr: max by (member) (raftkeeper_raft_member_lag_entries{namespace="default",raftkeeper_cluster="zoo"})
+        > 10000
       for: 5m
       labels:
         severity: warning
@@ -412,7 +412,8 @@ spec:
         summary: member {{ $labels.member }} of default/zoo is {{ $value }} entries behind
         runbook: docs/runbook/member-lagging.md
     - alert: RaftKeeperWritesRejected
-      expr: max by (pod) (writes_rejected{namespace="default",raftkeeper_cluster="zoo"}) == 1
+      expr: max by (pod) (raftkeeper_writes_rejected{namespace="default",raftkeeper_cluster="zoo"}) ==
+        1
       for: 1m
       labels:
         severity: critical
@@ -432,9 +433,9 @@ spec:
         summary: volume {{ $labels.persistentvolumeclaim }} of default/zoo is more than 85% full
         runbook: docs/runbook/volume-nearly-full.md
     - alert: RaftKeeperMemoryNearlyFull
-      expr: max(state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
-        > 0)) > 0.8 or max(memory_used_bytes{namespace="default",raftkeeper_cluster="zoo"} / memory_limit_bytes{namespace="default",raftkeeper_cluster="zoo"})
-        > 0.8
+      expr: max(raftkeeper_state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (raftkeeper_state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
+        > 0)) > 0.8 or max(raftkeeper_memory_used_bytes{namespace="default",raftkeeper_cluster="zoo"}
+        / raftkeeper_memory_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}) > 0.8
       for: 1m
       labels:
         severity: warning
@@ -444,7 +445,8 @@ spec:
           znodes'
         runbook: docs/runbook/memory-nearly-full.md
     - alert: RaftKeeperMemoryAlarm
-      expr: max(max_over_time(memory_alarm{namespace="default",raftkeeper_cluster="zoo"}[2m])) == 1
+      expr: max(max_over_time(raftkeeper_memory_alarm{namespace="default",raftkeeper_cluster="zoo"}[2m]))
+        == 1
       for: 0m
       labels:
         severity: critical
@@ -453,7 +455,7 @@ spec:
         summary: 'default/zoo rejects writes that add data: raise resources.limits.memory, or delete znodes'
         runbook: docs/runbook/memory-alarm.md
     - alert: RaftKeeperSequenceCounterNearLimit
-      expr: max(raftkeeper_sequence_counter_usage_ratio{namespace="default",raftkeeper_cluster="zoo"})
+      expr: max(raftkeeper_sequence_usage_ratio{namespace="default",raftkeeper_cluster="zoo"})
         >= 0.75
       for: 5m
       labels:
@@ -463,7 +465,7 @@ spec:
         summary: a sequence counter in default/zoo has used over 75% of its range
         runbook: docs/runbook/sequence-counter-near-limit.md
     - alert: RaftKeeperSlowFsync
-      expr: histogram_quantile(0.99, sum by (le, pod) (rate(log_fsync_seconds_bucket{namespace="default",raftkeeper_cluster="zoo"}[5m])))
+      expr: histogram_quantile(0.99, sum by (le, pod) (rate(raftkeeper_log_fsync_seconds_bucket{namespace="default",raftkeeper_cluster="zoo"}[5m])))
         > 0.2
       for: 10m
       labels:
@@ -473,7 +475,8 @@ spec:
         summary: p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of default/zoo
         runbook: docs/runbook/member-lagging.md
     - alert: RaftKeeperLeaderChanges
-      expr: changes(max(raft_term{namespace="default",raftkeeper_cluster="zoo"})[15m:30s]) > 3
+      expr: changes(max(raftkeeper_raft_term{namespace="default",raftkeeper_cluster="zoo"})[15m:30s])
+        > 3
       for: 0m
       labels:
         severity: warning

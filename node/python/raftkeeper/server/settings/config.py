@@ -163,7 +163,7 @@ class Log(Section):
         "made through the admin API. Rotated at 10 MB, keeping ten files; use "
         "`/dev/stdout` for standard output. Clients never wait for the audit log: up to 8 "
         "MB is buffered while the disk is full or slow, and further lines are dropped and "
-        "counted in `audit_lines_dropped`. A crash loses the most recent lines. Empty "
+        "counted in `raftkeeper_audit_lines_dropped_total`. A crash loses the most recent lines. Empty "
         "disables the audit log. Equivalent to ZooKeeper's audit.enable.",
     )
 
