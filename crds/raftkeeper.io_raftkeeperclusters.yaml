@@ -166,7 +166,7 @@ spec:
                         type: string
                         pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
                         maxLength: 24
-                        description: Size of each log volume. Should be several times `raft.snapshotEveryLogBytes`.
+                        description: Size of each log volume. Should be several times `snapshots.everyLogBytes`.
                           Can be increased later.
                         default: 4Gi
                       storageClassName:
@@ -353,7 +353,7 @@ spec:
                 default: {}
               raft:
                 type: object
-                description: Raft timing and snapshot settings.
+                description: Raft timing.
                 properties:
                   heartbeatInterval:
                     type: string
@@ -369,40 +369,6 @@ spec:
                       Rounded to a whole number of heartbeats. This timeout covers silent node and network
                       failures; an exit of the leader process is detected immediately.
                     default: 1s
-                  snapshotEveryLogBytes:
-                    type: string
-                    pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
-                    maxLength: 24
-                    description: Take a snapshot after this many bytes of log. This limits the amount
-                      of log that a member replays at startup.
-                    default: 256Mi
-                  snapshotEveryEntries:
-                    type: integer
-                    minimum: 100
-                    maximum: 1000000000
-                    description: Take a snapshot after this many log entries. Each entry is a batch of
-                      requests.
-                    default: 1000000
-                  snapshotsRetained:
-                    type: integer
-                    minimum: 1
-                    maximum: 100
-                    description: Number of snapshots to keep. The log is retained back to the oldest snapshot.
-                    default: 3
-                  historyRetention:
-                    type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
-                    description: 'How far back a point-in-time restore should be possible, if disk space
-                      allows. Default: 24h. With `0s`, a member keeps only the newest `snapshotsRetained`
-                      snapshots and the log after them.'
-                  historyMaxSize:
-                    type: string
-                    pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
-                    maxLength: 24
-                    description: 'Maximum disk space for older snapshots and log segments kept for point-in-time
-                      restore. Default: 1Gi. They are also deleted, oldest first, while less than 20%
-                      of a volume is free.'
                 x-kubernetes-validations:
                 - rule: duration(self.heartbeatInterval).getMilliseconds() >= 5 && duration(self.heartbeatInterval).getMilliseconds()
                     <= 1000
@@ -413,23 +379,68 @@ spec:
                   message: must be 4 to 100 times heartbeatInterval; with a shorter timeout, a single
                     late heartbeat could trigger an election
                   fieldPath: .electionTimeout
-                - rule: quantity(self.snapshotEveryLogBytes).compareTo(quantity('64Ki')) >= 0 && quantity(self.snapshotEveryLogBytes).compareTo(quantity('1Ti'))
-                    <= 0
-                  message: must be between 64Ki and 1Ti
-                  fieldPath: .snapshotEveryLogBytes
-                - rule: '!has(self.historyRetention) || duration(self.historyRetention) <= duration(''8784h'')'
-                  message: must be at most 8784h (366 days)
-                  fieldPath: .historyRetention
-                - rule: '!has(self.historyMaxSize) || quantity(self.historyMaxSize).compareTo(quantity(''1Ti''))
-                    <= 0'
-                  message: must be between 0 and 1Ti
-                  fieldPath: .historyMaxSize
                 default:
                   heartbeatInterval: 50ms
                   electionTimeout: 1s
-                  snapshotEveryLogBytes: 256Mi
-                  snapshotEveryEntries: 1000000
-                  snapshotsRetained: 3
+              snapshots:
+                type: object
+                description: When members take snapshots, and how many they keep.
+                properties:
+                  everyLogBytes:
+                    type: string
+                    pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
+                    maxLength: 24
+                    description: Take a snapshot after this many bytes of log. This limits the amount
+                      of log that a member replays at startup.
+                    default: 256Mi
+                  everyEntries:
+                    type: integer
+                    minimum: 100
+                    maximum: 1000000000
+                    description: Take a snapshot after this many log entries. Each entry is a batch of
+                      requests.
+                    default: 1000000
+                  retain:
+                    type: integer
+                    minimum: 1
+                    maximum: 100
+                    description: Number of snapshots to keep. The log is retained back to the oldest snapshot.
+                    default: 3
+                x-kubernetes-validations:
+                - rule: quantity(self.everyLogBytes).compareTo(quantity('64Ki')) >= 0 && quantity(self.everyLogBytes).compareTo(quantity('1Ti'))
+                    <= 0
+                  message: must be between 64Ki and 1Ti
+                  fieldPath: .everyLogBytes
+                default:
+                  everyLogBytes: 256Mi
+                  everyEntries: 1000000
+                  retain: 3
+              history:
+                type: object
+                description: Older snapshots and log segments that members keep for point-in-time restore.
+                properties:
+                  retention:
+                    type: string
+                    pattern: ^([0-9]+(ms|s|m|h))+$
+                    maxLength: 16
+                    description: 'How far back a point-in-time restore should be possible, if disk space
+                      allows. Default: 24h. With `0s`, a member keeps only the newest `snapshots.retain`
+                      snapshots and the log after them.'
+                  maxSize:
+                    type: string
+                    pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
+                    maxLength: 24
+                    description: 'Maximum disk space for history. Default: 1Gi. History is also deleted,
+                      oldest first, while less than 20% of a volume is free.'
+                x-kubernetes-validations:
+                - rule: '!has(self.retention) || duration(self.retention) <= duration(''8784h'')'
+                  message: must be at most 8784h (366 days)
+                  fieldPath: .retention
+                - rule: '!has(self.maxSize) || quantity(self.maxSize).compareTo(quantity(''1Ti'')) <=
+                    0'
+                  message: must be between 0 and 1Ti
+                  fieldPath: .maxSize
+                default: {}
               keeper:
                 type: object
                 description: Client session, connection and feature settings.
@@ -500,7 +511,7 @@ spec:
                 - rule: self.extra.all(k, !k.startsWith('admin.') && !k.startsWith('ensemble.') && !k.startsWith('http.')
                     && !k.startsWith('peer.') && !k.startsWith('client.tls_') && k != 'auth.super_digest'
                     && k != 'client.address' && k != 'client.advertise' && k != 'client.listen' && k !=
-                    'client.plaintext' && k != 'client.port' && k != 'storage.data_dir' && k != 'storage.log_dir')
+                    'client.plaintext' && k != 'client.port' && k != 'storage.data_dir')
                   message: contains a setting that is managed by the operator; addresses, ports, TLS,
                     paths and membership are derived from other spec fields
                   fieldPath: .extra
@@ -1730,9 +1741,11 @@ spec:
               raft:
                 heartbeatInterval: 50ms
                 electionTimeout: 1s
-                snapshotEveryLogBytes: 256Mi
-                snapshotEveryEntries: 1000000
-                snapshotsRetained: 3
+              snapshots:
+                everyLogBytes: 256Mi
+                everyEntries: 1000000
+                retain: 3
+              history: {}
               keeper:
                 minSessionTimeout: 4s
                 maxSessionTimeout: 40s

@@ -18,13 +18,9 @@ EVERYTHING: dict[str, Any] = {
         "retention": {"whenDeleted": "Delete"},
     },
     "placement": {"zones": ["a", "b", "c"], "leaderZones": ["b"], "nodeAntiAffinity": "Preferred"},
-    "raft": {
-        "heartbeatInterval": "30ms",
-        "electionTimeout": "1s",
-        "snapshotEveryLogBytes": "1Gi",
-        "historyRetention": "72h",
-        "historyMaxSize": "4Gi",
-    },
+    "raft": {"heartbeatInterval": "30ms", "electionTimeout": "1s"},
+    "snapshots": {"everyLogBytes": "1Gi"},
+    "history": {"retention": "72h", "maxSize": "4Gi"},
     "keeper": {
         "linearizableReads": True,
         "fourLetterWords": ["ruok", "srvr"],

@@ -53,7 +53,7 @@ def test_ignored_overlay_fields_are_listed() -> None:
         ({"networkPolicy": {"clients": [{"podSelector": {}}]}}, "networkPolicy.clients"),
         ({"networkPolicy": {"monitoring": [{"podSelector": {}}]}}, "networkPolicy.monitoring"),
         (
-            {"raft": {"snapshotsRetained": 9}, "keeper": {"extra": {"snapshot.retain": "5"}}},
+            {"snapshots": {"retain": 9}, "keeper": {"extra": {"snapshot.retain": "5"}}},
             "snapshot.retain overrides",
         ),
         (
@@ -82,7 +82,7 @@ def test_spec_fields_that_have_no_effect_are_reported_as_ignored(
         {"networkPolicy": {"enabled": True, "clients": [{"podSelector": {}}]}},
         # Overriding a spec field through `extra` causes no warning if the field is unset or the two values match.
         {"keeper": {"extra": {"snapshot.retain": "5", "client.outstanding_max": "9"}}},
-        {"raft": {"snapshotsRetained": 9}, "keeper": {"extra": {"snapshot.retain": "9"}}},
+        {"snapshots": {"retain": 9}, "keeper": {"extra": {"snapshot.retain": "9"}}},
         {"logging": {"level": "debug"}, "keeper": {"extra": {"log.level": "debug"}}},
     ],
 )

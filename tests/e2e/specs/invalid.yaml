@@ -152,15 +152,15 @@
   message: must be between 5ms and 1s
 - case: snapshot interval too small
   kind: RaftKeeperCluster
-  spec: {raft: {snapshotEveryLogBytes: 1Ki}}
+  spec: {snapshots: {everyLogBytes: 1Ki}}
   message: must be between 64Ki and 1Ti
 - case: history retention too long
   kind: RaftKeeperCluster
-  spec: {raft: {historyRetention: 9000h}}
+  spec: {history: {retention: 9000h}}
   message: must be at most 8784h
 - case: history size too large
   kind: RaftKeeperCluster
-  spec: {raft: {historyMaxSize: 2Ti}}
+  spec: {history: {maxSize: 2Ti}}
   message: must be between 0 and 1Ti
 - case: minimum session timeout above the maximum
   kind: RaftKeeperCluster

@@ -6,7 +6,13 @@ from pydantic import Field
 
 from raftkeeper_operator.api.immutable_fields import IMMUTABLE_FIELDS
 from raftkeeper_operator.api.model import ApiModel, Rule
-from raftkeeper_operator.api.node_settings import KeeperSpec, LoggingSpec, RaftSpec
+from raftkeeper_operator.api.node_settings import (
+    HistorySpec,
+    KeeperSpec,
+    LoggingSpec,
+    RaftSpec,
+    SnapshotsSpec,
+)
 from raftkeeper_operator.api.observers import ObserversSpec
 from raftkeeper_operator.api.operations import (
     BootstrapSpec,
@@ -60,6 +66,8 @@ class ClusterSpec(ApiModel):
     placement: PlacementSpec = PlacementSpec()
     observers: ObserversSpec = ObserversSpec()
     raft: RaftSpec = RaftSpec()
+    snapshots: SnapshotsSpec = SnapshotsSpec()
+    history: HistorySpec = HistorySpec()
     keeper: KeeperSpec = KeeperSpec()
     tls: TlsSpec = TlsSpec()
     auth: AuthSpec = AuthSpec()

@@ -1,4 +1,4 @@
-"""User-configurable node settings: consensus, sessions, limits and logging.
+"""User-configurable node settings: consensus, snapshots, history, sessions, limits and logging.
 
 Addresses, ports, paths and membership are managed by the operator and cannot be set, even through
 `extra`.
@@ -21,7 +21,6 @@ OWNED_KEYS = (
     "client.plaintext",
     "client.port",
     "storage.data_dir",
-    "storage.log_dir",
 )
 """Individual node configuration keys that the operator manages, in addition to all `client.tls_*` keys."""
 
@@ -33,7 +32,7 @@ _OWNED_RULE = " && ".join(
 
 
 class RaftSpec(ApiModel):
-    """Raft timing and snapshot settings."""
+    """Raft timing."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
@@ -51,22 +50,6 @@ class RaftSpec(ApiModel):
             "heartbeat could trigger an election",
             ".electionTimeout",
         ),
-        Rule(
-            "quantity(self.snapshotEveryLogBytes).compareTo(quantity('64Ki')) >= 0 && "
-            "quantity(self.snapshotEveryLogBytes).compareTo(quantity('1Ti')) <= 0",
-            "must be between 64Ki and 1Ti",
-            ".snapshotEveryLogBytes",
-        ),
-        Rule(
-            "!has(self.historyRetention) || duration(self.historyRetention) <= duration('8784h')",
-            "must be at most 8784h (366 days)",
-            ".historyRetention",
-        ),
-        Rule(
-            "!has(self.historyMaxSize) || quantity(self.historyMaxSize).compareTo(quantity('1Ti')) <= 0",
-            "must be between 0 and 1Ti",
-            ".historyMaxSize",
-        ),
     )
 
     heartbeat_interval_ms: Annotated[DurationMs, Field(alias="heartbeatInterval")] = 50
@@ -77,21 +60,53 @@ class RaftSpec(ApiModel):
     Rounded to a whole number of heartbeats. This timeout covers silent node and network failures;
     an exit of the leader process is detected immediately.
     """
-    snapshot_every_log_bytes: Quantity = "256Mi"
+
+
+class SnapshotsSpec(ApiModel):
+    """When members take snapshots, and how many they keep."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "quantity(self.everyLogBytes).compareTo(quantity('64Ki')) >= 0 && "
+            "quantity(self.everyLogBytes).compareTo(quantity('1Ti')) <= 0",
+            "must be between 64Ki and 1Ti",
+            ".everyLogBytes",
+        ),
+    )
+
+    every_log_bytes: Quantity = "256Mi"
     """Take a snapshot after this many bytes of log. This limits the amount of log that a member replays at startup."""
-    snapshot_every_entries: Annotated[int, Field(ge=100, le=1_000_000_000)] = 1_000_000
+    every_entries: Annotated[int, Field(ge=100, le=1_000_000_000)] = 1_000_000
     """Take a snapshot after this many log entries. Each entry is a batch of requests."""
-    snapshots_retained: Annotated[int, Field(ge=1, le=100)] = 3
+    retain: Annotated[int, Field(ge=1, le=100)] = 3
     """Number of snapshots to keep. The log is retained back to the oldest snapshot."""
-    history_retention_ms: Annotated[DurationMs | None, Field(alias="historyRetention")] = None
+
+
+class HistorySpec(ApiModel):
+    """Older snapshots and log segments that members keep for point-in-time restore."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "!has(self.retention) || duration(self.retention) <= duration('8784h')",
+            "must be at most 8784h (366 days)",
+            ".retention",
+        ),
+        Rule(
+            "!has(self.maxSize) || quantity(self.maxSize).compareTo(quantity('1Ti')) <= 0",
+            "must be between 0 and 1Ti",
+            ".maxSize",
+        ),
+    )
+
+    retention_ms: Annotated[DurationMs | None, Field(alias="retention")] = None
     """How far back a point-in-time restore should be possible, if disk space allows. Default: 24h.
 
-    With `0s`, a member keeps only the newest `snapshotsRetained` snapshots and the log after them.
+    With `0s`, a member keeps only the newest `snapshots.retain` snapshots and the log after them.
     """
-    history_max_size: Quantity | None = None
-    """Maximum disk space for older snapshots and log segments kept for point-in-time restore.
+    max_size: Quantity | None = None
+    """Maximum disk space for history.
 
-    Default: 1Gi. They are also deleted, oldest first, while less than 20% of a volume is free.
+    Default: 1Gi. History is also deleted, oldest first, while less than 20% of a volume is free.
     """
 
 

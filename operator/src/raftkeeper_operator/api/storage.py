@@ -44,7 +44,7 @@ class LogVolume(ApiModel):
     )
 
     size: Quantity = "4Gi"
-    """Size of each log volume. Should be several times `raft.snapshotEveryLogBytes`. Can be increased later."""
+    """Size of each log volume. Should be several times `snapshots.everyLogBytes`. Can be increased later."""
     storage_class_name: ObjectName | None = None
     """Storage class for new log volumes.
 

@@ -86,9 +86,9 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
         },
         "storage": {"data_dir": DATA_DIR},
         "snapshot": {
-            "every_log_bytes": parse_quantity(raft.snapshot_every_log_bytes),
-            "every_entries": raft.snapshot_every_entries,
-            "retain": raft.snapshots_retained,
+            "every_log_bytes": parse_quantity(spec.snapshots.every_log_bytes),
+            "every_entries": spec.snapshots.every_entries,
+            "retain": spec.snapshots.retain,
         },
         "ensemble": {
             "tick_ms": raft.heartbeat_interval_ms,
@@ -121,10 +121,10 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
     }
     if auth := auth_settings(spec.auth):
         settings["auth"] = auth
-    if raft.history_retention_ms is not None:
-        settings["history"] = {"retention_ms": raft.history_retention_ms}
-    if raft.history_max_size is not None:
-        settings.setdefault("history", {})["bytes_max"] = parse_quantity(raft.history_max_size)
+    if spec.history.retention_ms is not None:
+        settings["history"] = {"retention_ms": spec.history.retention_ms}
+    if spec.history.max_size is not None:
+        settings.setdefault("history", {})["bytes_max"] = parse_quantity(spec.history.max_size)
     if keeper.four_letter_words:
         settings["four_letter"] = {"whitelist": list(keeper.four_letter_words)}
     return settings

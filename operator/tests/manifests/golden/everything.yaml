@@ -455,8 +455,7 @@ spec:
         summary: 'default/zoo rejects writes that add data: raise resources.limits.memory, or delete znodes'
         runbook: docs/runbook/memory-alarm.md
     - alert: RaftKeeperSequenceCounterNearLimit
-      expr: max(raftkeeper_sequence_usage_ratio{namespace="default",raftkeeper_cluster="zoo"})
-        >= 0.75
+      expr: max(raftkeeper_sequence_usage_ratio{namespace="default",raftkeeper_cluster="zoo"}) >= 0.75
       for: 5m
       labels:
         severity: warning
