@@ -26,7 +26,6 @@ from raftkeeper.bench.options import Dataset, Load, Servers, Tls, Workload
 from raftkeeper.bench.results import Progress, Result
 from raftkeeper.bench.subtrees import temporary_subtree
 from raftkeeper.cli.bench import _follow
-from raftkeeper.client.znodes import handshake
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import list_subtree
 from raftkeeper.protocol import wire
@@ -357,7 +356,8 @@ def test_open_sessions_are_pinged_while_others_are_still_opening(
     monkeypatch.setattr(connections, "_ping", record_ping)
     monkeypatch.setattr(connections, "ping_interval_s", lambda _: 0)
     for session in open_sessions(servers, 2):
-        response = handshake.exchange(session.connection, wire.request_frame(7, wire.CLOSE_SESSION))
+        session.connection.sendall(wire.request_frame(7, wire.CLOSE_SESSION))
+        response = connections._receive_frame(session.connection)
         assert int.from_bytes(response[:4]) == 7, "a ping response was left unread"
 
 

@@ -334,4 +334,4 @@ def test_source_and_target_can_use_different_certificate_authorities(tmp_path: P
             options = (*ours, "--target-ca", str(theirs.authority.file), "--cut-over", "--resume")
             with MigrationProcess(*ends, *options) as migration:
                 assert migration.process.wait(100) == code, migration.stderr()
-                assert ("certificate verify failed" in migration.stderr()) == (code == 1)
+                assert ("cannot verify the certificate" in migration.stderr()) == (code == 1)

@@ -26,7 +26,6 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server, connected
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import Client, CreateMode, Event
-from raftkeeper.client.znodes.handshake import ConnectOptions
 from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import wire
 
@@ -58,7 +57,7 @@ def client(root: str) -> Iterator[Client]:
 
 
 def connect(servers: str) -> Client:
-    return Client(ConnectOptions(servers, timeout_s=TIMEOUT_S))
+    return Client(Server(servers, timeout_s=TIMEOUT_S))
 
 
 def run(servers: str, *words: str, stdin: str = "") -> Result:
@@ -271,7 +270,7 @@ def test_shell_authenticates_with_tls_sasl_and_addauth(node: Node) -> None:
     output = script(servers, lines, *flags, "--auth", "sasl:ann:secret")
     assert {"sasl: ann", "digest: bob", "0 - addauth ***"} <= set(output)
     rejected = run(servers, "ls", *flags, "--auth", "sasl:ann:wrong")
-    assert rejected.stderr == "raftkeeper: the server rejected the sasl credentials\n"
+    assert rejected.stderr == f"raftkeeper: {servers} rejected the sasl credentials\n"
 
 
 async def test_asynchronous_session_authenticates_with_sasl(node: Node) -> None:
@@ -288,7 +287,7 @@ def test_completion_shows_only_a_count_when_there_are_too_many_children(
 ) -> None:
     fill(client, ["/big", "/big/1", "/big/2", "/big/3", "/big/4", "/b c", "/b\u202e"])
     monkeypatch.setattr(completion, "CHILDREN_MAX", 3)
-    with closing(Context(client.session.options, FrontEnd.PROMPT)) as context:
+    with closing(Context(client.session.server, FrontEnd.PROMPT)) as context:
         context.connect(context.options)
         completer = completion.ShellCompleter(Interpreter(context))
 
@@ -344,7 +343,7 @@ def test_interactive_shell_completion_confirmation_and_secret_redaction(
 def test_session_identities_and_watches_survive_a_server_restart(tmp_path: Path) -> None:
     events: list[Event] = []
     with Node(tmp_path) as node:
-        options = ConnectOptions(node.address, timeout_s=TIMEOUT_S, session_timeout_ms=40_000)
+        options = Server(node.address, timeout_s=TIMEOUT_S, session_timeout_ms=40_000)
         with closing(Client(options, events.append)) as client:
             client.session.add_identity("digest", "ann:secret")
             client.create("/lease", mode=CreateMode.EPHEMERAL)
@@ -362,20 +361,20 @@ def test_session_identities_and_watches_survive_a_server_restart(tmp_path: Path)
 def test_write_that_timed_out_is_not_sent_after_reconnecting(tmp_path: Path) -> None:
     states: list[State] = []
     with Node(tmp_path) as node:
-        options = ConnectOptions(node.address, timeout_s=TIMEOUT_S)
+        options = Server(node.address, timeout_s=TIMEOUT_S)
         with closing(Client(options, on_state=states.append)) as client:
             node.kill()
             wait_until(lambda: State.DISCONNECTED in states)
-            client.session.options = ConnectOptions(node.address, timeout_s=0.1)
+            client.session.server = Server(node.address, timeout_s=0.1)
             with pytest.raises(ClientError, match="cannot reach"):
                 client.create("/late")
-            client.session.options = options
+            client.session.server = options
             node.start()
             assert not client.exists("/late")
 
 
 def test_script_stops_when_its_session_has_expired(root: str) -> None:
-    with closing(Context(ConnectOptions(root, timeout_s=TIMEOUT_S), FrontEnd.SCRIPT)) as context:
+    with closing(Context(Server(root, timeout_s=TIMEOUT_S), FrontEnd.SCRIPT)) as context:
 
         def lines() -> Iterator[str]:
             yield "create -e /lock"

@@ -3,13 +3,14 @@
 import asyncio
 import ssl
 
+from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.client.session import NO_SESSION, Reply, Server, Session, SessionExpired
 from raftkeeper.protocol import wire
 
 # If a response takes longer than this, assume that the server or the connection has failed.
 RESPONSE_TIMEOUT_S = 4.0
 CONNECT_TIMEOUT_S = 2.0
 SESSION_TIMEOUT_MS = 15_000
-FRAME_BYTES_MAX = 16 * 1024 * 1024
 
 
 class Unknown(Exception):
@@ -26,29 +27,30 @@ class Client:
     def __init__(self, host: str, port: int, tls: tuple[ssl.SSLContext, str] | None = None) -> None:
         self._address = (host, port)
         self._tls = tls
-        self._session, self._password, self._zxid, self._xid = 0, wire.NO_PASSWORD, 0, 0
-        self._reader: asyncio.StreamReader | None = None
-        self._writer: asyncio.StreamWriter | None = None
+        self._granted, self._zxid = NO_SESSION, 0
+        self._session = Session()
 
     async def connect(self) -> None:
         """Open a new connection. Raise OSError if that fails, or Expired if the session is gone."""
-        self._disconnect()
-        (host, port), (context, name) = self._address, self._tls or (None, None)
-        opening = asyncio.open_connection(host, port, ssl=context, server_hostname=name)
-        frame = wire.connect_frame(
-            SESSION_TIMEOUT_MS, session=self._session, password=self._password, last_zxid=self._zxid
-        )
+        self._session.abort()
+        self._session = session = Session()
+        context, name = self._tls or (None, None)
+        server = Server("", session_timeout_ms=SESSION_TIMEOUT_MS)
         try:
-            self._reader, self._writer = await asyncio.wait_for(opening, CONNECT_TIMEOUT_S)
-            response = wire.parse_connect_response(await self._exchange(frame))
-        except (TimeoutError, OSError, asyncio.IncompleteReadError) as error:
-            self._disconnect()
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                await asyncio.get_running_loop().create_connection(
+                    lambda: session, *self._address, ssl=context, server_hostname=name
+                )
+            async with asyncio.timeout(RESPONSE_TIMEOUT_S):
+                await session.begin(server, self._granted, self._zxid)
+        except SessionExpired:
+            session.abort()
+            self._granted = NO_SESSION
+            raise Expired from None
+        except (OSError, ConnectionLost) as error:
+            session.abort()
             raise OSError(str(error) or type(error).__name__) from error
-        if response.timeout_ms <= 0:
-            self._disconnect()
-            self._session, self._password = 0, wire.NO_PASSWORD
-            raise Expired
-        self._session, self._password = response.session, response.password
+        self._granted = session.granted
 
     async def close(self) -> None:
         """Close the session."""
@@ -56,7 +58,7 @@ class Client:
             await self._request(wire.CLOSE_SESSION, b"")
         except Unknown:
             pass  # the server may close the connection before the response is read
-        self._disconnect()
+        self._session.abort()
 
     async def create(self, path: str, data: bytes) -> int:
         """Create a znode and return the error code."""
@@ -94,30 +96,14 @@ class Client:
         if error != wire.OK:
             raise Unknown(f"sync failed with error {error}")
 
-    def _disconnect(self) -> None:
-        if self._writer is not None:
-            self._writer.transport.abort()
-        self._reader = self._writer = None
-
-    async def _request(self, operation: int, body: bytes) -> wire.Response:
-        self._xid += 1
+    async def _request(self, operation: int, body: bytes) -> Reply:
         try:
-            payload = await self._exchange(wire.request_frame(self._xid, operation, body))
-        except (TimeoutError, OSError, asyncio.IncompleteReadError) as error:
-            self._disconnect()
+            async with asyncio.timeout(RESPONSE_TIMEOUT_S):
+                (reply,) = await self._session.send_batch([wire.request(operation, body)])
+        except (TimeoutError, ConnectionLost) as error:
+            assert not self._session.has_dropped_request, "a response has an unexpected xid"
+            self._session.abort()
             raise Unknown(str(error) or type(error).__name__) from error
-        response = wire.parse_response(payload)
-        assert response.xid == self._xid, f"expected xid {self._xid}, got {response.xid}"
-        if response.zxid > 0:
-            self._zxid = response.zxid
-        return response
-
-    async def _exchange(self, frame: bytes) -> bytes:
-        if self._reader is None or self._writer is None:
-            raise OSError("not connected")
-        self._writer.write(frame)
-        async with asyncio.timeout(RESPONSE_TIMEOUT_S):
-            length = int.from_bytes(await self._reader.readexactly(4))
-            if length > FRAME_BYTES_MAX:
-                raise OSError(f"response of {length} bytes exceeds the limit of {FRAME_BYTES_MAX}")
-            return await self._reader.readexactly(length)
+        if self._session.zxid > 0:
+            self._zxid = self._session.zxid
+        return reply

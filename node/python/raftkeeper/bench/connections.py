@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -14,7 +15,8 @@ from raftkeeper.bench.errors import BenchError
 from raftkeeper.bench.options import Servers, Tls
 from raftkeeper.client.admin import AdminError, build_tls
 from raftkeeper.client.dial import dial
-from raftkeeper.client.znodes import handshake
+from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.client.session import HANDSHAKE_BYTES_MAX, Server, describe_failure, handshake
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
@@ -39,7 +41,7 @@ class OpenSession(NamedTuple):
     """The session timeout that the server granted."""
 
 
-def connect_options(servers: Servers) -> handshake.ConnectOptions:
+def connect_options(servers: Servers) -> Server:
     """Return the options for a blocking client. Raise BenchError if a TLS file is invalid."""
     context = None
     if tls := servers.tls:
@@ -47,12 +49,12 @@ def connect_options(servers: Servers) -> handshake.ConnectOptions:
             context = build_tls(tls.ca, tls.certificate, tls.key) or ssl.create_default_context()
         except AdminError as error:
             raise BenchError(str(error)) from error
-    return handshake.ConnectOptions(
+    return Server(
         servers.addresses,
         servers.identities,
         context,
-        servers.timeout_s,
-        servers.session_timeout_ms,
+        timeout_s=servers.timeout_s,
+        session_timeout_ms=servers.session_timeout_ms,
     )
 
 
@@ -71,10 +73,8 @@ def open_sessions(servers: Servers, count: int) -> list[OpenSession]:
         ClientError: A session could not be opened. The others have been closed.
     """
     _raise_open_files_limit(count)
-    options = handshake.ConnectOptions(
-        servers.addresses, servers.identities, None, servers.timeout_s, servers.session_timeout_ms
-    )
-    endpoints = options.endpoints()
+    options = connect_options(replace(servers, tls=None))  # the load generator has its own TLS
+    endpoints = options.endpoints(allows_chroot=True)
     tls = _load_tls(servers.tls) if servers.tls else None
     futures: list[Future[OpenSession]] = []
     with ThreadPoolExecutor(CONCURRENT_HANDSHAKES) as pool:
@@ -118,7 +118,7 @@ def _ping(sessions: list[OpenSession]) -> None:
         for session in sessions:
             session.connection.sendall(wire.ping_frame())
         for session in sessions:
-            handshake.receive_frame(session.connection)
+            _receive_frame(session.connection)
     except OSError as error:
         raise BenchError(
             f"lost the connection to {session.address} while opening the other sessions: "
@@ -126,31 +126,48 @@ def _ping(sessions: list[OpenSession]) -> None:
         ) from error
 
 
-def _open(
-    options: handshake.ConnectOptions, endpoint: tuple[str, int], tls: LoadTls | None
-) -> OpenSession:
+def _open(options: Server, endpoint: tuple[str, int], tls: LoadTls | None) -> OpenSession:
     host, port = endpoint
     address = format_address(host, port)
     try:
         with dial(endpoint, options.timeout_s) as plain:
             connection = LoadConnection(plain.fileno(), tls, host, options.timeout_s)
-        timeout_ms = handshake.open_session(connection, options).timeout_ms
-        if timeout_ms <= 0:
-            raise BenchError(f"{address} rejected a new session")
+        steps = handshake(options)
+        try:
+            frame = next(steps)
+            while True:
+                connection.sendall(frame)
+                frame = steps.send(_receive_frame(connection))
+        except StopIteration as done:
+            timeout_ms = done.value.timeout_ms
         # The benchmark's znodes may have been created through another server. Send a sync request, so that this
         # server has them before the benchmark starts.
-        handshake.exchange(connection, wire.request_frame(1, wire.SYNC, wire.string("/")))
-    except OSError as error:
+        connection.sendall(wire.request_frame(1, wire.SYNC, wire.string("/")))
+        _receive_frame(connection)
+    except (OSError, ConnectionLost) as error:
         is_dropped = isinstance(error, ConnectionError) and not isinstance(
             error, ConnectionRefusedError
         )
         raise BenchError(
-            f"cannot open a session on {address}: {error.strerror or error}",
+            f"cannot open a session on {address}: {describe_failure(error)}",
             "the server may limit the connections per client address (maxClientCnxns)"
             if is_dropped
             else "",
         ) from error
     return OpenSession(connection, address, timeout_ms)
+
+
+def _receive_frame(connection: LoadConnection) -> bytes:
+    """Return the payload of the next frame, without reading beyond it."""
+    received, size = b"", 4
+    while len(received) < size:
+        if size > HANDSHAKE_BYTES_MAX or not (chunk := connection.recv(size - len(received))):
+            raise ConnectionError(
+                "the server closed the connection; it may have no quorum, or require TLS"
+            )
+        received += chunk
+        size = 4 + int.from_bytes(received[:4], "big") if len(received) >= 4 else 4
+    return received[4:]
 
 
 def _load_tls(tls: Tls) -> LoadTls:

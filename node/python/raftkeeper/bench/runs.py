@@ -8,7 +8,6 @@ from typing import Final
 
 from raftkeeper._engine import LoadPlan, LoadRun
 from raftkeeper.bench.connections import (
-    connect_options,
     open_client,
     open_sessions,
     ping_interval_s,
@@ -17,6 +16,7 @@ from raftkeeper.bench.errors import BenchError
 from raftkeeper.bench.options import Dataset, Load, Servers
 from raftkeeper.bench.results import Latency, Progress, Result
 from raftkeeper.bench.subtrees import create_znodes, delete_subtree, unique_path
+from raftkeeper.protocol.addresses import chroot_of
 
 PROGRESS_INTERVAL_S: Final = 0.1
 FINISH_POLL_S: Final = 0.005
@@ -139,7 +139,7 @@ def build_plan(
     If `preload` is given, the plan creates the dataset instead of running the workload. `preload` is a pair of
     (first znode number, creates per request).
     """
-    chroot = connect_options(servers).chroot
+    chroot = chroot_of(servers.addresses)
     first_znode, creates_per_request = preload or (0, 1)
     try:
         return LoadPlan(

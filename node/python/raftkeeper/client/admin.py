@@ -251,17 +251,12 @@ class AdminClient:
             tls = build_client_context(None)
         # Wait 2 s longer than the server-side deadline, to allow for network latency.
         timeout_s = access.timeout_s + 2.0
-        connection: http.client.HTTPConnection
-        if tls is not None and scheme != "http":
-            connection = http.client.HTTPSConnection(host, port, timeout=timeout_s, context=tls)
-        else:
-            connection = http.client.HTTPConnection(host, port, timeout=timeout_s)
-        # `http.client` has no public way to replace `socket.create_connection`.
-        connection._create_connection = lambda to, *_: dial(to, timeout_s)  # type: ignore[attr-defined]
+        connection = http.client.HTTPConnection(host, port)
         if access.token:
             headers = {**headers, "Authorization": f"Bearer {access.token}"}
         text = None if body is None else json.dumps(body).encode()
         try:
+            connection.sock = dial((host, port), timeout_s, None if scheme == "http" else tls)
             connection.request(method, path, body=text, headers=headers)
             return connection, connection.getresponse()
         except (OSError, http.client.HTTPException) as error:

@@ -1,48 +1,51 @@
-"""Opens blocking TCP connections to names with several IP addresses. Asynchronous code uses `aiohappyeyeballs`."""
+"""Opens TCP connections to names with several IP addresses, for asynchronous and blocking clients."""
 
+import asyncio
 import os
-import selectors
 import socket
-import time
-from contextlib import ExitStack, suppress
+import ssl
+import threading
+from concurrent.futures import Future
+
+from aiohappyeyeballs import start_connection
 
 from raftkeeper.protocol.addresses import NEXT_ADDRESS_DELAY_S
 
 
-def dial(endpoint: tuple[str, int], timeout_s: float) -> socket.socket:
-    """Connect to the first IP address of a host that accepts, and return a socket with the timeout `timeout_s`.
+async def open_socket(host: str, port: int) -> socket.socket:
+    """Connect to the first IP address of `host` that accepts, or raise OSError. The caller limits the time.
 
-    The addresses are tried in parallel, as in RFC 8305. `socket.create_connection` would spend the whole timeout on
-    an address that drops packets, such as an IPv6 address behind a firewall.
-
-    Raises:
-        OSError: The name cannot be resolved, or no address accepted the connection within `timeout_s`.
+    The addresses are tried in parallel, as in RFC 8305. Trying them in turn would spend the whole timeout on an
+    address that drops packets, such as an IPv6 address behind a firewall.
     """
-    untried = socket.getaddrinfo(*endpoint, socket.AF_UNSPEC, socket.SOCK_STREAM)
-    deadline_s = time.monotonic() + timeout_s
-    error = OSError(f"{endpoint[0]} has no IP address")
-    with selectors.DefaultSelector() as pending, ExitStack() as attempts:
-        while untried or pending.get_map():
-            if untried:
-                family, *_, address = untried.pop(0)
-                try:
-                    sock = attempts.enter_context(socket.socket(family, socket.SOCK_STREAM))
-                    sock.setblocking(False)
-                    with suppress(BlockingIOError):
-                        sock.connect(address)
-                except OSError as failure:
-                    error = failure
-                    continue
-                pending.register(sock, selectors.EVENT_WRITE, sock)
-            left_s = deadline_s - time.monotonic()
-            for key, _ in pending.select(min(left_s, NEXT_ADDRESS_DELAY_S) if untried else left_s):
-                sock = pending.unregister(key.fileobj).data
-                if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-                    error = OSError(code, os.strerror(code))
-                    continue
-                connected = socket.socket(fileno=sock.detach())
-                connected.settimeout(timeout_s)
-                return connected
-            if left_s <= 0:
-                raise TimeoutError("timed out")
-    raise error
+    try:
+        found = socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
+    except socket.gaierror:  # only a name needs the resolver's thread
+        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    except UnicodeError as error:
+        raise OSError(f"invalid host name {host!r}") from error
+    try:
+        return await start_connection(found, happy_eyeballs_delay=NEXT_ADDRESS_DELAY_S)
+    except OSError as error:
+        if error.errno:  # asyncio's message does not name the cause
+            raise OSError(error.errno, os.strerror(error.errno)) from error
+        raise
+
+
+def dial(
+    endpoint: tuple[str, int], timeout_s: float, tls: ssl.SSLContext | None = None
+) -> socket.socket:
+    """Connect like `open_socket`, start TLS if given, and return a blocking socket with the timeout `timeout_s`."""
+    opened: Future[socket.socket] = Future()
+
+    def run() -> None:
+        try:
+            opened.set_result(asyncio.run(asyncio.wait_for(open_socket(*endpoint), timeout_s)))
+        except Exception as error:  # noqa: BLE001  it is raised in the caller
+            opened.set_exception(error if error.args else TimeoutError("timed out"))
+
+    # The caller's thread may already be running an event loop.
+    threading.Thread(target=run, name="dial", daemon=True).start()
+    sock = opened.result()
+    sock.settimeout(timeout_s)
+    return tls.wrap_socket(sock, server_hostname=endpoint[0]) if tls else sock

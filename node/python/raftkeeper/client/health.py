@@ -5,6 +5,7 @@ ZooKeeper.
 """
 
 import re
+import ssl
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -99,30 +100,34 @@ class MemberReport:
         )
 
 
-def send_command(address: str, command: str, timeout_s: float) -> str:
+def send_command(
+    address: str, command: str, timeout_s: float, tls: ssl.SSLContext | None = None
+) -> str:
     """Send a four-letter command and return the response. Raises ProbeError on failure."""
     try:
         endpoint = split_address(address, CLIENT_PORT)
     except ValueError as error:
         raise ProbeError(str(error)) from None
     try:
-        with dial(endpoint, timeout_s) as sock:
+        with dial(endpoint, timeout_s, tls) as sock:
             sock.sendall(command.encode())
             response = b""
             while (chunk := sock.recv(65536)) and len(response) < RESPONSE_BYTES_MAX:
                 response += chunk
     except TimeoutError as error:
         raise ProbeError(
-            f"{address} did not respond within {timeout_s:g} s; if this is a TLS port, use the plaintext port"
+            f"{address} did not respond within {timeout_s:g} s; if this is a TLS port, pass --ca"
         ) from error
     except OSError as error:
         raise ProbeError(f"cannot reach {address}: {error.strerror or error}") from error
     return response.decode(errors="replace")
 
 
-def fetch_metrics(address: str, timeout_s: float) -> dict[str, str]:
+def fetch_metrics(
+    address: str, timeout_s: float, tls: ssl.SSLContext | None = None
+) -> dict[str, str]:
     """Return the `mntr` metrics, keyed by name without the `zk_` prefix. Raise ProbeError on failure."""
-    text = send_command(address, "mntr", timeout_s)
+    text = send_command(address, "mntr", timeout_s, tls)
     if "not executed" in text:
         raise ProbeError(
             f"{address} does not allow the mntr command; add mntr to four_letter.whitelist"
@@ -135,25 +140,29 @@ def fetch_metrics(address: str, timeout_s: float) -> dict[str, str]:
     return {name.removeprefix("zk_"): value for name, _, value in pairs}
 
 
-def probe_ensemble(addresses: Sequence[str], timeout_s: float) -> list[MemberReport]:
+def probe_ensemble(
+    addresses: Sequence[str], timeout_s: float, tls: ssl.SSLContext | None = None
+) -> list[MemberReport]:
     """Probe the given servers and any other members found in their configuration. Return reports in member ID order."""
     with ThreadPoolExecutor(16) as pool:
-        reports = list(pool.map(lambda address: _probe(address, None, timeout_s), addresses))
+        reports = list(pool.map(lambda address: _probe(address, None, timeout_s, tls), addresses))
         peers = {peer: address for report in reports for peer, address in report.peers.items()}
         ids = {address: peer for peer, address in peers.items()}
         for report in reports:
             report.id = report.id or ids.get(report.address)
         others = peers.keys() - {report.id for report in reports}
-        reports += pool.map(lambda peer: _probe(peers[peer], peer, timeout_s), others)
+        reports += pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, tls), others)
     return sorted(reports, key=lambda report: (report.id is None, report.id))
 
 
-def _probe(address: str, member_id: int | None, timeout_s: float) -> MemberReport:
+def _probe(
+    address: str, member_id: int | None, timeout_s: float, tls: ssl.SSLContext | None
+) -> MemberReport:
     report = MemberReport(address, member_id)
     if not address:
         return report
     try:
-        report.metrics = fetch_metrics(address, timeout_s)
+        report.metrics = fetch_metrics(address, timeout_s, tls)
         report.role = report.metrics.get("server_state", "unknown")
         report.state = (
             ServingState.READ_ONLY if report.role == "read-only" else ServingState.SERVING
@@ -162,7 +171,7 @@ def _probe(address: str, member_id: int | None, timeout_s: float) -> MemberRepor
         report.role, report.error = "not serving", str(error)
         # ZooKeeper reports no state, and a later release may report one that is unknown here.
         with suppress(ProbeError, ValueError):
-            if match := _STATE.search(send_command(address, "envi", timeout_s)):
+            if match := _STATE.search(send_command(address, "envi", timeout_s, tls)):
                 report.error += f": {match[2]}" if match[2] else ""
                 report.role = report.state = ServingState(match[1])
     except ProbeError as error:
@@ -172,7 +181,7 @@ def _probe(address: str, member_id: int | None, timeout_s: float) -> MemberRepor
     # `conf` only provides this member's ID and the addresses of its peers. The health report is still useful
     # without them, so ignore a failure.
     with suppress(ProbeError):
-        conf = send_command(address, "conf", timeout_s)
+        conf = send_command(address, "conf", timeout_s, tls)
         if match := _SERVER_ID.search(conf):
             report.id = int(match[1])
         report.peers = {

@@ -1,37 +1,27 @@
-"""A pipelined ZooKeeper session for bulk reads and writes.
+"""The pipelined ZooKeeper session that all tools use.
 
 kazoo is not used because it needs an object, a lock and a thread switch per request, which makes it ten times
-slower for millions of requests.
+slower for millions of requests. It also lacks persistent watches, TTLs and several other operations.
 
-A lost session is never resumed. Instead, a migration opens a new session and compares the source and target trees
-again, so no change is missed.
+A `Session` has one connection. To continue after losing it, connect another `Session` with the first one's `granted`,
+as `client.znodes` does. A migration instead opens a new session and compares the trees again, so no change is missed.
 """
 
 import asyncio
-import ipaddress
-import socket
 import ssl
 import struct
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol, cast
 
-from aiohappyeyeballs import AddrInfoType, start_connection
-
+from raftkeeper.client.dial import open_socket
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.addresses import (
-    NEXT_ADDRESS_DELAY_S,
-    format_address,
-    is_loopback,
-    split_servers,
-)
+from raftkeeper.protocol.addresses import format_address, is_loopback, split_servers
 
-TIMEOUT_MS: Final = 30_000
-"""The session timeout to request. It is long enough to survive a garbage collection pause on a JVM server."""
-PING_S: Final = 8.0
+PINGS_PER_TIMEOUT: Final = 5
 SILENT_PINGS_MAX: Final = 3
 """Abort the connection if nothing is received from the server for this many consecutive pings."""
 CONNECT_S: Final = 10.0
@@ -48,8 +38,11 @@ SHARE_MIN: Final = 8
 """The minimum number of requests per session when a batch of reads is split across a `ReaderPool`."""
 REPLY_BYTES_MAX: Final = 1 << 30
 """Maximum size of a response frame. A larger length prefix suggests that the peer is not a ZooKeeper server."""
+HANDSHAKE_BYTES_MAX: Final = 64 * 1024
+"""The same limit until the session is authenticated."""
+NO_SESSION: Final = wire.ConnectResponse(0, 0, wire.NO_PASSWORD)
 
-_LENGTH_AND_XID = struct.Struct(">II")
+_LENGTH_AND_XID = struct.Struct(">Ii")
 _REPLY_HEADER = struct.Struct(">iqi")
 
 
@@ -63,6 +56,10 @@ class CannotWrite(ClientError):
 
 class UnusableServer(ClientError):
     """This server is permanently unusable, so it must not be retried. Another member may still be usable."""
+
+
+class SessionExpired(ClientError):
+    """The session to be resumed no longer exists."""
 
 
 class Reply(NamedTuple):
@@ -92,35 +89,102 @@ class Server:
     """The addresses and credentials for connecting to an ensemble."""
 
     addresses: str
-    """A connection string without a chroot: `host[:port],...`."""
+    """A connection string: `host[:port],...`. Only `client.znodes` accepts a chroot."""
     identities: tuple[tuple[str, str], ...] = ()
+    """The credentials to authenticate with, as (scheme, credential) pairs."""
     tls: ssl.SSLContext | None = None
     fetch_token: Callable[[str], bytes] | None = None
     """A callback that takes a member's host and returns its superuser token. It blocks, and may raise AdminError."""
+    timeout_s: float = 10.0
+    """The time that `client.znodes` waits for a connection or a response."""
+    session_timeout_ms: int = 30_000
+    """The default is long enough to survive a garbage collection pause on a JVM server."""
+    allows_read_only: bool = False
+    """Whether to accept a member that has no quorum and serves only reads."""
 
-    def endpoints(self) -> list[tuple[str, int]]:
+    def endpoints(self, *, allows_chroot: bool = False) -> list[tuple[str, int]]:
         """Parse `addresses` into hosts and ports. Raises ClientError if an address is malformed."""
         try:
-            return split_servers(self.addresses)
+            return split_servers(self.addresses, allows_chroot=allows_chroot)
         except ValueError as error:
             raise ClientError(str(error)) from None
 
 
-class Session(asyncio.Protocol):
-    """A pipelined ZooKeeper session that never reconnects. Use `connected` to open one."""
+def handshake(
+    server: Server, previous: wire.ConnectResponse = NO_SESSION, last_zxid: int = 0
+) -> Generator[bytes, bytes, wire.ConnectResponse]:
+    """Create a session or resume `previous`, and authenticate, without doing any I/O.
 
-    def __init__(self, on_event: Callable[[int, str], None]) -> None:
-        self._on_event = on_event
+    The caller transmits each yielded frame, and sends in the payload of the response. It must transmit nothing else
+    until the generator returns, because a server that requires authentication ends the session even for a ping.
+
+    Raises:
+        ConnectionLost: The server does not accept sessions now.
+        SessionExpired: `previous` has expired.
+        ClientError: The server rejected a credential.
+    """
+    payload = yield wire.connect_frame(
+        server.session_timeout_ms,
+        previous.session,
+        previous.password,
+        last_zxid,
+        read_only=server.allows_read_only,
+    )
+    try:
+        granted = wire.parse_connect_response(payload)
+        if granted.timeout_ms <= 0:
+            if previous.session:
+                raise SessionExpired(f"session {wire.format_hex(previous.session)} has expired")
+            raise ConnectionLost
+        for scheme, credential in server.identities:
+            if not (yield from _authenticate(scheme, credential)):
+                raise ClientError(f"{server.addresses} rejected the {scheme} credentials")
+    except struct.error:
+        raise ConnectionLost("the server sent a malformed response") from None
+    return granted
+
+
+def _authenticate(scheme: str, credential: str) -> Generator[bytes, bytes, bool]:
+    def step(xid: int, token: bytes) -> Generator[bytes, bytes, bytes]:
+        frame = wire.request_frame(xid, wire.SASL, wire.buffer(token))
+        response = wire.parse_response((yield frame))
+        return response.data() if response.error == wire.OK else b""
+
+    if scheme != wire.SASL_SCHEME:
+        return wire.parse_response((yield wire.auth_frame(scheme, credential))).error == wire.OK
+    from raftkeeper.client.sasl import PasswordLogin
+
+    login = PasswordLogin(credential)
+    challenge = yield from step(1, b"")
+    return bool(challenge) and login.verify((yield from step(2, login.respond(challenge))))
+
+
+class Session(asyncio.Protocol):
+    """A pipelined ZooKeeper session on one connection. Use `connected` to open one.
+
+    Args:
+        on_event: Called with the type and path of each watch event.
+        on_response: Called with each watch event and each response to `send_batch`, in the order of arrival.
+    """
+
+    def __init__(
+        self,
+        on_event: Callable[[int, str], None] = lambda *_: None,
+        on_response: Callable[[wire.Response], None] | None = None,
+    ) -> None:
+        self._on_event, self._on_response = on_event, on_response
         self._received = bytearray()
         self._xid = 0
         self._last_response_xid = 0
-        self._batches: deque[tuple[int, list[Reply], asyncio.Future[list[Reply]]]] = deque()
-        """The batches in flight, oldest first: (request count, responses so far, future)."""
+        self._batches: deque[tuple[int, int, list[Reply], asyncio.Future[list[Reply]]]] = deque()
+        """The batches in flight, oldest first: (request count, reserved xid or 0, responses so far, future)."""
         self._handshake: asyncio.Future[list[Reply]] | None = None
         self._transport: asyncio.Transport | None = None
         self._pings: asyncio.TimerHandle | None = None
         self._silent_pings = 0
-        self.is_lost = False
+        self.granted = NO_SESSION
+        """The session's ID, password and timeout, with which another connection can resume it."""
+        self.lost = asyncio.Event()
         self.has_dropped_request = False
         """Whether the server skipped a request without sending a response."""
         self.endpoint = ("", 0)
@@ -129,65 +193,67 @@ class Session(asyncio.Protocol):
         """The server's IP address and port if it is on this host, and otherwise None."""
         self.zxid = 0
         """The zxid in the last response of the most recently completed batch."""
+        self.received_bytes = 0
+        """The number of bytes received, without the responses to pings."""
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
-        own, peer = (transport.get_extra_info(name) for name in ("sockname", "peername"))
-        if own and peer and (own[0] == peer[0] or is_loopback(peer[0])):
-            self.local_server = peer[0], peer[1]
+    @property
+    def is_lost(self) -> bool:
+        return self.lost.is_set()
 
-    def connection_lost(self, exc: Exception | None) -> None:
-        self.is_lost = True
-        if self._pings is not None:
-            self._pings.cancel()
-        waiting = [future for _, _, future in self._batches]
-        waiting += [self._handshake] if self._handshake is not None else []
-        self._batches.clear()
-        for future in waiting:
-            if not future.done():
-                future.set_exception(ConnectionLost())
-                # If the caller was cancelled, nothing awaits this future, and asyncio would log "exception was
-                # never retrieved". Retrieve the exception here to prevent that.
-                future.exception()
-
-    def data_received(self, data: bytes) -> None:
-        self._silent_pings = 0
-        received = self._received
-        received += data
-        at, end = 0, len(received)
-        while end - at >= 4:
-            length = int.from_bytes(received[at : at + 4], "big")
-            if length > REPLY_BYTES_MAX:
-                self.abort()
-                return
-            if end - at - 4 < length:
-                break
-            self._on_frame(bytes(received[at + 4 : at + 4 + length]))
-            at += 4 + length
-        del received[:at]
-
-    async def begin(self, server: Server) -> None:
-        """Open the session and authenticate.
+    async def connect(
+        self,
+        server: Server,
+        endpoint: tuple[str, int],
+        previous: wire.ConnectResponse = NO_SESSION,
+        last_zxid: int = 0,
+    ) -> None:
+        """Connect to one address and call `begin`. The caller limits the time, and calls `abort` after a failure.
 
         Raises:
-            ConnectionLost: The server rejected the session or closed the connection.
-            ClientError: The server rejected a credential.
+            OSError: The server is unreachable.
+            ClientError: The server's certificate is not trusted, or `begin` failed.
         """
-        (response,) = await self._send_handshake(wire.connect_frame(TIMEOUT_MS))
-        if int.from_bytes(response.body[4:8], "big", signed=True) <= 0:
-            raise ConnectionLost
-        for scheme, credential in server.identities:
-            if not await self._authenticate(scheme, credential):
-                raise ClientError(f"{server.addresses} rejected the {scheme} credentials")
-        self._handshake = None
-        self._ping()
+        self.endpoint = endpoint
+        try:
+            await asyncio.get_running_loop().create_connection(
+                lambda: self,
+                sock=await open_socket(*endpoint),
+                ssl=server.tls,
+                server_hostname=endpoint[0] if server.tls else None,
+            )
+        except ssl.SSLCertVerificationError as error:
+            raise ClientError(
+                f"cannot verify the certificate of {format_address(*endpoint)}: {error.verify_message}"
+            ) from error
+        await self.begin(server, previous, last_zxid)
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    async def begin(self, server: Server, previous: wire.ConnectResponse, last_zxid: int) -> None:
+        """Run `handshake` on the open connection, and raise its errors."""
+        steps = handshake(server, previous, last_zxid)
+        frame = next(steps)
+        while True:
+            if self._transport is None or self.is_lost:
+                raise ConnectionLost
+            self._handshake = asyncio.get_running_loop().create_future()
+            self._transport.write(frame)
+            (response,) = await self._handshake
+            try:
+                frame = steps.send(response.body)
+            except StopIteration as done:
+                self.granted, self._handshake = done.value, None
+                return
+
+    def keep_alive(self) -> None:
+        """Ping from now on, and abort the connection if the server stops responding."""
+        interval_s = self.granted.timeout_ms / 1000 / PINGS_PER_TIMEOUT
+        self._pings = asyncio.get_running_loop().call_later(interval_s, self._ping)
+
+    def send_batch(self, requests: Sequence[bytes], xid: int = 0) -> "asyncio.Future[list[Reply]]":
         """Send a batch of requests immediately.
 
         Args:
             requests: Encoded requests without length or xid, as returned by `wire.request`.
+            xid: The reserved xid of these requests, such as `wire.XID_AUTH`, or 0 to number them.
 
         Returns:
             A future for all responses, in request order. It raises ConnectionLost if the connection
@@ -197,16 +263,17 @@ class Session(asyncio.Protocol):
         if not requests:
             future.set_result([])
         elif self.is_lost or self._transport is None:
-            future.set_exception(ConnectionLost())
+            _fail(future, ConnectionLost())
         else:
             frames: list[bytes] = []
-            xid = self._xid
+            last = self._xid
             for request in requests:
-                xid = (xid + 1) & 0x7FFFFFFF
-                frames += (_LENGTH_AND_XID.pack(len(request) + 4, xid), request)
-            self._xid = xid
-            self._batches.append((len(requests), [], future))
-            self._transport.write(b"".join(frames))
+                last = (last + 1) & 0x7FFFFFFF
+                frames += (_LENGTH_AND_XID.pack(len(request) + 4, xid or last), request)
+            self._xid = self._xid if xid else last
+            self._batches.append((len(requests), xid, [], future))
+            if not self._transport.is_closing():
+                self._transport.write(b"".join(frames))
         return future
 
     def abort(self) -> None:
@@ -216,36 +283,41 @@ class Session(asyncio.Protocol):
 
     async def close(self) -> None:
         """End the session if the server is still reachable, and close the connection."""
-        try:
+        with suppress(ConnectionLost, TimeoutError):
             await asyncio.wait_for(
                 self.send_batch([wire.request(wire.CLOSE_SESSION, b"")]), CONNECT_S
             )
-        except (ConnectionLost, TimeoutError):
-            pass
         self.abort()
 
-    async def _authenticate(self, scheme: str, credential: str) -> bool:
-        async def exchange(frame: bytes) -> wire.Response:
-            return wire.parse_response((await self._send_handshake(frame))[0].body)
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
+        own, peer = (transport.get_extra_info(name) for name in ("sockname", "peername"))
+        if own and peer and (own[0] == peer[0] or is_loopback(peer[0])):
+            self.local_server = peer[0], peer[1]
 
-        async def step(xid: int, token: bytes) -> bytes:
-            response = await exchange(wire.request_frame(xid, wire.SASL, wire.buffer(token)))
-            return response.data() if response.error == wire.OK else b""
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.lost.set()
+        if self._pings is not None:
+            self._pings.cancel()
+        if self._handshake is not None:
+            reason = "it may have no quorum, or require TLS or a client certificate"
+            _fail(self._handshake, ConnectionLost(f"the server closed the connection; {reason}"))
+        while self._batches:
+            _fail(self._batches.popleft()[-1], ConnectionLost())
 
-        if scheme != wire.SASL_SCHEME:
-            return (await exchange(wire.auth_frame(scheme, credential))).error == wire.OK
-        from raftkeeper.client.sasl import PasswordLogin
-
-        login = PasswordLogin(credential)
-        challenge = await step(1, b"")
-        return bool(challenge) and login.verify(await step(2, login.respond(challenge)))
-
-    def _send_handshake(self, frame: bytes) -> "asyncio.Future[list[Reply]]":
-        self._handshake = asyncio.get_running_loop().create_future()
-        if self._transport is None or self.is_lost:
-            raise ConnectionLost
-        self._transport.write(frame)
-        return self._handshake
+    def data_received(self, data: bytes) -> None:
+        self._silent_pings = 0
+        self.received_bytes += len(data)
+        received = self._received
+        received += data
+        try:
+            for frame in wire.take_frames(received):
+                self._on_frame(frame)
+            bytes_max = REPLY_BYTES_MAX if self._handshake is None else HANDSHAKE_BYTES_MAX
+            if int.from_bytes(received[:4], "big") > bytes_max:
+                self.abort()
+        except (struct.error, ValueError):  # the server violated the protocol
+            self.abort()
 
     def _on_frame(self, frame: bytes) -> None:
         if self._handshake is not None:
@@ -253,31 +325,48 @@ class Session(asyncio.Protocol):
                 self._handshake.set_result([Reply(wire.OK, frame)])
             return
         xid, zxid, error = _REPLY_HEADER.unpack_from(frame)
+        if xid == wire.XID_PING:
+            self.received_bytes -= len(frame) + 4
+            return
         if xid == wire.XID_EVENT:
             self._on_event(*wire.parse_event(frame[16:]))
-        elif xid != wire.XID_PING and self._batches:
-            # An unexpected xid means that the server skipped a request. Abort, because later
-            # responses would be matched to the wrong requests.
-            if xid != (self._last_response_xid + 1) & 0x7FFFFFFF:
-                self.has_dropped_request = True
-                self.abort()
-                return
+        else:
+            self._on_reply(xid, zxid, tuple.__new__(Reply, (error, frame[16:])))
+        if self._on_response is not None:
+            self._on_response(wire.Response(xid, zxid, error, frame[16:]))
+
+    def _on_reply(self, xid: int, zxid: int, reply: Reply) -> None:
+        if not self._batches:
+            raise ValueError(f"xid {xid} answers no request")
+        count, reserved_xid, responses, future = self._batches[0]
+        if xid != (reserved_xid or (self._last_response_xid + 1) & 0x7FFFFFFF):
+            # The server skipped a request, so later responses would be matched to the wrong requests.
+            self.has_dropped_request = True
+            raise ValueError(f"unexpected xid {xid}")
+        if not reserved_xid:
             self._last_response_xid = xid
-            count, responses, future = self._batches[0]
-            responses.append(tuple.__new__(Reply, (error, frame[16:])))
-            if len(responses) == count:
-                self.zxid = zxid
-                self._batches.popleft()
-                if not future.done():
-                    future.set_result(responses)
+        responses.append(reply)
+        if len(responses) == count:
+            self.zxid = zxid
+            self._batches.popleft()
+            if not future.done():
+                future.set_result(responses)
 
     def _ping(self) -> None:
         self._silent_pings += 1
         if self._silent_pings > SILENT_PINGS_MAX:
             self.abort()
-        elif self._transport is not None and not self.is_lost:
+        elif self._transport is not None and not self._transport.is_closing():
             self._transport.write(wire.ping_frame())
-            self._pings = asyncio.get_running_loop().call_later(PING_S, self._ping)
+            self.keep_alive()
+
+
+def _fail(future: "asyncio.Future[list[Reply]]", error: ConnectionLost) -> None:
+    if not future.done():
+        future.set_exception(error)
+        # If the caller was cancelled, nothing awaits this future, and asyncio would log "exception was
+        # never retrieved". Retrieve the exception here to prevent that.
+        future.exception()
 
 
 Check = Callable[[Session], Awaitable[None]]
@@ -370,47 +459,31 @@ async def _open(
     while True:
         for host, port in list(endpoints):
             session = Session(on_event)
-            session.endpoint = host, port
             try:
                 async with asyncio.timeout(CONNECT_S):
-                    addresses = await _resolve(host, port)
-                    await loop.create_connection(
-                        lambda made=session: made,
-                        sock=await start_connection(
-                            addresses, happy_eyeballs_delay=NEXT_ADDRESS_DELAY_S
-                        ),
-                        ssl=server.tls,
-                        server_hostname=host if server.tls else None,
-                    )
-                    await session.begin(server)
-                    if check is not None:
+                    await session.connect(server, (host, port))
+                    if check is not None:  # it may authenticate further, so it precedes the pings
                         await check(session)
-                return session
             except UnusableServer as error:
                 await session.close()
                 endpoints.remove((host, port))
                 unusable = f"; {format_address(host, port)}: {error}"
                 if not endpoints:
                     raise UnusableServer(f"{format_address(host, port)}: {error}") from None
-            except ssl.SSLCertVerificationError as error:
-                raise ClientError(
-                    f"cannot verify the certificate of {format_address(host, port)}: {error}"
-                ) from error
-            except (OSError, TimeoutError, ConnectionLost) as error:
+            except (OSError, ConnectionLost) as error:
                 session.abort()
-                reason = str(error) or f"no response within {CONNECT_S:g} s"
-            except ClientError:
+                reason = describe_failure(error)
+            except BaseException:
                 session.abort()
                 raise
+            else:
+                session.keep_alive()
+                return session
         if loop.time() > deadline:
             raise CannotReach(f"cannot reach {server.addresses}: {reason}{unusable}")
         await asyncio.sleep(RETRY_S)
 
 
-async def _resolve(host: str, port: int) -> Sequence[AddrInfoType]:
-    """Return the IP addresses of `host`. Only a name needs the resolver's thread."""
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    return socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM)
+def describe_failure(error: OSError | ConnectionLost) -> str:
+    """Return the reason why a connection attempt failed."""
+    return getattr(error, "strerror", None) or str(error) or "no response"

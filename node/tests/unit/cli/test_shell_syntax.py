@@ -9,7 +9,8 @@ from raftkeeper.cli.shell.words import quote_word, split_words
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.znodes.handshake import ConnectOptions
+from raftkeeper.client.session import Server
+from raftkeeper.protocol.addresses import chroot_of
 
 
 @pytest.mark.parametrize(
@@ -70,9 +71,9 @@ def test_lines_with_credentials_are_recognized(line: str, expected: bool) -> Non
 
 
 def test_connection_string_may_omit_ports_and_have_a_chroot() -> None:
-    options = ConnectOptions("a, [::1]:7,[::2]/kafka/one")
-    assert options.endpoints() == [("a", 2181), ("::1", 7), ("::2", 2181)]
-    assert options.chroot == "/kafka/one"
+    options = Server("a, [::1]:7,[::2]/kafka/one")
+    assert options.endpoints(allows_chroot=True) == [("a", 2181), ("::1", 7), ("::2", 2181)]
+    assert chroot_of(options.addresses) == "/kafka/one"
 
 
 @pytest.mark.parametrize("word", ["$'x'", r"$'\q'", "$'open", "$"])
@@ -82,13 +83,13 @@ def test_zkcli_scripts_have_no_escapes(word: str) -> None:
 
 @pytest.mark.parametrize("servers", ["a:1,b,", ",a:1,,b", " a:1 , b , /chroot"])
 def test_empty_items_in_a_connection_string_are_skipped(servers: str) -> None:
-    assert ConnectOptions(servers).endpoints() == [("a", 1), ("b", 2181)]
+    assert Server(servers).endpoints(allows_chroot=True) == [("a", 1), ("b", 2181)]
 
 
 @pytest.mark.parametrize("servers", ["", ",", " , /chroot"])
 def test_connection_string_without_a_server_is_rejected(servers: str) -> None:
     with pytest.raises(ClientError, match="expected host:port"):
-        ConnectOptions(servers).endpoints()
+        Server(servers).endpoints(allows_chroot=True)
 
 
 def test_acl_with_a_masked_password_digest_is_rejected() -> None:

@@ -22,7 +22,7 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
     }
     members = "".join(f"server.{n}=zk-{n}:2888:3888:participant;zk-{n}:2181\n" for n in (1, 2, 3))
 
-    def send_command(address: str, command: str, _timeout_s: float) -> str:
+    def send_command(address: str, command: str, _timeout_s: float, _tls: object) -> str:
         if address not in servers:
             raise health.ProbeError(f"cannot reach {address}")
         if "state" in servers[address]:

@@ -1,5 +1,6 @@
 """Tests that the blocking clients reach a name whose first IP addresses are unusable."""
 
+import asyncio
 import socket
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -9,8 +10,9 @@ import pytest
 
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.client.dial import dial
+from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.client.health import ProbeError, send_command
-from raftkeeper.client.znodes import handshake
+from raftkeeper.client.session import Server, Session
 
 HANG_S = 60.0
 
@@ -36,12 +38,7 @@ def refusing() -> Iterator[tuple[str, int]]:
     "use",
     [
         lambda: send_command("keeper:1", "ruok", 2 * HANG_S),
-        lambda: handshake.connect(
-            handshake.ConnectOptions("keeper:1", timeout_s=2 * HANG_S),
-            ("keeper", 1),
-            handshake.NO_SESSION,
-            0,
-        ),
+        lambda: asyncio.run(Session().connect(Server("keeper:1"), ("keeper", 1))),
         lambda: AdminClient(Access(("keeper:1",), timeout_s=2 * HANG_S)).ask(
             "keeper:1", "GET", "/"
         ),
@@ -62,7 +59,7 @@ def test_client_does_not_wait_for_an_unusable_address(
         listener.settimeout(HANG_S)
         with listener.accept()[0] as accepted:
             assert accepted.recv(1)
-        with suppress(OSError, AdminError, ProbeError):  # the server has hung up
+        with suppress(OSError, AdminError, ProbeError, ConnectionLost):  # the server has hung up
             call.result()
 
 

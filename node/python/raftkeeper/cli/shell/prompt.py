@@ -76,7 +76,7 @@ def _prompt_text(interpreter: Interpreter) -> str:
     directory = terminal_safe(context.resolve_or_current(None))
     if len(directory) > DIRECTORY_CHARACTERS_MAX:
         directory = f"...{directory[-DIRECTORY_CHARACTERS_MAX:]}"
-    first, *others = context.options.servers.split(",")
+    first, *others = context.options.addresses.split(",")
     servers = f"{first},..." if others else first
     return f"[{servers}{'' if context.is_connected else ' (not connected)'}] {directory}> "
 

@@ -17,7 +17,7 @@ from raftkeeper.cli.shell.interpreter import Interpreter
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.table import build_options
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.znodes.handshake import ConnectOptions
+from raftkeeper.client.session import Server
 from raftkeeper.protocol import wire
 from raftkeeper.server.node_error import EXIT_FAILED
 
@@ -65,7 +65,7 @@ def _build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _connect_options(parsed: argparse.Namespace) -> ConnectOptions:
+def _connect_options(parsed: argparse.Namespace) -> Server:
     environment = os.environ
     auth = environment.get("RAFTKEEPER_AUTH", "").split()
     if user := environment.get("ZOO_CLIENT_USER"):  # honor the Bitnami image's client credentials
@@ -87,7 +87,7 @@ def _connect_options(parsed: argparse.Namespace) -> ConnectOptions:
     return replace(options, session_timeout_ms=parsed.timeout, allows_read_only=parsed.r)
 
 
-def _run(options: ConnectOptions, words: list[str]) -> int:
+def _run(options: Server, words: list[str]) -> int:
     is_interactive = not words and sys.stdin.isatty()
     front_end = FrontEnd.PROMPT if is_interactive else FrontEnd.ZKCLI_SCRIPT
     with closing(Context(options, front_end)) as context:

@@ -14,8 +14,8 @@ from raftkeeper.cli.plans import ask
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import Client, Event
-from raftkeeper.client.znodes.handshake import ConnectOptions
 from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import wire
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
@@ -37,7 +37,7 @@ class FrontEnd(Enum):
 class Context:
     """The session and output conventions that a znode command runs with. The session is opened on first use."""
 
-    def __init__(self, options: ConnectOptions, front_end: FrontEnd) -> None:
+    def __init__(self, options: Server, front_end: FrontEnd) -> None:
         self.front_end = front_end
         self.directory = None if front_end is FrontEnd.ZKCLI_SCRIPT else "/"
         """The base path for relative paths (changed by `cd`), or None if relative paths are not accepted."""
@@ -56,9 +56,9 @@ class Context:
         return self.front_end is not FrontEnd.SUBCOMMAND
 
     @property
-    def options(self) -> ConnectOptions:
+    def options(self) -> Server:
         """The connection options, including the identities that `addauth` has added."""
-        return self._client.session.options if self._client else self._options
+        return self._client.session.server if self._client else self._options
 
     @property
     def is_connected(self) -> bool:
@@ -71,7 +71,7 @@ class Context:
             raise ClientError("Not connected; run `connect` to open a new session")
         return self._client or self.connect(self._options)
 
-    def connect(self, options: ConnectOptions) -> Client:
+    def connect(self, options: Server) -> Client:
         """Open a new session, and close the previous session only if that succeeds."""
         client = Client(options, self._on_event, self._on_state)
         self.close()

@@ -47,10 +47,10 @@ def connect(
     The session's credentials are reused only if the servers are unchanged.
     """
     options = context.options
-    if servers in {None, options.servers}:
+    if servers in {None, options.addresses}:
         context.connect(options)
     else:
-        context.connect(replace(options, servers=str(servers), identities=()))
+        context.connect(replace(options, addresses=str(servers), identities=()))
         context.directory = context.directory and "/"
 
 

@@ -21,7 +21,7 @@ from raftkeeper.cli.connection import (
 )
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.znodes.handshake import ConnectOptions
+from raftkeeper.client.session import Server
 
 PathArgument = Annotated[str, typer.Argument(help="Path of the znode.")]
 OptionalPath = Annotated[
@@ -55,8 +55,8 @@ def build_options(
     certificate: CertificateOption = None,
     key: KeyOption = None,
     timeout_s: TimeoutOption = 10.0,
-) -> ConnectOptions:
-    """Validate the command-line options for the client port, and return them as `ConnectOptions`."""
+) -> Server:
+    """Validate the command-line options for the client port, and return them as `Server`."""
     tls = None
     if ca or certificate:
         from raftkeeper.client.admin import AdminError, build_tls
@@ -65,15 +65,15 @@ def build_options(
             tls = build_tls(ca, certificate, key)
         except AdminError as error:
             raise ClientError(str(error)) from error
-    options = ConnectOptions(servers, parse_credentials(auth), tls, timeout_s)
+    options = Server(servers, parse_credentials(auth), tls, None, timeout_s, 10_000)
     try:
-        options.endpoints()
+        options.endpoints(allows_chroot=True)
     except ClientError as error:
         raise typer.BadParameter(str(error), param_hint="--server") from error
     return options
 
 
-Connection = Annotated[ConnectOptions, OptionGroup(build_options)]
+Connection = Annotated[Server, OptionGroup(build_options)]
 
 
 class ZnodeCommands(Commands):
@@ -113,7 +113,7 @@ def _with_own_session(
     function: Callable[..., None], omitted: Collection[str]
 ) -> Callable[..., None]:
     @functools.wraps(function)
-    def run(*, connection: ConnectOptions, **values: Any) -> None:
+    def run(*, connection: Server, **values: Any) -> None:
         with closing(Context(connection, FrontEnd.SUBCOMMAND)) as context:
             if exit_code := context.run(function, values):
                 raise typer.Exit(exit_code)

@@ -7,10 +7,11 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from raftkeeper.client.errors import ConnectionLost, ZnodeError
-from raftkeeper.client.znodes.handshake import ConnectOptions
-from raftkeeper.client.znodes.session import Session, State
+from raftkeeper.client.session import Reply, Server
+from raftkeeper.client.znodes.session import BlockingSession, State
 from raftkeeper.client.znodes.watch_registry import EventType, WatchType
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.addresses import chroot_of
 from raftkeeper.protocol.wire import AclEntry, encode_acl
 
 ANY_VERSION: Final = -1
@@ -49,20 +50,20 @@ class Client:
     reached. Reads are resent after a reconnection, but writes are not.
 
     Args:
-        options: The addresses and credentials.
+        server: The addresses and credentials.
         on_event: Called on the session's thread with each watch event.
         on_state: Called on the session's thread when the connection state changes.
     """
 
     def __init__(
         self,
-        options: ConnectOptions,
+        server: Server,
         on_event: Callable[[Event], None] = lambda _: None,
         on_state: Callable[[State], None] = lambda _: None,
     ) -> None:
-        self._chroot = options.chroot
-        self.session = Session(
-            options,
+        self._chroot = chroot_of(server.addresses)
+        self.session = BlockingSession(
+            server,
             lambda event, path, zxid: on_event(Event(event, self._client_path(path), zxid)),
             on_state,
         )
@@ -74,7 +75,7 @@ class Client:
         """Return the path with the chroot prefix."""
         return self._chroot if self._chroot and path == "/" else self._chroot + path
 
-    def send_idempotent(self, requests: Sequence[bytes]) -> list[wire.Response]:
+    def send_idempotent(self, requests: Sequence[bytes]) -> list[Reply]:
         """Pipeline idempotent requests, resending them after a connection loss. Error codes are not checked."""
         for _ in range(RESENDS_MAX):
             with suppress(ConnectionLost):
@@ -206,7 +207,7 @@ def _nullable(data: bytes | None) -> bytes:
     return _NULL if data is None else wire.buffer(data)
 
 
-def _body(responses: list[wire.Response], path: str) -> bytes:
+def _body(responses: list[Reply], path: str) -> bytes:
     (response,) = responses
     if response.error != wire.OK:
         raise ZnodeError(response.error, path)

@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from raftkeeper.client.errors import ZnodeError
+from raftkeeper.client.session import Reply
 from raftkeeper.client.znodes.client import ANY_VERSION, Client
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import child_path
@@ -141,7 +142,7 @@ def _write_all(
 
 def _send(
     client: Client, operation: int, paths: Iterable[str], rest: bytes, batch: int = BATCH
-) -> Iterator[tuple[str, wire.Response]]:
+) -> Iterator[tuple[str, Reply]]:
     """Send one request per path, in batches. `rest` is the part of the request after the path."""
     remaining = iter(paths)
     while part := list(islice(remaining, batch)):

@@ -9,16 +9,14 @@ module do not consume zxids themselves.
 
 import asyncio
 import re
-from contextlib import closing, suppress
+from contextlib import suppress
 from typing import Final
 
-from raftkeeper.client.dial import dial
 from raftkeeper.client.errors import ClientError, ConnectionLost
+from raftkeeper.client.health import ProbeError, send_command
 from raftkeeper.client.session import CONNECT_S, Server, Session, connected
 from raftkeeper.protocol import wire
-
-RESPONSE_BYTES_MAX: Final = 1 << 16
-"""Maximum bytes read from a four-letter command. The needed fields are in the first lines of srvr and mntr."""
+from raftkeeper.protocol.addresses import format_address
 
 EFFECT: Final = (
     "The migration reads ACLs, which advances the zxid of that member only,"
@@ -36,8 +34,8 @@ async def check_source(server: Server, session: Session) -> str:
     Raises:
         ClientError: The source is a member of a RaftKeeper 2.x ensemble, and may have clients.
     """
-    member = "{}:{}".format(*session.endpoint)
-    status = await _run_command(server, session, b"srvr")
+    member = format_address(*session.endpoint)
+    status = await _run_command(server, session, "srvr")
     connections = re.search(r"^Connections: (\d+)", status, re.MULTILINE)
     if connections is None:
         if await _drops_unknown_requests(server):
@@ -81,7 +79,7 @@ async def _is_standalone(server: Server, session: Session, status: str) -> bool:
     # A RaftKeeper 2.x learner also reports "Mode: standalone", because it has no followers. Use `mntr` to tell it
     # apart from a standalone server.
     return "Mode: standalone" in status and "zk_is_leader\t0" not in await _run_command(
-        server, session, b"mntr"
+        server, session, "mntr"
     )
 
 
@@ -96,18 +94,9 @@ async def _drops_unknown_requests(server: Server) -> bool:
         return probe.has_dropped_request
 
 
-async def _run_command(server: Server, session: Session, command: bytes) -> str:
-    """Send a four-letter command to the session's server, and return its response, which may be incomplete."""
-    response = b""
-    with suppress(OSError):  # includes TimeoutError
-        sock = await asyncio.to_thread(dial, session.endpoint, CONNECT_S)
-        async with asyncio.timeout(CONNECT_S):
-            name = session.endpoint[0] if server.tls else None
-            reader, writer = await asyncio.open_connection(
-                sock=sock, ssl=server.tls, server_hostname=name
-            )
-            with closing(writer):
-                writer.write(command)
-                while piece := await reader.read(RESPONSE_BYTES_MAX - len(response)):
-                    response += piece
-    return response.decode(errors="replace")
+async def _run_command(server: Server, session: Session, command: str) -> str:
+    """Send a four-letter command to the session's server, and return its response, or '' if there is none."""
+    address = format_address(*session.endpoint)
+    with suppress(ProbeError):
+        return await asyncio.to_thread(send_command, address, command, CONNECT_S, server.tls)
+    return ""
