@@ -105,7 +105,7 @@ def test_console_pod_mounts_the_client_certificate_but_no_member_keys(
     arguments = session.run_until_forwarding_ends(ConsoleOptions(client_secret="mine"))
     assert "--server=zoo.default.svc:2281" in arguments
     flags = {argument.partition("=")[0] for argument in arguments}
-    assert {"--client-ca", "--client-certificate", "--client-key"} <= flags
+    assert {"--ca", "--certificate", "--key"} <= flags
     secrets = [volume["secret"] for volume in session.pod["spec"]["volumes"] if "secret" in volume]
     assert {item["secretName"]: [key["key"] for key in item["items"]] for item in secrets} == {
         "zoo-admin": ["token"],

@@ -141,6 +141,7 @@ def restore(
         bool,
         typer.Option(
             "--bootstrap-only",
+            hidden=True,
             help="Skip the restore if the data directory already has data, or if this node is "
             "not the one that creates the ensemble (the lowest ID in ensemble.members). "
             "Intended for an init container that runs in every pod.",

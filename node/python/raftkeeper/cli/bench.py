@@ -19,11 +19,13 @@ from raftkeeper.cli.connection import (
     KeyOption,
     ServersOption,
     TimeoutOption,
+    client_tls,
+    parse_credentials,
+    parse_servers,
 )
 from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.output import print_result, print_text, progress_bar
 from raftkeeper.cli.znodes.paths import resolve_path
-from raftkeeper.cli.znodes.table import build_options
 from raftkeeper.client.errors import ClientError
 from raftkeeper.server.node_error import EXIT_FAILED
 
@@ -48,9 +50,12 @@ def build_servers(
     timeout_s: TimeoutOption = 10.0,
 ) -> Servers:
     """Validate the connection options like the znode commands, and return them as `Servers`."""
-    options = build_options(servers=servers, auth=auth, ca=ca, certificate=certificate, key=key)
-    tls = Tls(ca, certificate, key) if options.tls else None
-    return Servers(servers, options.identities, tls, timeout_s)
+    parse_servers(servers, "--server", allows_chroot=True)
+    uses_tls = client_tls(ca, certificate, key) is not None
+    tls = (
+        Tls(ca, certificate, key) if uses_tls else None
+    )  # the load generator reads the files itself
+    return Servers(servers, parse_credentials(auth), tls, timeout_s)
 
 
 def build_load(

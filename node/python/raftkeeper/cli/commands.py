@@ -2,7 +2,7 @@
 
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
@@ -17,7 +17,7 @@ F = TypeVar("F", bound=Callable[..., None])
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 ResultFileOption = Annotated[
     Path | None,
-    typer.Option(help="Also write the result or the error to this file, as JSON."),
+    typer.Option(hidden=True, help="Also write the result or the error to this file, as JSON."),
 ]
 
 
@@ -25,8 +25,8 @@ ResultFileOption = Annotated[
 class OptionGroup:
     """Marks a parameter that is built from several options: `Annotated[T, OptionGroup(factory)]`.
 
-    The factory's keyword-only parameters become options of the command, and its result is passed as
-    the parameter.
+    The factory's parameters become options of the command, and its result is passed as
+    the parameter. Groups can be nested.
     """
 
     factory: Callable[..., object]
@@ -69,23 +69,12 @@ class Commands:
         return register
 
     def _wrap(self, function: Callable[..., None]) -> Callable[..., None]:
-        parameters: list[inspect.Parameter] = []
-        factories: dict[str, Callable[..., object]] = {}
-        for parameter in inspect.signature(function).parameters.values():
-            marker = getattr(parameter.annotation, "__metadata__", (None,))[0]
-            if isinstance(marker, OptionGroup):
-                factories[parameter.name] = marker.factory
-                parameters += inspect.signature(marker.factory).parameters.values()
-            else:
-                parameters.append(parameter)
+        parameters = list(_flatten(function))
 
         @functools.wraps(function)
         def callback(**values: Any) -> None:
             try:
-                for name, factory in factories.items():
-                    options = inspect.signature(factory).parameters
-                    values[name] = factory(**{option: values.pop(option) for option in options})
-                function(**values)
+                _call(function, values)
             except self._errors as error:
                 exit_code = EXIT_USAGE if isinstance(error, self._usage_errors) else EXIT_FAILED
                 fail(
@@ -99,6 +88,27 @@ class Commands:
         callback.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
         callback.__annotations__ = {item.name: item.annotation for item in parameters}
         return callback
+
+
+def _group_of(parameter: inspect.Parameter) -> OptionGroup | None:
+    marker = getattr(parameter.annotation, "__metadata__", (None,))[0]
+    return marker if isinstance(marker, OptionGroup) else None
+
+
+def _flatten(function: Callable[..., object]) -> Iterator[inspect.Parameter]:
+    for parameter in inspect.signature(function).parameters.values():
+        if group := _group_of(parameter):
+            yield from _flatten(group.factory)
+        else:
+            yield parameter.replace(kind=parameter.KEYWORD_ONLY)
+
+
+def _call(function: Callable[..., object], values: dict[str, Any]) -> object:
+    arguments = {
+        name: _call(group.factory, values) if (group := _group_of(parameter)) else values[name]
+        for name, parameter in inspect.signature(function).parameters.items()
+    }
+    return function(**arguments)
 
 
 def _describe(error: Exception) -> str:

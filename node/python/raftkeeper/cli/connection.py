@@ -1,15 +1,23 @@
 """Command-line options for connecting to the client port and the admin port.
 
+Each flag and its environment variable mean the same in every command: `--ca`, `--certificate` and `--key` are for the
+client port, and `--admin-ca`, `--admin-certificate` and `--admin-key` are for the admin port.
+
 The environment variables for these options start with `RAFTKEEPER_` and a single underscore. Server
 settings use `RAFTKEEPER__*`, so both kinds of variable can be set in the same environment.
 """
 
+import ssl
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from raftkeeper.cli.commands import OptionGroup
 from raftkeeper.cli.durations import duration_option
+from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import Server
 from raftkeeper.protocol.addresses import format_address, split_servers
 
 DEFAULT_SERVERS = "127.0.0.1:2181"
@@ -33,14 +41,23 @@ AuthOption = Annotated[
 ]
 CaOption = Annotated[
     Path | None,
-    typer.Option(envvar="RAFTKEEPER_CA", help="CA certificate to verify the server. Enables TLS."),
+    typer.Option(
+        "--ca",
+        envvar="RAFTKEEPER_CA",
+        help="CA certificate to verify the client port. Enables TLS.",
+    ),
 ]
 CertificateOption = Annotated[
-    Path | None, typer.Option(envvar="RAFTKEEPER_CERTIFICATE", help="TLS client certificate.")
+    Path | None,
+    typer.Option(
+        "--certificate",
+        envvar="RAFTKEEPER_CERTIFICATE",
+        help="TLS client certificate for the client port.",
+    ),
 ]
 KeyOption = Annotated[
     Path | None,
-    typer.Option(envvar="RAFTKEEPER_KEY", help="Private key of the TLS client certificate."),
+    typer.Option("--key", envvar="RAFTKEEPER_KEY", help="Private key of --certificate."),
 ]
 TimeoutOption = Annotated[
     float,
@@ -66,19 +83,67 @@ TokenFileOption = Annotated[
 AdminCaOption = Annotated[
     Path | None,
     typer.Option(
-        envvar="RAFTKEEPER_ADMIN_CA", help="CA certificate to verify the admin port. Enables TLS."
+        "--admin-ca",
+        envvar="RAFTKEEPER_ADMIN_CA",
+        help="CA certificate to verify the admin port. Enables TLS.",
     ),
 ]
 AdminCertificateOption = Annotated[
     Path | None,
     typer.Option(
-        envvar="RAFTKEEPER_ADMIN_CERTIFICATE", help="TLS client certificate for the admin port."
+        "--admin-certificate",
+        envvar="RAFTKEEPER_ADMIN_CERTIFICATE",
+        help="TLS client certificate for the admin port.",
     ),
 ]
 AdminKeyOption = Annotated[
     Path | None,
-    typer.Option(envvar="RAFTKEEPER_ADMIN_KEY", help="Private key of the TLS client certificate."),
+    typer.Option(
+        "--admin-key", envvar="RAFTKEEPER_ADMIN_KEY", help="Private key of --admin-certificate."
+    ),
 ]
+
+
+def client_tls(
+    client_ca: CaOption = None,
+    client_certificate: CertificateOption = None,
+    client_key: KeyOption = None,
+) -> ssl.SSLContext | None:
+    """Load the TLS files for the client port, or raise ClientError."""
+    if not (client_ca or client_certificate):
+        return None
+    # Imported lazily, because the import is slow.
+    from raftkeeper.client.admin import AdminError, build_tls
+
+    try:
+        return build_tls(client_ca, client_certificate, client_key)
+    except AdminError as error:
+        raise ClientError(str(error)) from error
+
+
+ClientTls = Annotated[ssl.SSLContext | None, OptionGroup(client_tls)]
+
+
+def client_credentials(*, auth: AuthOption = None, tls: ClientTls) -> Server:
+    """Return the identities and TLS settings for the client port. The caller adds the addresses."""
+    return Server("", parse_credentials(auth), tls)
+
+
+Credentials = Annotated[Server, OptionGroup(client_credentials)]
+
+
+def client_options(
+    *,
+    servers: ServersOption = DEFAULT_SERVERS,
+    credentials: Credentials,
+    timeout_s: TimeoutOption = 10.0,
+) -> Server:
+    """Validate the options of a command that uses only the client port."""
+    parse_servers(servers, "--server", allows_chroot=True)
+    return replace(credentials, addresses=servers, timeout_s=timeout_s, session_timeout_ms=10_000)
+
+
+Connection = Annotated[Server, OptionGroup(client_options)]
 
 
 def parse_addresses(text: str, flag: str) -> tuple[str, ...]:

@@ -1,21 +1,21 @@
 """The `console` command."""
 
 import json
-from pathlib import Path
+from dataclasses import replace
 from typing import Annotated
 
 import typer
 
 from raftkeeper.cli.commands import Commands
-from raftkeeper.cli.connection import AuthOption, parse_credentials, parse_servers
+from raftkeeper.cli.connection import Credentials, parse_servers
 from raftkeeper.cli.ensemble import admin_options
-from raftkeeper.client.admin import AdminClient, AdminError, build_tls
-from raftkeeper.client.session import Server
+from raftkeeper.client.admin import AdminClient, AdminError
+from raftkeeper.client.errors import ClientError
 from raftkeeper.console.options import ConsoleError, ConsoleOptions, parse_public_url
 
 DEFAULT_PORT = 8090
 
-commands = Commands(errors=(AdminError, ConsoleError))
+commands = Commands(errors=(AdminError, ClientError, ConsoleError))
 
 
 @commands.add(
@@ -44,7 +44,8 @@ def console(
         bool, typer.Option("--json", help="Print each sign-in link as a line of JSON.")
     ] = False,
     exit_with_stdin: Annotated[
-        bool, typer.Option("--exit-with-stdin", help="Exit when standard input is closed.")
+        bool,
+        typer.Option("--exit-with-stdin", hidden=True, help="Exit when standard input is closed."),
     ] = False,
     admin: Annotated[AdminClient, admin_options(2.0)],
     servers: Annotated[
@@ -57,23 +58,7 @@ def console(
             "advertise.",
         ),
     ] = None,
-    auth: AuthOption = None,
-    client_ca: Annotated[
-        Path | None,
-        typer.Option(
-            envvar="RAFTKEEPER_CA", help="CA certificate to verify the client port. Enables TLS."
-        ),
-    ] = None,
-    client_certificate: Annotated[
-        Path | None,
-        typer.Option(
-            envvar="RAFTKEEPER_CERTIFICATE", help="TLS client certificate for the client port."
-        ),
-    ] = None,
-    client_key: Annotated[
-        Path | None,
-        typer.Option(envvar="RAFTKEEPER_KEY", help="Private key of --client-certificate."),
-    ] = None,
+    credentials: Credentials,
 ) -> None:
     """Serve the web console and print a sign-in link.
 
@@ -82,10 +67,8 @@ def console(
     """
     from raftkeeper.console.app import run_console  # imported lazily, because the import is slow
 
-    client = Server(
-        "" if servers is None else parse_servers(servers, "--server"),
-        parse_credentials(auth),
-        build_tls(client_ca, client_certificate, client_key),
+    client = replace(
+        credentials, addresses="" if servers is None else parse_servers(servers, "--server")
     )
     url = None if public_url is None else parse_public_url(public_url)
 

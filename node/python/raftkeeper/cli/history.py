@@ -5,7 +5,7 @@ import shlex
 import sys
 import time
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated
 
@@ -18,11 +18,10 @@ from raftkeeper.cli.connection import (
     AdminCaOption,
     AdminCertificateOption,
     AdminKeyOption,
-    AuthOption,
+    Credentials,
     EndpointsOption,
     TimeoutOption,
     TokenFileOption,
-    parse_credentials,
 )
 from raftkeeper.cli.ensemble import open_admin_client
 from raftkeeper.cli.history_text import (
@@ -36,7 +35,6 @@ from raftkeeper.cli.output import fail, print_result, print_text, progress_bar
 from raftkeeper.client.admin import (
     DEFAULT_ENDPOINT,
     AdminError,
-    build_tls,
 )
 from raftkeeper.client.session import Server
 from raftkeeper.history import Deletion, HistoryError, Point, SubtreeRestore
@@ -84,9 +82,9 @@ def _sources(
         "--work-dir": work_dir,
         "--endpoints": None if endpoints == DEFAULT_ENDPOINT else endpoints,
         "--token-file": token_file,
-        "--ca": ca,
-        "--certificate": certificate,
-        "--key": key,
+        "--admin-ca": ca,
+        "--admin-certificate": certificate,
+        "--admin-key": key,
     }
     arguments = tuple(word for flag, value in given.items() if value for word in (flag, str(value)))
     source = history.DirectorySource(from_data_dir) if from_data_dir else ensemble
@@ -178,19 +176,9 @@ def _client_port(
             "the command runs on a member's host. Default: a member from --endpoints.",
         ),
     ] = "",
-    auth: AuthOption = None,
-    client_ca: Annotated[
-        Path | None, typer.Option(help="CA certificate to verify the client port. Enables TLS.")
-    ] = None,
-    client_certificate: Annotated[
-        Path | None, typer.Option(help="TLS client certificate for the client port.")
-    ] = None,
-    client_key: Annotated[
-        Path | None, typer.Option(help="Private key of --client-certificate.")
-    ] = None,
+    credentials: Credentials,
 ) -> ClientPort:
-    tls = build_tls(client_ca, client_certificate, client_key)
-    return ClientPort(Server(into, parse_credentials(auth), tls))
+    return ClientPort(replace(credentials, addresses=into))
 
 
 def _point(

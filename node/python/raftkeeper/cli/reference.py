@@ -32,8 +32,7 @@ def build_reference() -> str:
                 leaf = loaded if name == top_level else loaded.commands[name.split()[-1]]
                 parts.append(f"### {name}\n\n{inspect.cleandoc(leaf.help)}\n")
                 parts.append("```sh\n" + "\n".join(command.examples) + "\n```\n")
-                if leaf.params:
-                    rows = "".join(map(_row, leaf.params))
+                if rows := "".join(_row(item) for item in leaf.params if not item.hidden):
                     parts.append(f"| Argument | Description |\n|---|---|\n{rows}")
     return "\n".join(parts)
 

@@ -9,11 +9,13 @@ import typer
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.connection import (
     DEFAULT_SERVERS,
+    ClientTls,
     ServersOption,
     TimeoutOption,
     parse_servers,
 )
 from raftkeeper.cli.output import fail, format_table, print_json
+from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import Health, MemberReport, assess_health, probe_ensemble
 from raftkeeper.server.node_error import EXIT_FAILED
 from raftkeeper.wording import format_size
@@ -39,7 +41,7 @@ VERBOSE_METRICS = """
     feature_level ensemble_feature_level
 """.split()
 
-commands = Commands()
+commands = Commands(errors=(ClientError,))
 
 
 @commands.add("status", "", "--server zk-1:2181 --verbose")
@@ -51,16 +53,17 @@ def status(
     ] = False,
     as_json: JsonOption = False,
     servers: ServersOption = DEFAULT_SERVERS,
+    tls: ClientTls,
     timeout_s: TimeoutOption = 3.0,
 ) -> None:
     """Show the health and the members of an ensemble.
 
-    One address is enough; the other members are discovered from it. This command uses the plaintext
-    client port and needs no admin token. It exits with 0 if the ensemble is healthy or degraded,
+    One address is enough; the other members are discovered from it. This command uses the client
+    port and needs no admin token. It exits with 0 if the ensemble is healthy or degraded,
     and with 1 if it is unavailable.
     """
     reports = probe_ensemble(
-        parse_servers(servers, "--server", allows_chroot=True).split(","), timeout_s
+        parse_servers(servers, "--server", allows_chroot=True).split(","), timeout_s, tls
     )
     if not any(report.responded for report in reports):
         fail("; ".join(report.error for report in reports), hint=UNREACHABLE_HINT)

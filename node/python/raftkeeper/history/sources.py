@@ -139,7 +139,7 @@ class EnsembleSource:
         if not port:
             raise HistoryError(
                 f"member {member.member_id} has no {'plaintext' if tls is None else 'TLS'} client port",
-                hint="pass --client-ca to use the TLS port, or omit it to use the plaintext port",
+                hint="pass --ca to use the TLS port, or omit it to use the plaintext port",
             )
 
         def fetch_token(_host: str) -> bytes:

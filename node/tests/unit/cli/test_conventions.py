@@ -26,7 +26,7 @@ TYPER_COMMANDS = [name for name in COMMANDS if name != "server"]
 WITHOUT_JSON = {"server", "secret create", "delete", "completion", "version", "shell"}
 CONNECTION_FLAGS = {
     *("--server", "--auth", "--endpoints", "--token-file"),
-    *("--ca", "--certificate", "--key"),
+    *("--ca", "--certificate", "--key", "--admin-ca", "--admin-certificate", "--admin-key"),
 }
 
 
@@ -86,6 +86,14 @@ def test_every_command_that_prints_a_result_accepts_the_json_flag() -> None:
 
 def test_command_groups_have_no_options_of_their_own() -> None:
     assert [name for name in ENTRIES.keys() - COMMANDS.keys() if load_command(name).params] == []
+
+
+def test_connection_flags_mean_the_same_in_every_command() -> None:
+    parameters = [item for name in COMMANDS for item in click_command(name).params]
+    pairs = {(item.opts[0], item.envvar) for item in parameters}
+    flags = [flag for flag, _ in pairs if flag in CONNECTION_FLAGS]
+    variables = [variable for _, variable in pairs if variable]
+    assert (sorted(flags), len(variables)) == (sorted(CONNECTION_FLAGS), len(set(variables)))
 
 
 def test_server_ignores_cli_environment_variables() -> None:

@@ -171,7 +171,7 @@ def _arguments(
         endpoints,
         "--token-file",
         f"{TOKEN_DIR}/{TOKEN_FILE}",
-        "--ca",
+        "--admin-ca",
         f"{PEER_TLS_DIR}/ca.crt",
         "--name",
         backup,

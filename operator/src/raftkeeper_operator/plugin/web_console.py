@@ -147,19 +147,19 @@ def _console_script(
         *("raftkeeper", "console", "--json", "--exit-with-stdin", f"--port={CONSOLE_PORT}"),
         "--endpoints=" + ",".join(f"{host}:{ADMIN_PORT}" for host in hosts),
         f"--token-file={TOKEN_DIR}/{TOKEN_FILE}",
-        f"--ca={PEER_TLS_DIR}/ca.crt",
+        f"--admin-ca={PEER_TLS_DIR}/ca.crt",
         f"--server={options.servers or servers}",
     ]
     if options.read_only:
         command.append("--read-only")
     if options.client_secret:
-        command.append(f"--client-certificate={IDENTITY_DIR}/tls.crt")
-        command.append(f"--client-key={IDENTITY_DIR}/tls.key")
+        command.append(f"--certificate={IDENTITY_DIR}/tls.crt")
+        command.append(f"--key={IDENTITY_DIR}/tls.key")
     # Read the credentials from standard input. Arguments to `kubectl exec` would be recorded in the API server's
     # audit log.
     lines = ["read -r RAFTKEEPER_AUTH", "export RAFTKEEPER_AUTH", shlex.join(command), "kill 1"]
     if uses_tls:
-        lines[2] += ' --client-ca="$ca"'
+        lines[2] += ' --ca="$ca"'
         lines.insert(0, f'ca={CLIENT_TLS_DIR}/ca.crt; [ -f "$ca" ] || ca={SYSTEM_AUTHORITIES}')
     return "\n".join(lines)
 

@@ -91,7 +91,7 @@ spec:
         - zoo-1.zoo-members.default.svc.cluster.local:8081,zoo-0.zoo-members.default.svc.cluster.local:8081
         - --token-file
         - /etc/raftkeeper/admin/token
-        - --ca
+        - --admin-ca
         - /etc/raftkeeper/peer-tls/ca.crt
         - --name
         - nightly-1

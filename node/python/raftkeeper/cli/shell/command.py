@@ -9,9 +9,10 @@ from typing import Annotated, Final
 
 import typer
 
+from raftkeeper.cli.connection import Connection
 from raftkeeper.cli.shell.interpreter import Interpreter
 from raftkeeper.cli.znodes.context import Context, FrontEnd
-from raftkeeper.cli.znodes.table import Connection, ZnodeCommands
+from raftkeeper.cli.znodes.table import ZnodeCommands
 
 SESSION_TIMEOUT_MS: Final = 30_000
 

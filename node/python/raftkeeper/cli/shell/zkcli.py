@@ -11,11 +11,11 @@ from pathlib import Path
 import typer
 
 from raftkeeper.__main__ import EXIT_INTERRUPTED
+from raftkeeper.cli.connection import client_credentials, client_options, client_tls
 from raftkeeper.cli.output import print_text
 from raftkeeper.cli.shell.command import SESSION_TIMEOUT_MS, read_script
 from raftkeeper.cli.shell.interpreter import Interpreter
 from raftkeeper.cli.znodes.context import Context, FrontEnd
-from raftkeeper.cli.znodes.table import build_options
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.protocol import wire
@@ -76,13 +76,9 @@ def _connect_options(parsed: argparse.Namespace) -> Server:
         Path(value) if (value := environment.get(f"RAFTKEEPER_{name}")) else None
         for name in ("CA", "CERTIFICATE", "KEY")
     )
-    options = build_options(
-        servers=parsed.server,
-        auth=auth,
-        ca=ca,
-        certificate=certificate,
-        key=key,
-        timeout_s=parsed.timeout / 1000,
+    credentials = client_credentials(auth=auth, tls=client_tls(ca, certificate, key))
+    options = client_options(
+        servers=parsed.server, credentials=credentials, timeout_s=parsed.timeout / 1000
     )
     return replace(options, session_timeout_ms=parsed.timeout, allows_read_only=parsed.r)
 

@@ -8,17 +8,8 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.cli.commands import Commands, F, OptionGroup
-from raftkeeper.cli.connection import (
-    DEFAULT_SERVERS,
-    AuthOption,
-    CaOption,
-    CertificateOption,
-    KeyOption,
-    ServersOption,
-    TimeoutOption,
-    parse_credentials,
-)
+from raftkeeper.cli.commands import Commands, F
+from raftkeeper.cli.connection import Connection
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
@@ -45,35 +36,6 @@ StatOption = Annotated[bool, typer.Option("--stat", "-s", help="Also print the z
 WatchOption = Annotated[
     bool, typer.Option("--watch", "-w", help="Set a watch that reports the next change.")
 ]
-
-
-def build_options(
-    *,
-    servers: ServersOption = DEFAULT_SERVERS,
-    auth: AuthOption = None,
-    ca: CaOption = None,
-    certificate: CertificateOption = None,
-    key: KeyOption = None,
-    timeout_s: TimeoutOption = 10.0,
-) -> Server:
-    """Validate the command-line options for the client port, and return them as `Server`."""
-    tls = None
-    if ca or certificate:
-        from raftkeeper.client.admin import AdminError, build_tls
-
-        try:
-            tls = build_tls(ca, certificate, key)
-        except AdminError as error:
-            raise ClientError(str(error)) from error
-    options = Server(servers, parse_credentials(auth), tls, None, timeout_s, 10_000)
-    try:
-        options.endpoints(allows_chroot=True)
-    except ClientError as error:
-        raise typer.BadParameter(str(error), param_hint="--server") from error
-    return options
-
-
-Connection = Annotated[Server, OptionGroup(build_options)]
 
 
 class ZnodeCommands(Commands):
