@@ -7,19 +7,6 @@ import gc
 import signal
 import sys
 
-SERVES = "--handed-over"
-"""Internal first argument that makes this process run a node whose configuration has already been validated.
-
-The `handover` module passes it when it re-executes the interpreter.
-"""
-
-DEV = "--dev"
-"""The flag that starts a disposable development node.
-
-The serving process recognizes the flag only if it is the first of the original command-line
-arguments.
-"""
-
 EXIT_INTERRUPTED = 130
 """The shell's conventional exit code for SIGINT (128 + 2)."""
 
@@ -27,16 +14,13 @@ EXIT_INTERRUPTED = 130
 def main() -> int:
     """Run the command and return the process exit code."""
     try:
-        if sys.argv[1:2] == [SERVES]:
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
-            from raftkeeper.cli.serve import main as run
-        else:
-            if sys.argv[1:2] == ["server"]:
-                # SIGHUP would kill the node until its reload handler is installed, so block the signal for now. The
-                # web console's process inherits the signal mask, so a SIGHUP to the whole process group does not
-                # kill the console either.
-                signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
-            from raftkeeper.cli.main import main as run
+        if sys.argv[1:2] == ["server"]:
+            # SIGHUP would kill the node until its reload handler is installed, so block the signal for now. The
+            # web console's process inherits the signal mask, so a SIGHUP to the whole process group does not
+            # kill the console either.
+            signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
+        from raftkeeper.cli.main import main as run
+
         return run()
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED

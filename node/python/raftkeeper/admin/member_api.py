@@ -32,7 +32,7 @@ from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.view import NodeParts
 
 OPENAPI_FILE = Path(__file__).with_name("openapi.json")
-"""The OpenAPI document. `admin.openapi` generates it in advance, so that the server need not import pydantic."""
+"""The OpenAPI document. `admin.openapi` generates it in advance, because that takes too long for the event loop."""
 
 
 class MemberApi:

@@ -1,7 +1,6 @@
 """Builds a route's request model from an HTTP request, and enforces the model's types and constraints.
 
-Parsing is strict: unknown fields are rejected, so that a misspelled `force` is not silently ignored. This module
-does not use pydantic, because importing it would increase the server's memory use.
+Parsing is strict: unknown fields are rejected, so that a misspelled `force` is not silently ignored.
 """
 
 import json

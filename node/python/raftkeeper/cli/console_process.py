@@ -9,7 +9,6 @@ from typing import Final
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.server.peers.authentication import make_secret_file
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.handover import RUN_MODULE
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage.files import RealFiles
 
@@ -50,7 +49,7 @@ def enable_admin_api(config: Config) -> dict[str, str]:
 
 
 def start_console(config: Config, flags: Mapping[str, str]) -> None:
-    """Start the console as a child process. It survives an exec of this process, and exits when this process dies.
+    """Start the console as a child process, which exits when this process dies.
 
     Raises:
         ConfigError: The admin API uses TLS, and RAFTKEEPER_ADMIN_CA is not set.
@@ -58,15 +57,15 @@ def start_console(config: Config, flags: Mapping[str, str]) -> None:
     environment = {**_connection_variables(config, os.environ), **os.environ}
     if config.admin.token_file:
         environment["RAFTKEEPER_ADMIN_TOKEN_FILE"] = config.admin.token_file
-    command = [*RUN_MODULE, "raftkeeper", "console", "--exit-with-stdin"]
+    # Without -P, a file such as `secrets.py` in the current directory would replace the standard module.
+    command = [sys.executable, "-P", "-m", "raftkeeper", "console", "--exit-with-stdin"]
     command += [f"--{name.removeprefix(FLAG_PREFIX)}={value}" for name, value in flags.items()]
     # Use a pipe to make the console exit with the node. The console reads the pipe as its stdin and exits on EOF.
     # The node holds the write end, which the kernel closes when the node exits.
-    reader, writer = os.pipe()
+    reader, _writer = os.pipe()
     actions = [(os.POSIX_SPAWN_DUP2, reader, 0)]
     pid = os.posix_spawn(sys.executable, command, environment, file_actions=actions)
     os.close(reader)
-    os.set_inheritable(writer, True)
     with suppress(OSError):  # the console may already have exited
         os.setpriority(os.PRIO_PROCESS, pid, os.nice(0) + NICENESS)
 

@@ -16,7 +16,7 @@ PORT_FLAG = "--client-port"
 def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
     """Create a temporary data directory, and yield the user's flags merged with those that --dev implies.
 
-    The directory is removed when the block exits. If the process calls exec first, the new program must remove it.
+    The directory is removed when the block exits.
     """
     if DATA_FLAG in flags:
         raise ConfigError(
@@ -25,7 +25,9 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
             ]
         )
     try:
-        temporary = tempfile.TemporaryDirectory(prefix="raftkeeper-dev-")
+        temporary = tempfile.TemporaryDirectory(
+            prefix="raftkeeper-dev-", ignore_cleanup_errors=True
+        )
     except OSError as error:
         raise ConfigError(
             [
@@ -33,13 +35,13 @@ def dev_flags(flags: Mapping[str, str]) -> Iterator[dict[str, str]]:
             ]
         ) from error
     with temporary as directory:
-        merged = {**implied_flags(flags), **flags, DATA_FLAG: str(Path(directory).absolute())}
+        merged = {**_implied_flags(flags), **flags, DATA_FLAG: str(Path(directory).absolute())}
         if merged.get(PORT_FLAG) == "0":
             merged[PORT_FLAG] = str(reserve_port())
         yield merged
 
 
-def implied_flags(flags: Mapping[str, str]) -> dict[str, str]:
+def _implied_flags(flags: Mapping[str, str]) -> dict[str, str]:
     """Return the defaults that --dev implies, given the user's flags."""
     return {
         # Disable HTTP unless a port is given, because the default port would collide with other

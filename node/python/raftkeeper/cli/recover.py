@@ -12,7 +12,7 @@ from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOpti
 from raftkeeper.cli.output import format_fields, print_result, progress_bar
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.recovery_setting import parse_recovery
+from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, flag_name, load_config
 from raftkeeper.server.startup import build_engine, open_directory
 from raftkeeper.server.state.forced_recovery import (

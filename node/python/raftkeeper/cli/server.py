@@ -1,74 +1,90 @@
-"""The `server` command: validates the configuration, then replaces this process with one that runs `cli.serve`.
+"""The `server` command, which runs a node in this process.
 
-The flags come from the settings schema and are parsed without Typer, so that a node starts faster.
+The flags come from the settings schema and are parsed without Typer. Import only what a running node needs, because
+every imported module stays in memory.
 """
 
 import os
 import sys
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
-from raftkeeper.__main__ import DEV, SERVES
 from raftkeeper.cli.settings_help import build_help
+from raftkeeper.server.memory.system import tune_allocator
 from raftkeeper.server.node_error import EXIT_OK, EXIT_USAGE
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.handover import exec_with
-from raftkeeper.server.settings.sources import (
-    ConfigError,
-    load_config,
-    settings_by_flag,
-)
+from raftkeeper.server.settings.sources import ConfigError, load_config, settings_by_flag
 
 CONSOLE = "--console"
+DEV = "--dev"
 
 
 def run_server(arguments: Sequence[str]) -> int:
-    """Replace this process with a running node. Return an exit code only for --help or an invalid configuration."""
+    """Run a node with the given command-line arguments, and return its exit code."""
     if "--help" in arguments or "-h" in arguments:
         with suppress(BrokenPipeError):  # stdout may be piped to `head`
             print(build_help(), flush=True)
         return EXIT_OK
-    try:
-        others = [argument for argument in arguments if argument not in {DEV, CONSOLE}]
-        file, flags = parse_flags(others)
-        load = _load_with_console if CONSOLE in arguments else load_settings
-        if DEV in arguments:
-            from raftkeeper.cli.dev_mode import dev_flags
+    with ExitStack() as cleanup:
+        try:
+            file, flags = parse_flags([one for one in arguments if one not in {DEV, CONSOLE}])
+            if DEV in arguments:
+                from raftkeeper.cli.dev_mode import dev_flags
 
-            with dev_flags(flags) as flags:
-                exec_with(
-                    load(file, flags), SERVES, [DEV, *(one for one in arguments if one != DEV)]
-                )
-        config = load(file, flags)
-    except ConfigError as error:
-        for problem in error.problems:
-            print(f"raftkeeper: {problem}", file=sys.stderr)
-        return EXIT_USAGE
-    return exec_with(config, SERVES, arguments)
+                flags = cleanup.enter_context(dev_flags(flags))
+            if CONSOLE in arguments:
+                flags = _start_console(file, flags)
+            config = load_config(file, os.environ, flags)
+        except ConfigError as error:
+            for problem in error.problems:
+                print(f"raftkeeper: {problem}", file=sys.stderr)
+            return EXIT_USAGE
+        return serve(config, partial(_reload, file, flags))
 
 
-def load_settings(file: Path | None, flags: dict[str, str]) -> Config:
-    """Load the configuration from the file, the environment and the flags."""
+def serve(config: Config, reload: Callable[[], Config] | None = None) -> int:
+    """Run a node until it stops, and return its exit code. `reload` reads the configuration again after SIGHUP."""
+    tune_allocator()
+    from raftkeeper.admin.four_letter import FourLetter
+    from raftkeeper.server.app import Surfaces, run
+
+    http = metrics = admin = reconfig = None
+    if config.http.enabled:
+        from raftkeeper.admin.http_api import HttpApi
+
+        http, metrics = HttpApi, partial(HttpApi, metrics_only=True)
+    if config.admin.enabled:
+        from raftkeeper.admin.admin_server import AdminServer
+
+        admin = AdminServer
+    if config.features.reconfig:
+        from raftkeeper.admin.reconfig_command import open_reconfig
+
+        reconfig = open_reconfig
+    surfaces = Surfaces(
+        commands=FourLetter, http=http, admin=admin, reconfig=reconfig, metrics=metrics
+    )
+    return run(config, surfaces, reload)
+
+
+def _reload(file: Path | None, flags: dict[str, str]) -> Config:
+    # A pipe was already drained at startup, so reading it again would block or return an empty configuration.
+    if file is not None and file.exists() and not file.is_file():
+        raise ConfigError([f"{file}: is not a regular file, so it cannot be reloaded"])
     return load_config(file, os.environ, flags)
 
 
-def load_for_console(file: Path | None, flags: dict[str, str]) -> Config:
-    """Load the configuration with the admin API enabled, ignoring the console's own flags."""
+def _start_console(file: Path | None, flags: dict[str, str]) -> dict[str, str]:
+    """Start the console, and return the node's flags, which enable the admin API for it."""
     from raftkeeper.cli import console_process
 
-    flags = {name: value for name, value in flags.items() if name not in console_process.FLAGS}
-    return load_settings(file, flags | console_process.enable_admin_api(load_settings(file, flags)))
-
-
-def _load_with_console(file: Path | None, flags: dict[str, str]) -> Config:
-    """Load the configuration with the admin API enabled, and start the console for it."""
-    from raftkeeper.cli import console_process
-
-    config = load_for_console(file, flags)
-    console_flags = {name: flags[name] for name in console_process.FLAGS if name in flags}
-    console_process.start_console(config, console_flags)
-    return config
+    own = {name: flags[name] for name in console_process.FLAGS if name in flags}
+    flags = {name: value for name, value in flags.items() if name not in own}
+    flags |= console_process.enable_admin_api(load_config(file, os.environ, flags))
+    console_process.start_console(load_config(file, os.environ, flags), own)
+    return flags
 
 
 def parse_flags(arguments: Sequence[str]) -> tuple[Path | None, dict[str, str]]:

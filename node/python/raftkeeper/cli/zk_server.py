@@ -6,9 +6,7 @@ import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NoReturn
 
-from raftkeeper.__main__ import SERVES
 from raftkeeper.migration.container.variants import VARIANTS, Variant
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
 
@@ -21,7 +19,7 @@ different meanings.
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run `setup` or `start` and return the exit code. A successful `start` replaces this process with the node."""
+    """Run `setup` or `start` and return the exit code. `start` runs the node in this process."""
     variant_type = VARIANTS.get(os.environ.get(VARIANT_VARIABLE, ""))
     if variant_type is None:
         _notify(f"{VARIANT_VARIABLE} must be one of: {', '.join(VARIANTS)}")
@@ -32,7 +30,7 @@ def main(arguments: Sequence[str]) -> int:
                 variant_type(os.environ).write_files(_notify)
                 return EXIT_OK
             case ["start", file]:
-                _start(Path(file), variant_type(os.environ))
+                return _start(Path(file), variant_type(os.environ))
             case _:
                 _notify("invalid arguments: expected `setup` or `start FILE`")
     except NodeError as error:
@@ -44,18 +42,19 @@ def main(arguments: Sequence[str]) -> int:
     return EXIT_USAGE
 
 
-def _start(file: Path, variant: Variant) -> NoReturn:
+def _start(file: Path, variant: Variant) -> int:
     # Import these modules lazily, so that the `setup` command starts quickly.
+    from raftkeeper.cli.server import serve
     from raftkeeper.migration.container.settings import load_settings
     from raftkeeper.migration.container.volume import CONVERT_FROM, Volume
     from raftkeeper.migration.offline.content import ConversionError
     from raftkeeper.server.logs import set_up_logging
-    from raftkeeper.server.settings.handover import exec_with
+    from raftkeeper.server.memory.system import release_free_memory, tune_allocator
     from raftkeeper.server.settings.sources import ConfigError
     from raftkeeper.storage import StorageError
 
-    # If the node starts, exec replaces this process, so the temporary directory is never removed. This is
-    # intentional: the running node reloads files from that directory.
+    tune_allocator()  # before a conversion starts threads
+    # The running node reloads files from this directory.
     with tempfile.TemporaryDirectory(prefix="raftkeeper-") as private:
         try:
             settings = load_settings(file, variant, Path(private), _notify)
@@ -69,7 +68,8 @@ def _start(file: Path, variant: Variant) -> NoReturn:
                 config = config.model_copy(update={"ensemble": waiting})
         except (ConfigError, ConversionError, StorageError) as error:
             raise NodeError(str(error)) from error
-        exec_with(config, SERVES, [str(file)])
+        release_free_memory()  # a conversion held the whole tree
+        return serve(config)
 
 
 def _notify(message: str) -> None:

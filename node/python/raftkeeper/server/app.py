@@ -8,9 +8,9 @@ before anything is modified.
 import asyncio
 import gc
 import socket
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from raftkeeper._engine import Engine, EngineError, Inspector
 from raftkeeper.raft import AcknowledgedEntryLost, MembershipTooNew
@@ -28,6 +28,7 @@ from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, Node
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.reloading_files import watch_files
 from raftkeeper.server.sasl import SaslAuthenticator, open_mechanisms
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.node_settings import build_settings, build_transport
 from raftkeeper.server.settings.reloading import ConfigReloader
 from raftkeeper.server.shutdown import StopRequest, drain
@@ -49,9 +50,6 @@ from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, StorageError, Writer
 from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
 
@@ -84,21 +82,22 @@ class Surfaces:
     metrics: Callable[[NodeView], HttpSurface] | None = None
 
 
-def run(config: "Config", surfaces: Surfaces, reload_command: Sequence[str] = ()) -> int:
+def run(config: Config, surfaces: Surfaces, reload: Callable[[], Config] | None = None) -> int:
     """Run a node until it receives a stop signal or fails.
 
     Args:
         config: The validated configuration.
         surfaces: Factories for the four-letter commands, HTTP servers and reconfig handler.
-        reload_command: The program that validates the configuration after SIGHUP. See `ConfigReloader`.
+        reload: Reads the configuration again after SIGHUP. See `ConfigReloader`.
 
     Returns:
         The process exit code.
     """
+    config = config.model_copy(deep=True)  # a reload must not change the shared default sections
     set_up_logging(config.log.level, config.log.format)
     try:
         with open_audit_log(config.log.audit_file) as audit:
-            return _run_loop(Node(config, surfaces, audit).run(reload_command))
+            return _run_loop(Node(config, surfaces, audit).run(reload))
     except NodeError as error:
         log.error("node.failed", reason=str(error))
         return EXIT_FAILED
@@ -120,7 +119,7 @@ def _run_loop(main: Awaitable[int]) -> int:
 class Node:
     """The lifecycle of one node. An instance can be run only once."""
 
-    def __init__(self, config: "Config", surfaces: Surfaces, audit: AuditLog | None) -> None:
+    def __init__(self, config: Config, surfaces: Surfaces, audit: AuditLog | None) -> None:
         self._config = config
         self._audit = audit
         self._surfaces = surfaces
@@ -131,9 +130,9 @@ class Node:
         self._mechanisms = open_mechanisms(config.auth)
         self._authenticator: SaslAuthenticator | None = None
 
-    async def run(self, reload_command: Sequence[str] = ()) -> int:
+    async def run(self, reload: Callable[[], Config] | None = None) -> int:
         """Start the node, serve until it is stopped, and return the exit code."""
-        reloader = ConfigReloader(self._config, reload_command, self._apply_reloadable_settings)
+        reloader = ConfigReloader(self._config, reload, self._apply_reloadable_settings)
         self._view.config_reload_failed = lambda: reloader.has_failed
         reloading = asyncio.create_task(reloader.run())
         watching = asyncio.create_task(watch_files())

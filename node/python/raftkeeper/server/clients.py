@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from raftkeeper._engine import ClientServer, Engine
 from raftkeeper.server import limits
@@ -19,12 +19,10 @@ from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.listening import bind, close_all
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.startup_responder import StartupResponder
 from raftkeeper.server.tls import ClientTls
 from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
 
@@ -55,7 +53,7 @@ class Clients:
     Construction binds the ports, and `serve` starts the threads.
     """
 
-    def __init__(self, config: "Config", clock: Clock, scheduler: Scheduler) -> None:
+    def __init__(self, config: Config, clock: Clock, scheduler: Scheduler) -> None:
         """Bind the ports, or raise NodeError if one is in use or the certificate is unusable."""
         settings = config.client
         self.deliver: Callable[[], None] = _deliver_nothing

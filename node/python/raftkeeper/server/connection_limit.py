@@ -3,15 +3,13 @@
 import resource
 import sys
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.budget import MemoryBudget
 from raftkeeper.server.node_error import NodeError
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.client_sections import Client
+from raftkeeper.server.settings.client_sections import Client
 
 log = get_logger(__name__)
 
@@ -50,7 +48,7 @@ class ConnectionLimit:
     """What determines `total`: "setting", "memory" or "open_files"."""
 
 
-def establish_connection_limit(client: "Client", budget: MemoryBudget) -> ConnectionLimit:
+def establish_connection_limit(client: Client, budget: MemoryBudget) -> ConnectionLimit:
     """Determine and log the connection limit, and raise the process's open file limit to match.
 
     Raises:

@@ -2,16 +2,14 @@
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Log
+from raftkeeper.server.settings.config import Log
 
 
 class LogLevel:
     """Switches between the configured log level and an override. Use it only on the event loop."""
 
-    def __init__(self, settings: "Log") -> None:
+    def __init__(self, settings: Log) -> None:
         self.current: str = settings.level
         self._settings = settings
         self._timer: asyncio.TimerHandle | None = None

@@ -9,7 +9,6 @@ import secrets
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import AcknowledgedEntryLost, MembershipTooNew, RaftConfig, RaftCore
@@ -19,7 +18,8 @@ from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import CorruptData, NodeError
-from raftkeeper.server.settings.recovery_setting import parse_recovery
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.server.state.forced_recovery import (
     SECRET_BYTES,
     RecoveryRejected,
@@ -41,9 +41,6 @@ from raftkeeper.storage import (
 )
 from raftkeeper.storage.foreign_data import describe_foreign_data
 
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
-
 log = get_logger(__name__)
 
 
@@ -59,7 +56,7 @@ class OpenData:
     snapshot_load_us: int
 
 
-def build_engine(config: "Config") -> Engine:
+def build_engine(config: Config) -> Engine:
     """Create an empty engine with the configured limits and features."""
     budget = read_budget(config)
     # Keep the response limit above the request limit, so that any znode that a client can write can
@@ -93,7 +90,7 @@ def build_engine(config: "Config") -> Engine:
     return engine
 
 
-def lock_data(config: "Config") -> DataDirectory:
+def lock_data(config: Config) -> DataDirectory:
     """Lock the data directory, first moving aside data that a forced recovery has superseded.
 
     Raises:
@@ -119,7 +116,7 @@ def lock_data(config: "Config") -> DataDirectory:
     return open_directory(config)
 
 
-def open_directory(config: "Config") -> DataDirectory:
+def open_directory(config: Config) -> DataDirectory:
     """Lock the data directory without applying `ensemble.recovery`.
 
     Raises:
@@ -137,7 +134,7 @@ def open_directory(config: "Config") -> DataDirectory:
         ) from error
 
 
-def _build_options(config: "Config") -> StorageOptions:
+def _build_options(config: Config) -> StorageOptions:
     return StorageOptions(
         segment_bytes=config.storage.segment_bytes,
         snapshots_kept=config.snapshot.retain,
@@ -147,7 +144,7 @@ def _build_options(config: "Config") -> StorageOptions:
 
 
 async def open_data(
-    config: "Config", directory: DataDirectory, transport: Discovery | None, clock: Clock
+    config: Config, directory: DataDirectory, transport: Discovery | None, clock: Clock
 ) -> OpenData:
     """Load a locked data directory, or initialize it if it is empty.
 
@@ -209,7 +206,7 @@ def _log_lost_tail(recovered: Recovered) -> None:
         )
 
 
-def _build_core_config(config: "Config", identity: Identity) -> RaftConfig:
+def _build_core_config(config: Config, identity: Identity) -> RaftConfig:
     budget = read_budget(config)
     return RaftConfig(
         member_id=identity.member_id,
@@ -222,7 +219,7 @@ def _build_core_config(config: "Config", identity: Identity) -> RaftConfig:
     )
 
 
-def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
+def _apply_recovery_setting(config: Config, directory: DataDirectory) -> None:
     """Perform the forced recovery in `ensemble.recovery` if this node is the survivor.
 
     This function blocks while it reads the snapshot and the log.

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from raftkeeper._engine import TlsConfig, certificate_dates
 from raftkeeper.server import limits
@@ -21,9 +21,7 @@ from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.client_sections import Client
+from raftkeeper.server.settings.client_sections import Client
 
 log = get_logger(__name__)
 
@@ -131,7 +129,7 @@ class AdminTls(TlsFiles[ssl.SSLContext]):
 class ClientTls(TlsFiles[TlsConfig]):
     """Provides the client port's TLS configuration. `Clients.reload_certificate` passes it to the I/O threads."""
 
-    def __init__(self, settings: "Client") -> None:
+    def __init__(self, settings: Client) -> None:
         self._client_auth = settings.tls_client_auth
         key = Path(settings.tls_key or settings.tls_certificate)
         ca = Path(settings.tls_ca) if settings.tls_ca else None

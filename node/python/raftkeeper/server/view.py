@@ -8,7 +8,6 @@ from functools import cache
 from importlib import metadata
 from pathlib import Path
 from time import gmtime, strftime
-from typing import TYPE_CHECKING
 
 from raftkeeper import _engine
 from raftkeeper._engine import Engine
@@ -23,14 +22,12 @@ from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.memory.monitor import MemoryMonitor
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.history_retention import HistoryRetention
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.superuser_token import SuperuserToken
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.storage import DataDirectory, Identity, Writer
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
 
 
 def node_version() -> str:
@@ -65,7 +62,7 @@ class NodeParts:
 class NodeView:
     """The state of a node from startup to shutdown. `parts` is None until the data is loaded."""
 
-    config: "Config"
+    config: Config
     clock: Clock
     member_id: int = 1
     directory: DataDirectory | None = None

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.__main__ import SERVES
 from raftkeeper.cli.main import main
 from raftkeeper.cli.server import parse_flags
 from raftkeeper.cli.settings_help import build_help, build_reference
@@ -78,9 +77,9 @@ def test_version_matches_package_metadata(capsys: pytest.CaptureFixture[str]) ->
 
 def test_server_process_does_not_import_cli_libraries() -> None:
     code = (
-        "import sys, raftkeeper.cli.serve, raftkeeper.admin.http_api\n"
+        "import sys, raftkeeper.cli.server, raftkeeper.server.app, raftkeeper.admin.http_api\n"
         "import raftkeeper.admin.admin_server, raftkeeper.admin.reconfig_command\n"
-        "print([name for name in ('typer', 'rich', 'pydantic') if name in sys.modules])"
+        "print([name for name in ('typer', 'rich') if name in sys.modules])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "[]"
@@ -104,7 +103,7 @@ sys.exit(main())
 
 @pytest.mark.parametrize(
     ("module", "argument"),
-    [("pydantic", "server"), ("typer", "version"), ("raftkeeper.server.app", SERVES)],
+    [("pydantic", "server"), ("typer", "version"), ("raftkeeper.server.app", "server")],
 )
 def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: str) -> None:
     command = [sys.executable, "-c", INTERRUPTED, module, argument]

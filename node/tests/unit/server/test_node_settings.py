@@ -7,10 +7,8 @@ import pytest
 
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.scheduler import Scheduler
-from raftkeeper.server.settings.config import Config, section_models
-from raftkeeper.server.settings.handover import parse_config
+from raftkeeper.server.settings.ensemble_sections import RecoverySetting, parse_recovery
 from raftkeeper.server.settings.node_settings import build_transport
-from raftkeeper.server.settings.recovery_setting import RecoverySetting, parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
 
@@ -57,19 +55,6 @@ def test_tls_names_restrict_peer_certificates(tmp_path: Path) -> None:
 def test_tls_names_setting_requires_a_certificate() -> None:
     with pytest.raises(ConfigError, match="tls_names"):
         load_config(None, {}, {"--peer-tls-names": "*.members.svc"})
-
-
-def test_settings_round_trip_through_json() -> None:
-    config = Config.model_validate(
-        {"storage": {"data_dir": "/d"}, "four_letter": {"whitelist": ["srvr"]}}
-    )
-    arrived = parse_config(config.model_dump_json().encode())
-    for section, model in section_models().items():
-        for key in model.model_fields:
-            wanted = getattr(getattr(config, section), key)
-            got = getattr(getattr(arrived, section), key)
-            assert (got, type(got)) == (wanted, type(wanted)), f"{section}.{key}"
-    assert arrived.record_bytes_max == config.record_bytes_max
 
 
 def test_recovery_setting_parses_epoch_and_survivor() -> None:

@@ -11,17 +11,15 @@ incarnation, so it cannot be mistaken for the original.
 import asyncio
 import os
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.feature_level import level_of_all
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.settings.recovery_setting import parse_recovery
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.storage import DataDirectory, Identity
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
 
@@ -63,7 +61,7 @@ class Discovery(Protocol):
 
 
 async def find_identity(
-    config: "Config", directory: DataDirectory, transport: Discovery | None
+    config: Config, directory: DataDirectory, transport: Discovery | None
 ) -> tuple[Identity, Membership | None]:
     """Load or create this node's identity. A node may wait indefinitely to be added; cancel the task to stop it.
 
@@ -118,7 +116,7 @@ async def find_identity(
 
 
 async def resume_bootstrap(
-    config: "Config", identity: Identity, transport: Discovery | None
+    config: Config, identity: Identity, transport: Discovery | None
 ) -> Membership | None:
     """Rebuild the initial membership after an interrupted bootstrap.
 
@@ -156,7 +154,7 @@ def _as_waiting(directory: DataDirectory, known: Identity | None, epoch: int) ->
 
 
 def _bootstrap_alone(
-    config: "Config", directory: DataDirectory, waiting: Identity | None
+    config: Config, directory: DataDirectory, waiting: Identity | None
 ) -> tuple[Identity, Membership | None]:
     incarnation = waiting.incarnation if waiting else os.urandom(16)
     epoch = waiting.recovery_epoch if waiting else 0
@@ -169,7 +167,7 @@ def _bootstrap_alone(
     return identity, Membership.initial(members, config.ensemble.feature_level_max)
 
 
-def describe_self(config: "Config", identity: Identity) -> Member:
+def describe_self(config: Config, identity: Identity) -> Member:
     """Return the `Member` record that describes this node in a membership."""
     settings = config.ensemble
     address = config.peer_address if config.has_peer_port else ""
@@ -183,7 +181,7 @@ def describe_self(config: "Config", identity: Identity) -> Member:
     )
 
 
-def warn_on_member_config_mismatch(config: "Config", member: Member | None) -> None:
+def warn_on_member_config_mismatch(config: Config, member: Member | None) -> None:
     """Warn if the configured zone or priority differs from the membership.
 
     The membership takes precedence, so that a restart does not undo a change made through the admin
@@ -204,7 +202,7 @@ def warn_on_member_config_mismatch(config: "Config", member: Member | None) -> N
 
 
 async def _wait_for_members(
-    config: "Config",
+    config: Config,
     listed: dict[int, str],
     incarnation: bytes,
     transport: Discovery,

@@ -1,7 +1,6 @@
 """Limits on member attributes, shared by the configuration, the handshake and the admin API.
 
-The membership is stored in every snapshot, so it must stay small. This module must not import the
-configuration schema (see `handover`).
+The membership is stored in every snapshot, so it must stay small.
 """
 
 from typing import Final

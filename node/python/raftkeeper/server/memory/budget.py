@@ -5,12 +5,10 @@ freed before a new one is loaded. See docs/operating/memory.md for the shares at
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from raftkeeper.server.memory.system import find_cgroup_limit_files, read_limit
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.config import Config
 
 MIB: Final = 1024 * 1024
 
@@ -106,7 +104,7 @@ class MemoryBudget:
         return (self.limit_bytes - RUNTIME_BYTES - buffers) * STATE_PERCENT // 100
 
 
-def read_budget(config: "Config") -> MemoryBudget:
+def read_budget(config: Config) -> MemoryBudget:
     """Return the memory budget for this configuration and the process's current memory limit."""
     limit = read_limit(config.memory.limit_bytes, find_cgroup_limit_files())
     return MemoryBudget.divide(limit.limit_bytes, config.client.memory_bytes_max)

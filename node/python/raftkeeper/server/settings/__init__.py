@@ -1,17 +1,10 @@
-"""Node configuration: the schema, its sources, and the settings derived from it.
-
-The serving process never loads the schema, because pydantic costs 18 MB of memory (see
-`handover.py`). Other server modules import the schema only under `TYPE_CHECKING`.
-"""
+"""Node configuration: the schema, its sources, and the settings derived from it."""
 
 FOUR_LETTER_WORDS = (
     "apiv clrs conf cons crst csnp dirs dump envi ftfl isro lgif mntr pfev rqld ruok srst srvr stat uptm wchc wchp "
     "wchs ydld"
 ).split()
-"""Names of the supported four-letter commands, which the admin package implements.
-
-They are defined here so that the serving process can read them without loading the schema.
-"""
+"""Names of the supported four-letter commands, which the admin package implements."""
 
 RELOADABLE = (
     "admin.tls_admin_names",

@@ -1,13 +1,13 @@
 """Configuration schema, shared by the TOML file, environment variables and flags.
 
 The reference page and `raftkeeper server --help` are generated from these models. `sources` loads
-the values. The serving process may import this module only for annotations (see `handover`).
+the values.
 """
 
 from pathlib import Path
 from typing import Literal, Self
 
-from pydantic import Field, computed_field, model_validator
+from pydantic import Field, model_validator
 
 from raftkeeper.protocol.addresses import format_address, is_address, is_loopback
 from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
@@ -251,7 +251,6 @@ class Admin(Section):
         "admin role.",
     )
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def enabled(self) -> bool:
         """Whether an authentication method is configured."""
@@ -273,10 +272,7 @@ class Admin(Section):
 
 
 class Config(Section):
-    """The complete configuration of a node.
-
-    Derived values are computed fields, so that `handover` serializes them with the settings.
-    """
+    """The complete configuration of a node."""
 
     client: Client = Client()
     session: Session = Session()
@@ -293,7 +289,6 @@ class Config(Section):
     auth: Auth = Auth()
     features: Features = Features()
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def record_bytes_max(self) -> int:
         """Maximum size of an ordinary log entry: a full batch plus one more request.
@@ -303,13 +298,11 @@ class Config(Section):
         requested = self.storage.batch_bytes_max + self.client.frame_bytes_max
         return max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def large_write_bytes_max(self) -> int:
         """Maximum size of one ClickHouse write: three quarters of a log segment, leaving room for other requests."""
         return min(self.storage.segment_bytes // 4 * 3, REQUEST_BYTES_MAX)
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def has_peer_port(self) -> bool:
         """Whether the peer port is opened."""
@@ -317,7 +310,6 @@ class Config(Section):
         asked_for = bool(ensemble.members or ensemble.recovery)
         return self.peer.enabled or asked_for or ensemble.join
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def open_addresses(self) -> dict[str, str]:
         """The address of each listener, for the `node.serving` log event."""
@@ -329,7 +321,6 @@ class Config(Section):
             if port
         }
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def listed_member_id(self) -> int:
         """This node's ID in ensemble.members, or 0 if it is not listed."""
@@ -343,20 +334,17 @@ class Config(Section):
         """The ID of the member that creates a new ensemble: the lowest in ensemble.members, or 0 if that is empty."""
         return min((number for number, _ in self._listed()), default=0)
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def is_founder(self) -> bool:
         """Whether this node is the listed member that creates a new ensemble."""
         return bool(self.ensemble.members) and self.listed_member_id == self.founder_id
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def peer_address(self) -> str:
         """The address advertised to other members."""
         default = f"{self.peer.listen}:{self.peer.port}"
         return self.peer.address or dict(self._listed()).get(self.ensemble.member, default)
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def client_address(self) -> str:
         """The address advertised to clients, or empty if it is disabled or cannot be determined."""
@@ -372,7 +360,6 @@ class Config(Section):
                 return client.address
         return client.address or f"{host}:{client.port if client.plaintext else client.tls_port}"
 
-    @computed_field  # type: ignore[prop-decorator]
     @property
     def admin_address(self) -> str:
         """The admin API's address as advertised to tools, or empty if other hosts cannot reach it."""

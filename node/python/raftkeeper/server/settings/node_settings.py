@@ -1,7 +1,6 @@
 """Component settings derived from the configuration and the process's resource limits."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from raftkeeper._engine import crc32c
 from raftkeeper.protocol.sasl import AuthenticationFailed
@@ -12,15 +11,13 @@ from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
 from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.ensemble_sections import Peer
 from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.server.view import node_version
 
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
-    from raftkeeper.server.settings.ensemble_sections import Peer
 
-
-def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
+def build_transport(config: Config, clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
     """Create the peer transport from the configuration."""
     peer = config.peer
     tls = None
@@ -57,7 +54,7 @@ def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) 
     return PeerTransport(settings, clock=clock, scheduler=scheduler)
 
 
-def open_tickets(peer: "Peer") -> Tickets:
+def open_tickets(peer: Peer) -> Tickets:
     """Load the Kerberos credentials for peer authentication, or raise NodeError."""
     try:
         from raftkeeper.server.peers.member_tickets import MemberTickets
@@ -76,7 +73,7 @@ def open_tickets(peer: "Peer") -> Tickets:
         ) from error
 
 
-def build_settings(config: "Config") -> EnsembleSettings:
+def build_settings(config: Config) -> EnsembleSettings:
     """Derive the ensemble settings from the configuration and the memory budget."""
     budget = read_budget(config)
     return EnsembleSettings(

@@ -9,20 +9,18 @@ import asyncio
 import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from raftkeeper.raft import RaftCore
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.history_bases import Base, find_bases, first_timestamp_ms
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import DataDirectory, SnapshotMeta, StorageError, Writer
 from raftkeeper.storage.commit_marker import write_commit_marker
 from raftkeeper.storage.hard_state import LogPosition
 from raftkeeper.storage.layout import LOG, SNAPSHOTS
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
 
@@ -100,7 +98,7 @@ class HistoryRetention:
         writer: Writer,
         data: DataDirectory,
         snapshotter: Snapshotter,
-        config: "Config",
+        config: Config,
         clock: Clock,
     ) -> None:
         self.extra_bytes = 0

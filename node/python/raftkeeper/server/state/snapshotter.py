@@ -8,18 +8,15 @@ retried later.
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TYPE_CHECKING
 
 from raftkeeper._engine import Engine, Histogram
 from raftkeeper.raft import InvariantViolation, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.storage import DataDirectory, SnapshotJob, SnapshotMeta, StorageError, Writer
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Snapshot
 
 log = get_logger(__name__)
 
@@ -35,7 +32,7 @@ class Snapshotter:
         writer: Writer,
         data: DataDirectory,
         cluster_id: bytes,
-        settings: "Snapshot",
+        settings: Snapshot,
         clock: Clock,
         metrics: DriverMetrics,
         restored: SnapshotMeta | None,
