@@ -213,6 +213,9 @@ spec:
               file:
                 type: string
                 description: Name of the backup file at the destination. Use it in bootstrap.restore.source.file.
+              clusterId:
+                type: string
+                description: The ID of the ensemble that was backed up.
               index:
                 type: integer
                 description: Index of the last log entry included in the backup.
@@ -476,7 +479,8 @@ spec:
               retention:
                 type: object
                 description: Retention policy for scheduled backups. A backup is deleted when it exceeds
-                  either limit.
+                  either limit. The backups of an earlier ensemble, such as one that lost its volumes,
+                  are never deleted.
                 properties:
                   keepLast:
                     type: integer

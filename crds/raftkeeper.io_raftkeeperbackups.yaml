@@ -204,6 +204,9 @@ spec:
               file:
                 type: string
                 description: Name of the backup file at the destination. Use it in bootstrap.restore.source.file.
+              clusterId:
+                type: string
+                description: The ID of the ensemble that was backed up.
               index:
                 type: integer
                 description: Index of the last log entry included in the backup.

@@ -184,7 +184,8 @@ spec:
               retention:
                 type: object
                 description: Retention policy for scheduled backups. A backup is deleted when it exceeds
-                  either limit.
+                  either limit. The backups of an earlier ensemble, such as one that lost its volumes,
+                  are never deleted.
                 properties:
                   keepLast:
                     type: integer

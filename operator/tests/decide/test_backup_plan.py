@@ -160,3 +160,17 @@ def test_manual_backups_are_never_pruned() -> None:
     kept = schedule(retention={"keepLast": 1})
     manual = [backup(f"h{age}", "Succeeded", age_h=age) for age in (1, 2, 3)]
     assert decide_backups(observed(*manual, schedules=(kept,))) == ()
+
+
+def test_retention_never_deletes_the_backups_of_an_earlier_ensemble() -> None:
+    def taken(age_h: int, cluster_id: str) -> ObservedBackup:
+        name = f"b{age_h}"
+        return backup(name, "Succeeded", age_h, schedule="s", cluster_id=cluster_id, sha256=name)
+
+    backups = [
+        *(taken(age, "empty") for age in (1, 2, 3)),
+        *(taken(age, "lost") for age in (4, 5, 99)),
+    ]
+    policy = schedule(retention={"keepLast": 2, "maxAge": "24h"})
+    actions = decide_backups(observed(*backups, schedules=(policy,)))
+    assert actions == (DeleteBackupFile("b3", "uid-b3", "b3"),)

@@ -29,9 +29,8 @@ from raftkeeper.backup.repository import (
     Progress,
     Repository,
     no_progress,
-    open_repository,
-    read_records,
 )
+from raftkeeper.backup.selection import find_backup
 from raftkeeper.backup.subtree import copy_into, extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.client.session import Server
@@ -312,24 +311,6 @@ def create_member(target: RestoreTarget, snapshot: LoadedSnapshot) -> dict[str, 
         "member_id": identity.member_id,
         "from_cluster_id": snapshot.meta.cluster_id.hex(),
     }
-
-
-def find_backup(source: str, *, strict: bool = False) -> tuple[Repository, str]:
-    """Resolve a URL to the backup that it names, or to the repository's newest full backup.
-
-    With `strict`, a corrupt metadata record in the repository raises CorruptRecord instead of being
-    skipped.
-    """
-    repository, name = open_repository(source)
-    if name:
-        return repository, name
-    hint = ""
-    for name, record in reversed(read_records(repository, strict=strict).items()):
-        if record.path == "/":
-            return repository, name
-        if not hint:
-            hint = f"; the newest subtree backup (of {record.path}) is {repository.url}/{name}.snap"
-    raise BackupError(f"no full backup found in {repository.url}{hint}")
 
 
 def restore_subtree(

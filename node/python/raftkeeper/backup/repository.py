@@ -6,7 +6,7 @@ A backup consists of two files:
     20261123T190000Z-42-3.snap.json   the record, which holds its metadata
 
 The record is written last and deleted first, so a partial backup is never listed. Backups are
-ordered by the time in their records, not by name.
+ordered by the time in their records, not by name. A backup's name is that of its files, which users may rename.
 """
 
 import io
@@ -14,10 +14,9 @@ import json
 import re
 import shutil
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
-from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol
@@ -81,8 +80,8 @@ class BackupRecord:
         return json.dumps(self.as_json(), indent=2).encode() + b"\n"
 
     @classmethod
-    def decode(cls, data: bytes, location: str) -> "BackupRecord":
-        """Parse a record file.
+    def decode(cls, data: bytes, name: str, location: str) -> "BackupRecord":
+        """Parse the record file of the backup `name`, which is at `location`.
 
         Raises:
             CorruptRecord: The file is malformed.
@@ -95,15 +94,17 @@ class BackupRecord:
                     f"{location} has unsupported record version {version}, expected {RECORD_VERSION}; "
                     "use a newer RaftKeeper release"
                 )
-            if not isinstance(fields["taken_at"], str) or not isinstance(fields["index"], int):
-                raise TypeError("taken_at must be a string and index must be an integer")
-            return cls(file_bytes=fields.pop("bytes"), **fields)
+            record = cls(file_bytes=fields.pop("bytes"), **{**fields, "name": name})
+            for field, kind in cls.__annotations__.items():
+                if not isinstance(getattr(record, field), kind):
+                    raise TypeError(f"{field} must have the type {kind.__name__}")
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             problem = f"the field {error} is missing" if isinstance(error, KeyError) else error
             raise CorruptRecord(
                 f"{location} is not a valid backup record: {problem}. To restore this backup, "
                 "move this metadata file elsewhere and pass the path of the .snap file"
             ) from error
+        return record
 
 
 class Repository(Protocol):
@@ -176,20 +177,6 @@ def read_records(repository: Repository, *, strict: bool = False) -> dict[str, B
     return dict(sorted(records, key=lambda pair: (pair[1].taken_at, pair[1].index)))
 
 
-def select_expired(
-    records: Sequence[BackupRecord], keep: int, keep_for: timedelta, now: datetime
-) -> list[BackupRecord]:
-    """Return the expired backups, oldest first.
-
-    A backup has expired if it is older than `keep_for` and is not among the newest `keep` backups. The newest
-    backup never expires, and neither does one whose time cannot be parsed.
-    """
-    dated = [(time, record) for record in records if (time := _parse_time(record)) is not None]
-    dated.sort(key=lambda pair: (pair[0], pair[1].index))
-    surplus = dated[: max(0, len(dated) - max(1, keep))]
-    return [record for time, record in surplus if now - time > keep_for]
-
-
 def check_name(name: str) -> str:
     """Return `name`, or raise BackupError if it is not a valid backup name."""
     if not _NAME.fullmatch(name):
@@ -218,7 +205,7 @@ class DirectoryRepository:
     def record(self, name: str) -> BackupRecord | None:
         path = self._directory / f"{name}{RECORD}"
         try:
-            return BackupRecord.decode(path.read_bytes(), str(path))
+            return BackupRecord.decode(path.read_bytes(), name, str(path))
         except FileNotFoundError:
             return None
         except OSError as error:
@@ -299,7 +286,9 @@ class ObjectStoreRepository:
     @_object_store_errors()
     def record(self, name: str) -> BackupRecord | None:
         data = self._bucket.get(self._key(name, RECORD))
-        return None if data is None else BackupRecord.decode(data, f"{self.url}/{name}{RECORD}")
+        return (
+            None if data is None else BackupRecord.decode(data, name, f"{self.url}/{name}{RECORD}")
+        )
 
     @_object_store_errors()
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
@@ -336,11 +325,3 @@ def _complete_backups(file_names: Iterable[str]) -> list[str]:
         for name in names
         if name.endswith(RECORD) and name.removesuffix(RECORD) + SNAPSHOT in names
     )
-
-
-def _parse_time(record: BackupRecord) -> datetime | None:
-    try:
-        time = datetime.fromisoformat(record.taken_at)
-    except ValueError:
-        return None
-    return time if time.tzinfo is not None else None

@@ -1,6 +1,7 @@
 """The `backup` commands. The operator runs them in Jobs and init containers, and reads their --result-file output."""
 
 import os
+import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any
@@ -19,8 +20,8 @@ from raftkeeper.backup.repository import (
     check_name,
     open_repository,
     read_records,
-    select_expired,
 )
+from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup, ResultFileOption
 from raftkeeper.cli.connection import (
     AuthOption,
@@ -29,19 +30,29 @@ from raftkeeper.cli.connection import (
     KeyOption,
     parse_credentials,
 )
-from raftkeeper.cli.ensemble import admin_options
+from raftkeeper.cli.ensemble import Admin, admin_options
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption, check_address
 from raftkeeper.cli.output import format_fields, format_table, print_result, progress_bar
+from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.client.admin import AdminClient, AdminError, build_tls
 from raftkeeper.client.session import Server
+from raftkeeper.protocol.plans import Step
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
-from raftkeeper.wording import format_size
+from raftkeeper.wording import count, format_size
 
 RepositoryArgument = Annotated[
     str,
     typer.Argument(
         help="Backup location: a directory, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix."
+    ),
+]
+
+ClusterIdOption = Annotated[
+    str,
+    typer.Option(
+        metavar="ID",
+        help="The ensemble whose backups to use, as `backup list` shows it, if the location has several.",
     ),
 ]
 
@@ -95,10 +106,17 @@ def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -
     repository, _ = open_repository(location)
     records = read_records(repository).values()
     rows = [
-        (item.name, item.taken_at, f"{item.znodes:,}", format_size(item.file_bytes), item.path)
+        (
+            item.name,
+            item.taken_at,
+            item.cluster_id[:SHORT_ID],
+            f"{item.znodes:,}",
+            format_size(item.file_bytes),
+            item.path,
+        )
         for item in records
     ]
-    table = format_table([("NAME", "CREATED", "ZNODES", "SIZE", "PATH"), *rows])
+    table = format_table([("NAME", "CREATED", "CLUSTER", "ZNODES", "SIZE", "PATH"), *rows])
     text = table if rows else f"No backups in {repository.url}"
     print_result([record.as_json() for record in records], text, as_json=as_json)
 
@@ -187,23 +205,47 @@ def prune(
     keep_days: Annotated[
         float, typer.Option(help="Also keep all backups newer than this many days.", min=0.0)
     ] = 0.0,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="List the expired backups without deleting them.")
-    ] = False,
+    cluster_id: ClusterIdOption = "",
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    digest: PlanOption = "",
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
+    client: Admin,
 ) -> None:
-    """Delete old backups."""
-    repository, _ = open_repository(location)
-    records = list(read_records(repository).values())
-    expired = select_expired(records, keep, timedelta(days=keep_days), datetime.now(UTC))
-    names = [record.name for record in expired]
-    deleted = [] if dry_run else names
-    for name in deleted:
-        repository.delete(name)
-    lines = [f"{'Would delete' if dry_run else 'Deleted'} {name}" for name in names]
-    text = "\n".join([*lines, f"Keeping {len(records) - len(names)} of {len(records)} backups"])
-    result = {"deleted": deleted, "expired": names, "total": len(records)}
+    """Delete the old backups of one ensemble.
+
+    If the location has backups of several ensembles, only those of --cluster-id are pruned or, by
+    default, those of the ensemble at --endpoints. Full backups and the backups of each subtree are
+    counted separately. The command asks for confirmation only on a terminal.
+    """
+
+    def ask_ensemble() -> str:
+        statuses = (one for one in client.statuses().values() if isinstance(one, dict))
+        found = {one["identity"]["cluster_id"] for one in statuses if one["identity"]["member_id"]}
+        return str(found.pop()) if len(found) == 1 else ""
+
+    repository, name = open_repository(location)
+    if name:
+        raise BackupError(f"expected a location, got the backup {location}; see `backup delete`")
+    keep_for, now = timedelta(days=keep_days), datetime.now(UTC)
+    plan, total = plan_prune(
+        repository, cluster_id, ask_ensemble, keep=keep, keep_for=keep_for, now=now
+    )
+    deleted: list[str] = []
+    text = format_plan(plan, in_full=True)
+    if not dry_run:
+        approve(plan, yes=yes or not sys.stdin.isatty(), digest=digest)
+        for step in plan.steps:
+            if not delete_unchanged(repository, step):
+                raise BackupError(
+                    f"stopped after deleting {count(len(deleted), 'backup')}, because a different "
+                    f"backup is now called {step.subject}; run the command again"
+                )
+            deleted.append(step.subject)
+        text = f"Deleted {len(deleted)} of {count(total, 'backup')}"
+    expired = [step.subject for step in plan.steps]
+    result = {"deleted": deleted, "expired": expired, "total": total, "plan": plan.as_json()}
     print_result(result, text, as_json=as_json, result_file=result_file)
 
 
@@ -211,6 +253,7 @@ def prune(
 def delete(
     backup: Annotated[str, typer.Argument(help="The backup to delete: LOCATION/NAME.snap.")],
     *,
+    sha256: Annotated[str, typer.Option(hidden=True)] = "",
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
 ) -> None:
@@ -218,8 +261,16 @@ def delete(
     repository, name = open_repository(backup)
     if not name:
         raise BackupError(f"expected LOCATION/NAME.snap, got {backup!r}")
-    repository.delete(name)
-    print_result({"deleted": [name]}, f"Deleted {name}", as_json=as_json, result_file=result_file)
+    exists = name in repository.names()
+    if not sha256:
+        repository.delete(name)
+    elif not delete_unchanged(repository, Step("delete", name, sha256)):
+        exists = False  # the operator's backup is gone, and another one has its name
+    text = (
+        f"Deleted {name}" if exists else f"Nothing to delete: {repository.url} has no such backup"
+    )
+    result = {"deleted": [name] if exists else []}
+    print_result(result, text, as_json=as_json, result_file=result_file)
 
 
 def _restore_member(

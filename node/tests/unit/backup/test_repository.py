@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.unit.backup.s3_server import BUCKET, set_environment
 
-from raftkeeper.backup.operations import WORK_PREFIX, RestoreTarget, find_backup, restore_member
+from raftkeeper.backup.operations import WORK_PREFIX, RestoreTarget, restore_member
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
@@ -15,8 +15,8 @@ from raftkeeper.backup.repository import (
     check_name,
     open_repository,
     read_records,
-    select_expired,
 )
+from raftkeeper.backup.selection import find_backup, select_expired
 from raftkeeper.cli.main import main
 
 RECORD = BackupRecord("20261123T190000Z-42-3", 42, 3, 40, 7, 4, "ab" * 32, "cd" * 16, "t")

@@ -31,6 +31,7 @@ from raftkeeper_operator.report.cluster_status import timestamp
 from raftkeeper_operator.report.verdict import Verdict, merge_conditions
 
 RESULT_FIELDS = {
+    "clusterId": "cluster_id",
     "index": "index",
     "term": "term",
     "znodes": "znodes",
@@ -77,7 +78,12 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
             cluster = context.observation.cluster
             await context.kube.create(
                 build_removal_job(
-                    cluster, context.observation.working_template, action.backup, action.uid, spec
+                    cluster,
+                    context.observation.working_template,
+                    action.backup,
+                    action.uid,
+                    spec,
+                    sha256=action.sha256,
                 )
             )
         case DeleteBackup():

@@ -136,6 +136,8 @@ class BackupStatus(ApiModel):
     """Path or URL of the backup, in the form that `raftkeeper backup restore` accepts."""
     file: str | None = None
     """Name of the backup file at the destination. Use it in bootstrap.restore.source.file."""
+    cluster_id: str | None = None
+    """The ID of the ensemble that was backed up."""
     index: int | None = None
     """Index of the last log entry included in the backup."""
     term: int | None = None
@@ -150,7 +152,10 @@ class BackupStatus(ApiModel):
 
 
 class BackupRetention(ApiModel):
-    """Retention policy for scheduled backups. A backup is deleted when it exceeds either limit."""
+    """Retention policy for scheduled backups. A backup is deleted when it exceeds either limit.
+
+    The backups of an earlier ensemble, such as one that lost its volumes, are never deleted.
+    """
 
     keep_last: Annotated[int, Field(ge=1, le=1_000)] = 7
     """Number of successful backups to keep."""

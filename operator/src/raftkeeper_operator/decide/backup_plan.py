@@ -56,10 +56,11 @@ class CreateBackup:
 
 @dataclass(frozen=True, slots=True)
 class DeleteBackupFile:
-    """Create the Job that deletes an expired backup's file."""
+    """Create the Job that deletes an expired backup's file, unless another backup has replaced it."""
 
     backup: str
     uid: str
+    sha256: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,16 +166,21 @@ def _remove_outdated(
         if backup.phase == "Failed" or (backup.removal is not None and backup.removal.succeeded):
             yield DeleteBackup(backup.name, backup.uid)
         elif backup.removal is None:
-            yield DeleteBackupFile(backup.name, backup.uid)
+            yield DeleteBackupFile(backup.name, backup.uid, backup.sha256)
 
 
 def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[ObservedBackup, ...]:
-    """Return the backups that the retention policy no longer keeps. The latest successful backup is always kept."""
+    """Return the backups that the retention policy no longer keeps.
+
+    The latest successful backup is always kept. So are the backups of other ensembles than its own: if the cluster
+    was re-created empty, they are the only copies of its data.
+    """
     retention = schedule.spec.retention
     found = []
     for phase in ("Succeeded", "Failed"):
         same = [backup for backup in observed.of(schedule.name) if backup.phase == phase]
-        for position, backup in enumerate(same):
+        own = [backup for backup in same if backup.cluster_id == same[0].cluster_id]
+        for position, backup in enumerate(own):
             age_ms = observed.now_ms - backup.created_ms
             too_old = retention.max_age_ms is not None and age_ms > retention.max_age_ms
             newest = position == 0 and phase == "Succeeded"

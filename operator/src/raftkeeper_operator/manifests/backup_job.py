@@ -79,11 +79,17 @@ def build_backup_job(
 
 
 def build_removal_job(
-    cluster: ClusterContext, template: Object, backup: str, uid: str, spec: BackupSpec
+    cluster: ClusterContext,
+    template: Object,
+    backup: str,
+    uid: str,
+    spec: BackupSpec,
+    *,
+    sha256: str,
 ) -> Object:
-    """Build the Job that deletes a backup's file. It succeeds if the file is already gone."""
+    """Build the Job that deletes a backup's file if it has the checksum `sha256`. It succeeds if there is none."""
     storage = backup_storage_of(spec.destination)
-    arguments = ["backup", "delete", f"{storage.address}/{file_name(backup)}"]
+    arguments = ["backup", "delete", f"{storage.address}/{file_name(backup)}", f"--sha256={sha256}"]
     return _job(
         cluster,
         (backup, uid, removal_name(backup)),

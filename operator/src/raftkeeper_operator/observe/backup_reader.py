@@ -108,6 +108,8 @@ async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies)
         await read_job(kube, job, CONTAINER) if job is not None else None,
         await read_job(kube, removal, CONTAINER) if removal is not None else None,
         str(get_field(body, "status", "message") or ""),
+        str(get_field(body, "status", "clusterId") or ""),
+        str(get_field(body, "status", "sha256") or ""),
     )
 
 

@@ -45,6 +45,9 @@ class ObservedBackup:
 
     For a failed backup, this is the cause. For a running backup, it is the most recent problem.
     """
+    cluster_id: str = ""
+    """The ensemble that a successful backup is from."""
+    sha256: str = ""
 
     @property
     def ended(self) -> bool:

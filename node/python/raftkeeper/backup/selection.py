@@ -1,0 +1,151 @@
+"""Chooses the backups to restore or delete.
+
+A location can hold the backups of several ensembles: they may share it, or one may have lost its data and started
+again under a new cluster ID. Nothing here chooses between ensembles, because a wrong guess would destroy data.
+"""
+
+from collections.abc import Callable, Collection, Iterable
+from datetime import datetime, timedelta
+
+from raftkeeper.backup.repository import (
+    BackupError,
+    BackupRecord,
+    Repository,
+    open_repository,
+    read_records,
+)
+from raftkeeper.protocol.plans import Ensemble, Plan, Step
+from raftkeeper.wording import count
+
+SHORT_ID = 8
+"""Number of digits of a cluster ID that listings show. Options accept any unique prefix."""
+
+
+def find_backup(
+    source: str, *, cluster_id: str = "", strict: bool = False
+) -> tuple[Repository, str]:
+    """Resolve a URL to the backup that it names, or to the newest full backup of one ensemble in that location.
+
+    Args:
+        source: LOCATION/NAME.snap, or only LOCATION.
+        cluster_id: The ensemble's cluster ID, or a prefix. It may be empty if the location has only one ensemble.
+        strict: Raise CorruptRecord for a corrupt metadata record, instead of skipping it.
+
+    Raises:
+        BackupError: There is no such backup, or the ensemble is ambiguous.
+    """
+    repository, name = open_repository(source)
+    if name:
+        return repository, name
+    records = read_records(repository, strict=strict).values()
+    hint = ""
+    for record in reversed(_of_one_ensemble(records, cluster_id, repository.url)):
+        if record.path == "/":
+            return repository, record.name
+        url = f"{repository.url}/{record.name}.snap"
+        hint = hint or f"; the newest subtree backup (of {record.path}) is {url}"
+    raise BackupError(f"no full backup found in {repository.url}{hint}")
+
+
+def plan_prune(
+    repository: Repository,
+    cluster_id: str,
+    ask_ensemble: Callable[[], str],
+    *,
+    keep: int,
+    keep_for: timedelta,
+    now: datetime,
+) -> tuple[Plan, int]:
+    """Plan the deletion of one ensemble's expired backups.
+
+    Args:
+        repository: The location to prune.
+        cluster_id: The ensemble's cluster ID, or a prefix, or ''.
+        ask_ensemble: Returns the cluster ID of the running ensemble, or '' if it cannot be reached. It is called only
+            if `cluster_id` is empty and the location has several ensembles.
+        keep: See `select_expired`.
+        keep_for: See `select_expired`.
+        now: The current time.
+
+    Returns:
+        The plan, and the number of backups in the location.
+
+    Raises:
+        BackupError: The location cannot be read, or the ensemble is ambiguous or has no backups there.
+    """
+    records = read_records(repository).values()
+    if not cluster_id and len({record.cluster_id for record in records}) > 1:
+        cluster_id = ask_ensemble()
+    own = _of_one_ensemble(records, cluster_id, repository.url)
+    cluster_id = own[0].cluster_id if own else ""
+    others = _describe(record for record in records if record.cluster_id != cluster_id)
+    expired = select_expired(own, keep, keep_for, now)
+    plan = Plan(
+        "Delete expired backups",
+        "backup",
+        Ensemble(cluster_id, repository.url),
+        tuple(Step("delete", record.name, record.sha256) for record in expired),
+        warnings=(f"The backups of other ensembles are kept: {others}.",) if others else (),
+    )
+    return plan, len(records)
+
+
+def select_expired(
+    records: Iterable[BackupRecord], keep: int, keep_for: timedelta, now: datetime
+) -> list[BackupRecord]:
+    """Return the backups that are older than `keep_for` and not among the newest `keep`, oldest first.
+
+    Each subtree is counted separately, so that subtree backups cannot displace full ones. The newest backup never
+    expires, and neither does one whose time cannot be parsed.
+    """
+    dated = [(time, record) for record in records if (time := _parse_time(record)) is not None]
+    dated.sort(key=lambda pair: (pair[0], pair[1].index), reverse=True)
+    expired = []
+    seen: dict[str, int] = {}
+    for time, record in dated:
+        seen[record.path] = seen.get(record.path, 0) + 1
+        if seen[record.path] > max(1, keep) and now - time > keep_for:
+            expired.append(record)
+    return expired[::-1]
+
+
+def delete_unchanged(repository: Repository, step: Step) -> bool:
+    """Delete the backup that a step names, unless another one has taken its name. Return whether it is gone."""
+    record = repository.record(step.subject)
+    if record is not None and record.sha256 != step.precondition:
+        return False
+    repository.delete(step.subject)
+    return True
+
+
+def _of_one_ensemble(
+    records: Collection[BackupRecord], prefix: str, location: str
+) -> list[BackupRecord]:
+    """Return the records of the only ensemble whose cluster ID starts with `prefix`."""
+    found = [record for record in records if record.cluster_id.startswith(prefix.lower())]
+    if len({record.cluster_id for record in found}) == 1 or not records:
+        return found
+    problem = "backups of several ensembles" if found else f"no backup of ensemble {prefix}"
+    raise BackupError(
+        f"{location} has {problem}; choose one of these with --cluster-id: {_describe(records)}"
+    )
+
+
+def _describe(records: Iterable[BackupRecord]) -> str:
+    """Summarize records, which must be ordered by time, by ensemble."""
+    by_id: dict[str, list[BackupRecord]] = {}
+    for record in records:
+        by_id.setdefault(record.cluster_id, []).append(record)
+    return ", ".join(
+        f"{cluster_id[:SHORT_ID]} ({count(len(own), 'backup')}, the newest from "
+        f"{own[-1].taken_at} with {count(own[-1].znodes, 'znode')})"
+        for cluster_id, own in by_id.items()
+    )
+
+
+def _parse_time(record: BackupRecord) -> datetime | None:
+    try:
+        time = datetime.fromisoformat(record.taken_at)
+    except ValueError:
+        return None
+    return time if time.tzinfo is not None else None
