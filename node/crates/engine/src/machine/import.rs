@@ -43,7 +43,12 @@ pub const KEEP_COUNTER: u8 = 16;
 /// Import record flag: update only the metadata, and keep the znode's existing data. Resending the data of a very
 /// large znode would take several requests, and an interruption would leave it truncated.
 pub const KEEP_DATA: u8 = 32;
-const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COUNTER | KEEP_DATA;
+/// Import record flag: give the znode the zxid of this request, as an ordinary write does. Caches and clients that
+/// resend their watches detect a change only by a higher zxid.
+pub const NEW_WRITE: u8 = 64;
+/// Import record flag: when the znode is created, update its parent's pzxid but not its sequence counter. Used when the
+/// parent was restored with a counter that already includes this znode.
+pub const NEW_CHILD: u8 = 128;
 
 /// The number of low bits of a zxid that hold the counter. The remaining bits hold the epoch.
 const COUNTER_BITS: u32 = 32;
@@ -83,9 +88,6 @@ struct Imported<'a> {
 impl<'a> Record<'a> {
     pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
         let flags = body.u8()?;
-        if flags & !KNOWN_FLAGS != 0 {
-            return Err(Malformed);
-        }
         let stamp = (flags & CONDITIONAL != 0).then(|| body.u32()).transpose()?;
         let path = body.path()?;
         if flags & DELETE != 0 {
@@ -203,7 +205,14 @@ impl Import {
             remove(record, id, tree, context, effects)?;
             return Ok((Change::Deleted, None));
         };
-        let meta = self.checked_meta(record.path, &znode, tree)?;
+        let mut meta = self.checked_meta(record.path, &znode, tree)?;
+        if record.flags & NEW_WRITE != 0 {
+            meta.mzxid = context.zxid;
+            match existing {
+                Some(_) => meta.mtime = context.time_ms,
+                None => meta.pzxid = context.zxid,
+            }
+        }
         let write = Write { record, data: znode.data, meta, context };
         match existing {
             Some(id) => Ok((write.update(id, tree, effects)?, Some(id))),
@@ -261,6 +270,8 @@ impl Write<'_> {
         let id = tree.create(parent, path, self.data, &self.meta, false)?;
         if flags & UPDATE_PARENT != 0 {
             parent_meta.creates = parent_meta.creates.wrapping_add(1);
+        }
+        if flags & (UPDATE_PARENT | NEW_CHILD) != 0 {
             parent_meta.pzxid = self.context.zxid;
         }
         tree.set_child_changes(parent, path, &parent_meta);
@@ -368,6 +379,9 @@ fn put_result(
     if let Some(sent) = record.znode.filter(|_| record.flags & KEEP_COUNTER != 0) {
         meta.creates = meta.creates.min(sent.meta.creates);
         meta.pzxid = meta.pzxid.min(sent.meta.pzxid);
+    }
+    if let Some(sent) = record.znode.filter(|_| record.flags & NEW_WRITE != 0) {
+        (meta.mzxid, meta.mtime, meta.pzxid) = (sent.meta.mzxid, sent.meta.mtime, sent.meta.pzxid);
     }
     let (stamp, mut checksum) = stamp_of(record.path, &meta);
     checksum.update(&meta.owner.to_be_bytes());

@@ -1,7 +1,9 @@
 //! Tests that the import operation preserves metadata, keeps derived state consistent, and rejects invalid input.
 
 use super::*;
-use crate::machine::import::{APPEND, CONDITIONAL, Change, DELETE, KEEP_COUNTER, UPDATE_PARENT};
+use crate::machine::import::{
+    APPEND, CONDITIONAL, Change, DELETE, KEEP_COUNTER, NEW_CHILD, NEW_WRITE, UPDATE_PARENT,
+};
 use crate::store::Meta;
 
 const OK: ErrorCode = ErrorCode::OK;
@@ -122,6 +124,18 @@ fn import_stores_all_znode_metadata_and_returns_a_checksum_per_record() {
 }
 
 #[test]
+fn new_write_and_new_child_use_the_zxid_of_the_request() {
+    let mut world = superuser();
+    import(&mut world, &[put("/a", &META)]);
+    let records = [flagged(NEW_WRITE, "/a"), flagged(NEW_CHILD, "/a/b")];
+    let outcomes = import(&mut world, &records);
+    assert_eq!(outcomes[0].checksum, crc32fast::hash(&records[0][1..]));
+    let (zxid, mtime) = (world.effects.zxid, world.machine.time_ms());
+    assert_eq!(meta_of(&world, "/a"), Some(Meta { mzxid: zxid, pzxid: zxid, mtime, ..META }));
+    assert_eq!(meta_of(&world, "/a/b"), Some(META));
+}
+
+#[test]
 fn import_fires_the_same_watch_events_as_ordinary_writes() {
     use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
     let mut world = superuser();
@@ -216,7 +230,6 @@ fn rejected_import_leaves_tree_and_epoch_unchanged() {
     for length in 1..good.len() {
         check(&mut world, EPOCH + 1, &good[..length], ErrorCode::MARSHALLING_ERROR);
     }
-    check(&mut world, EPOCH + 1, &flagged(0x80, "/b"), ErrorCode::MARSHALLING_ERROR);
     check(&mut world, EPOCH - 1, &[], ErrorCode::BAD_VERSION);
     check(&mut world, i32::MAX as u32, &[], BAD);
     world.auth.pop();
