@@ -209,7 +209,7 @@ spec:
                 type: string
               location:
                 type: string
-                description: Path or URL of the backup, in the form that `raftkeeper backup restore` accepts.
+                description: Path or URL of the backup, in the form that `raftkeeper restore` accepts.
               file:
                 type: string
                 description: Name of the backup file at the destination. Use it in bootstrap.restore.source.file.

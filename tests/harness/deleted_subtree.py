@@ -69,6 +69,11 @@ def owner_client(hosts: str) -> Iterator[KazooClient]:
         yield client
 
 
+def without_pzxids(subtree: Subtree) -> Subtree:
+    """Clear the one field that a restore must change, so that child watches fire."""
+    return {path: (*znode[:2], znode[2]._replace(pzxid=0)) for path, znode in subtree.items()}
+
+
 def read_subtree(client: KazooClient, root: str) -> Subtree:
     """Read a subtree, including all writes that were committed before the call."""
     client.sync(root)

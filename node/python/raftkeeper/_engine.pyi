@@ -1099,13 +1099,17 @@ class Replay:
     """Timestamp of the last applied entry."""
 
     def record_changes(self, path: str) -> None:
-        """Start recording the changes to `path` and its descendants."""
+        """Start recording the changes to `path`, its descendants and its ancestors."""
 
-    def take_changes(self) -> list[tuple[int, Any, str, Any, bool, int, list[str]]]:
-        """Return (zxid, operation, path, cause, is ephemeral, session, identities) for each newly recorded change.
+    def take_changes(self) -> list[tuple[int, Any, str, Any, bool, int, list[str], int, bytes]]:
+        """Return the newly recorded changes.
 
-        `raftkeeper.history.model` lists the values of operation and cause.
+        Each is (zxid, operation, path, cause, is ephemeral, session, identities, previous zxid, ACL of a deleted
+        znode). `raftkeeper.history.model` lists the values of operation and cause.
         """
+
+    def read(self, path: str) -> tuple[bytes | None, bytes, bytes, int, int] | None:
+        """Return a znode's data, encoded ACL, encoded Stat, owner (which includes its type) and sequence counter."""
 
     def record_sequence_counters(self) -> None:
         """Start recording the sequence numbers that are assigned to new znodes."""

@@ -178,27 +178,32 @@ def test_subtree_backup_is_restored_into_a_running_ensemble(
     before = read_tree(client)
     here = ("--endpoints", endpoint)
     backup, _ = run("backup", "create", tmp_path / "parts", *here, "--path", "/app")
-    into = ("backup", "restore", backup["location"], "--into", address)
+    into = ("--from-backup", backup["location"], "--into", address, "--yes")
     assert backup["path"] == "/app"
-    _, stderr = run(*into, code=1)
-    assert stderr.index("Use an empty target") < stderr.index("add --replace")
-    _, stderr = run(*into, "--path", "/kept", code=1)
+    _, stderr = run("restore", "/kept", *into, code=1)
     assert "contains only the subtree /app" in stderr
     client.delete("/app/member")
     client.delete("/app", recursive=True)
-    restored, _ = run(*into, RAFTKEEPER_AUTH=":".join(AUTH))
-    assert (restored["created"], restored["ephemerals_skipped"]) == (6, 1)
-    assert below_app(read_tree(client)) == below_app(before)
+    restored, _ = run("restore", "/app", *into, RAFTKEEPER_AUTH=":".join(AUTH))
+    assert (restored["created"]["count"], restored["ephemerals_skipped"]["count"]) == (6, 1)
+    assert without_stats(below_app(read_tree(client))) == without_stats(below_app(before))
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001203"
     client.create("/app/new")
-    restored, _ = run(*into, "--replace", RAFTKEEPER_AUTH=":".join(AUTH))
+    restored, _ = run("restore", "/app", *into, "--replace", RAFTKEEPER_AUTH=":".join(AUTH))
     assert without_stats(read_tree(client)) == without_stats(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
     _, stderr = run(
         "backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1
     )
     assert "no full backup found" in stderr, "a subtree backup is not a full backup"
-    run("backup", "restore", backup["location"], "--data-dir", tmp_path / "alone" / "data")
+    run(
+        "restore",
+        "/",
+        "--from-backup",
+        backup["location"],
+        "--to-data-dir",
+        tmp_path / "alone" / "data",
+    )
     with Node(tmp_path / "alone") as alone:
         reader = client_of(f"127.0.0.1:{alone.port}")
         reader.add_auth(*AUTH)

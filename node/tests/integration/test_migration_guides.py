@@ -210,7 +210,17 @@ def test_converted_snapshot_is_restored_into_a_running_node(tmp_path: Path) -> N
             client.start(timeout=DEADLINE_S)
             client.create("/own")
             assert (
-                main(["backup", "restore", str(snapshot), "--into", address, "--path", "/queue"])
+                main(
+                    [
+                        "restore",
+                        "/queue",
+                        "--from-backup",
+                        str(snapshot),
+                        "--into",
+                        address,
+                        "--yes",
+                    ]
+                )
                 == 0
             )
             assert client.exists("/own")

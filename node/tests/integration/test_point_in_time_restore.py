@@ -10,14 +10,18 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.command import run_command
-from harness.deleted_subtree import owner_client, read_subtree, stage_deleted_subtree
+from harness.deleted_subtree import (
+    owner_client,
+    read_subtree,
+    stage_deleted_subtree,
+    without_pzxids,
+)
 from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.client.admin import AdminError
@@ -27,10 +31,11 @@ from raftkeeper.history import (
     HistoryError,
     OutsideWindow,
     Point,
+    Restore,
     SubtreeRestore,
+    load_point,
     read_history,
     read_windows,
-    restore_subtree,
 )
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
@@ -39,6 +44,7 @@ from raftkeeper.storage import StorageOptions
 from raftkeeper.storage.commit_marker import read_commit_marker
 from raftkeeper.transfer.import_format import APPEND, DELETE, KEEP_COUNTER, Result
 from raftkeeper.transfer.importer import Importer
+from raftkeeper.transfer.subtree_merge import Mode
 
 VALUE_BYTES = 1_000_000
 SEGMENT_BYTES = 16 << 20
@@ -71,9 +77,15 @@ def endpoints(ensemble: AdminEnsemble) -> tuple[str, str]:
     return "--endpoints", ",".join(map(ensemble.endpoint, ensemble.nodes))
 
 
-def restore(ensemble: AdminEnsemble, path: str, zxid: int, **options: Any) -> SubtreeRestore:
+def restore(
+    ensemble: AdminEnsemble, path: str, zxid: int, mode: Mode = "create", *, dry_run: bool = False
+) -> SubtreeRestore:
     source = EnsembleSource(ensemble.client(timeout_s=60))
-    return restore_subtree(source, path, Point(zxid=zxid), source.client_target(), **options)
+    with load_point(source, path, Point(zxid=zxid)) as earlier:
+        planned = Restore(earlier, lambda purpose: source.client_target(purpose=purpose), mode)
+        if not dry_run:
+            planned.execute()
+    return planned.report
 
 
 def test_recursive_delete_is_found_and_undone_with_the_printed_command(
@@ -98,7 +110,7 @@ def test_recursive_delete_is_found_and_undone_with_the_printed_command(
 
         assert "7 znodes created" in run_with_reply(b"y\n", *command)
         restored = read_subtree(client, incident.path)
-    assert restored == incident.contents
+    assert without_pzxids(restored) == without_pzxids(incident.contents)
     _, acl, stat = restored[f"{incident.path}/credentials"]
     assert stat.czxid > incident.backup_zxid
     assert (stat.version, stat.aversion, len(acl)) == (1, 1, 2)
@@ -120,7 +132,7 @@ def test_restore_keeps_newer_znodes_and_sequence_counters_by_default(
 
         report = restore(ensemble, "/jobs", zxid)
 
-        assert sorted(report.kept.paths) == ["/jobs", "/jobs/newer", "/jobs/queue"]
+        assert (report.kept.paths, report.recreated.paths) == (["/jobs/newer"], ["/jobs/queue"])
         assert (report.created.count, report.ephemerals_skipped.paths) == (3, ["/jobs/worker"])
         tree = read_subtree(client, "/jobs")
         assert (tree["/jobs/queue"][0], tree["/jobs/queue/job-0000000000"][0]) == (
@@ -146,9 +158,9 @@ def test_restore_with_replace_reverts_the_subtree_but_keeps_ephemeral_znodes(
         client.create("/site/locks/held", ephemeral=True, makepath=True)
         client.create("/site-sibling")
 
-        preview = restore(ensemble, "/site", zxid, replace=True, dry_run=True)
+        preview = restore(ensemble, "/site", zxid, "replace", dry_run=True)
         assert read_subtree(client, "/site")["/site/config"][0] == b"bad"
-        report = restore(ensemble, "/site", zxid, replace=True)
+        report = restore(ensemble, "/site", zxid, "replace")
 
         assert (report.overwritten, report.deleted) == (preview.overwritten, preview.deleted)
         assert report.deleted.paths == ["/site/junk/deep", "/site/junk"]
@@ -160,7 +172,8 @@ def test_restore_with_replace_reverts_the_subtree_but_keeps_ephemeral_znodes(
             "/site/locks",
             "/site/locks/held",
         }
-        assert client.get("/site/config") == before
+        data, stat = client.get("/site/config")
+        assert (data, stat.czxid, stat.version) == (b"good", before[1].czxid, 2)
         assert tree["/site/leader"][2].ephemeralOwner
         assert client.exists("/site-sibling")
 
@@ -196,8 +209,8 @@ def test_restore_with_replace_does_not_delete_concurrently_modified_znodes(
             client.delete("/busy/consumed")
 
         interrupt_import(monkeypatch, DELETE, change_znodes)
-        with pytest.raises(HistoryError, match="deletion failed") as failure:
-            restore(ensemble, "/busy", zxid, replace=True)
+        with pytest.raises(HistoryError, match="changed it after the plan") as failure:
+            restore(ensemble, "/busy", zxid, "replace")
         assert "consumed" not in str(failure.value)
         assert set(read_subtree(client, "/busy")) == {"/busy", "/busy/updated", "/busy/lock"}
 
@@ -322,7 +335,7 @@ def test_whole_tree_is_restored_into_a_data_directory_and_a_backup(
     incident = stage_deleted_subtree(ensemble, "/warehouse")
     text = run("history", incident.path, *endpoints(ensemble))
     assert f"by session {incident.session_id}" in " ".join(text.split())
-    point = ("--zxid", text.split("--zxid ")[1].split()[0], *endpoints(ensemble))
+    point = ("--zxid", text.split("--deletion ")[1].split("-")[0], *endpoints(ensemble))
     direct, from_backup = Node(tmp_path / "direct"), Node(tmp_path / "from-backup")
     run("restore", "/", *point, "--to-data-dir", direct.data_directory, "--dry-run")
     assert not direct.data_directory.exists()
@@ -331,7 +344,14 @@ def test_whole_tree_is_restored_into_a_data_directory_and_a_backup(
         "restore", "/", *point, "--to-data-dir", direct.data_directory, code=1
     )
     run("restore", "/", *point, "--to-backup", tmp_path / "backups")
-    run("backup", "restore", tmp_path / "backups", "--data-dir", from_backup.data_directory)
+    run(
+        "restore",
+        "/",
+        "--from-backup",
+        tmp_path / "backups",
+        "--to-data-dir",
+        from_backup.data_directory,
+    )
     for node in (direct, from_backup):
         with node, owner_client(node.address) as client:
             assert read_subtree(client, incident.path) == incident.contents
@@ -400,14 +420,10 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
 
             # Member 3 catches up from a snapshot, so its history does not include the original value of /early.
             ensemble.nodes[3].start()
-            with pytest.raises(OutsideWindow):
-                restore_subtree(
-                    EnsembleSource(ensemble.client(3)),
-                    "/early",
-                    Point(zxid=early),
-                    source.client_target(),
-                )
-            restore(ensemble, "/early", early, replace=True)
+            behind = EnsembleSource(ensemble.client(3))
+            with pytest.raises(OutsideWindow), load_point(behind, "/early", Point(zxid=early)):
+                pass
+            restore(ensemble, "/early", early, "replace")
             assert read_subtree(client, "/early")["/early"][0] == b"original"
 
         node = ensemble.nodes[1]

@@ -63,13 +63,16 @@ def test_counter_survives_restarts_backups_and_restores(tmp_path: Path) -> None:
         assert json.loads(exported.stdout)["overflowed_counters"] == ["/queue"]
 
     restored = Node(tmp_path / "restored")
-    run_command("backup", "restore", backups, "--data-dir", restored.data_directory)
+    run_command("restore", "/", "--from-backup", backups, "--to-data-dir", restored.data_directory)
     with restored:
         assert create_next(restored) == first + 2
 
     with AdminEnsemble(tmp_path / "ensemble") as ensemble:
         nodes = list(ensemble.nodes.values())
-        run_command("backup", "restore", backups, "--into", nodes[0].address, "--path", "/queue")
+        (backup,) = backups.glob("*.snap")
+        run_command(
+            "restore", "/queue", "--from-backup", backup, "--into", nodes[0].address, "--yes"
+        )
         assert [create_next(node) for node in nodes] == [first + 2, first + 3, first + 4]
         with RawClient(nodes[0].port) as client:
             zxid = client.handshake().create("/restore-point").zxid

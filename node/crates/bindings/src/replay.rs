@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
+use raftkeeper_engine::machine::put_stat;
 use raftkeeper_engine::replay::{self, Change, Until};
 
 use crate::errors::to_py;
 
-/// A change as passed to Python: (zxid, operation, path, cause, `is_ephemeral`, session, identities).
-type ChangeRow = (i64, &'static str, String, &'static str, bool, i64, Vec<String>);
+/// A change as passed to Python: (zxid, operation, path, cause, `is_ephemeral`, session, identities, previous zxid, ACL).
+type ChangeRow = (i64, &'static str, String, &'static str, bool, i64, Vec<String>, i64, Vec<u8>);
+
+/// A znode as passed to Python: (data, ACL, `Stat`, owner, sequence counter).
+type ZnodeRow = (Option<Vec<u8>>, Vec<u8>, Vec<u8>, i64, u64);
 
 #[pyclass(unsendable, module = "raftkeeper._engine")]
 pub struct Replay(replay::Replay);
@@ -74,10 +78,35 @@ impl Replay {
 
     fn take_changes(&mut self) -> Vec<ChangeRow> {
         let row = |change: Change| {
-            let Change { zxid, operation, path, cause, is_ephemeral, session, identities } = change;
-            (zxid, operation, path, cause, is_ephemeral, session, identities)
+            let Change { zxid, operation, path, cause, is_ephemeral, session, identities, .. } =
+                change;
+            (
+                zxid,
+                operation,
+                path,
+                cause,
+                is_ephemeral,
+                session,
+                identities,
+                change.previous_zxid,
+                change.acl,
+            )
         };
         self.0.take_changes().into_iter().map(row).collect()
+    }
+
+    fn read(&self, path: &str) -> Option<ZnodeRow> {
+        let machine = &self.0.machine;
+        let znode = machine.store().read(machine.store().lookup(path)?)?;
+        let (mut stat, meta) = (Vec::new(), znode.meta);
+        put_stat(&meta, znode.data.map_or(0, <[u8]>::len), znode.num_children, &mut stat);
+        Some((
+            znode.data.map(<[u8]>::to_vec),
+            machine.acl(meta.acl).to_vec(),
+            stat,
+            meta.owner,
+            meta.creates,
+        ))
     }
 
     fn record_sequence_counters(&mut self) {

@@ -20,6 +20,10 @@ use crate::ops;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     pub zxid: i64,
+    /// The zxid of the state before the change.
+    pub previous_zxid: i64,
+    /// The encoded ACL that a deleted znode had. Empty for other operations.
+    pub acl: Vec<u8>,
     /// One of `create`, `delete`, `set` and `set_acl`.
     pub operation: &'static str,
     pub path: String,
@@ -76,7 +80,7 @@ impl Replay {
         }
     }
 
-    /// Starts recording the changes to `path` and its descendants.
+    /// Starts recording the changes to `path`, its descendants and its ancestors.
     pub fn record_changes(&mut self, path: String) {
         self.recorded_root = Some(path);
     }
@@ -171,7 +175,7 @@ impl Replay {
             && effects.error == ErrorCode::OK
             && let Ok(set) = SetAcl::read(&mut Reader::new(request.body))
         {
-            self.record(request, auth, "set_acl", set.path, None);
+            self.record(request, auth, "set_acl", set.path, None, None);
         }
         self.effects = effects;
     }
@@ -185,18 +189,19 @@ impl Replay {
                     self.record_sequence_number(path);
                 }
                 let owner = matches!(event.detail, 1 | 3).then_some(request.session);
-                self.record(request, auth, "create", path, owner);
+                self.record(request, auth, "create", path, owner, None);
             }
             EventKind::Deleted => {
                 let is_ephemeral = matches!(Kind::of(event.detail), Kind::Ephemeral(_));
-                self.record(request, auth, "delete", path, is_ephemeral.then_some(event.detail));
+                let owner = is_ephemeral.then_some(event.detail);
+                self.record(request, auth, "delete", path, owner, Some(event.acl));
             }
-            EventKind::DataChanged => self.record(request, auth, "set", path, None),
+            EventKind::DataChanged => self.record(request, auth, "set", path, None, None),
             EventKind::ChildrenChanged => {}
         }
     }
 
-    /// Records a change if `path` is in the recorded subtree. `owner` is the owning session if the znode is ephemeral.
+    /// Records a change if `path` is being recorded. `owner` is the owning session if the znode is ephemeral.
     fn record(
         &mut self,
         request: &Request<'_>,
@@ -204,8 +209,10 @@ impl Replay {
         operation: &'static str,
         path: &str,
         owner: Option<i64>,
+        acl: Option<u32>,
     ) {
-        if !self.recorded_root.as_ref().is_some_and(|root| is_in_subtree(path, root)) {
+        let is_related = |root: &str| is_in_subtree(path, root) || is_in_subtree(root, path);
+        if !self.recorded_root.as_deref().is_some_and(is_related) {
             return;
         }
         let (cause, session) = match request.op {
@@ -220,6 +227,8 @@ impl Replay {
         };
         self.changes.push(Change {
             zxid: self.machine.last_zxid(),
+            previous_zxid: self.previous_zxid,
+            acl: acl.map(|id| self.machine.acl(id).to_vec()).unwrap_or_default(),
             operation,
             path: path.to_owned(),
             cause,

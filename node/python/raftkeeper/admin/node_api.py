@@ -44,7 +44,7 @@ class NodeApi:
     async def _status(self, _call: Call[NoParameters]) -> dict[str, Any]:
         return build_status(self._node)
 
-    async def _superuser_token(self, _call: Call[models.Operation]) -> models.SuperuserToken:
+    async def _superuser_token(self, _call: Call[models.TokenRequest]) -> models.SuperuserToken:
         """Return the superuser token, and schedule it to expire within a minute.
 
         This grants no new access, because an administrator can already read the data and replace

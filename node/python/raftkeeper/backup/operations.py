@@ -31,9 +31,8 @@ from raftkeeper.backup.repository import (
     no_progress,
 )
 from raftkeeper.backup.selection import find_backup
-from raftkeeper.backup.subtree import copy_into, extract_subtree
+from raftkeeper.backup.subtree import extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
-from raftkeeper.client.session import Server
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.targets import LEFTOVERS, check_empty
 from raftkeeper.protocol.serving_state import Service, ServingState
@@ -253,6 +252,8 @@ def restore_member(
     source: str,
     *,
     skip_if_used: bool = False,
+    cluster_id: str = "",
+    dry_run: bool = False,
     progress: Progress = no_progress,
 ) -> dict[str, Any]:
     """Restore a backup into an empty data directory, as the first member of a new ensemble.
@@ -261,6 +262,8 @@ def restore_member(
         target: The member to create.
         source: URL of a backup, or of a repository to use its newest full backup.
         skip_if_used: Do nothing, instead of failing, if the directory already belongs to a member.
+        cluster_id: The ensemble whose newest backup to use, if the repository has several.
+        dry_run: Only select the backup.
         progress: Receives progress reports.
 
     Returns:
@@ -273,10 +276,12 @@ def restore_member(
     if existing is not None and skip_if_used and not existing.is_waiting:
         return {"restored": False, "reason": f"{target.data_dir} already contains data"}
     check_unused(target.data_dir)
-    repository, name = find_backup(source)
+    repository, name = find_backup(source, cluster_id=cluster_id)
+    if dry_run:
+        return {"restored": False, "name": name, "reason": "dry run"}
     with _work_directory(target.data_dir) as work:
         file = Path(work) / "snapshot"
-        created = create_member(target, _fetch(repository, name, file, progress))
+        created = create_member(target, fetch_backup(repository, name, file, progress))
     return {"restored": True, "name": name, **created}
 
 
@@ -313,37 +318,6 @@ def create_member(target: RestoreTarget, snapshot: LoadedSnapshot) -> dict[str, 
     }
 
 
-def restore_subtree(
-    source: str, target: Server, path: str, *, overwrite: bool, progress: Progress = no_progress
-) -> dict[str, Any]:
-    """Copy a subtree from a backup into a running ensemble.
-
-    Args:
-        source: URL of a backup, or of a repository to use its newest full backup.
-        target: The ensemble to write to.
-        path: Root of the subtree, or '' for everything in the backup.
-        overwrite: Allow existing znodes under `path` to be changed or deleted.
-        progress: Receives progress reports.
-
-    Returns:
-        A JSON-serializable summary.
-
-    Raises:
-        BackupError: The subtree was not copied completely.
-    """
-    repository, name = find_backup(source, strict=overwrite)
-    record = repository.record(name)
-    root = record.path if record is not None else "/"
-    path = path or root
-    if not f"{path}/".startswith(f"{root.rstrip('/')}/"):
-        raise BackupError(f"backup {name} contains only the subtree {root}, not {path}")
-    with TemporaryDirectory(prefix="raftkeeper-restore-") as directory:
-        snapshot = _fetch(repository, name, Path(directory) / "snapshot", progress)
-        progress("Writing znodes", 0, 0)
-        copied = copy_into(snapshot.engine, target, path, overwrite=overwrite)
-    return {"restored": True, "name": name, "path": path, **copied}
-
-
 def _read_identity(data_dir: Path) -> Identity | None:
     try:
         return read_identity(RealFiles(), data_dir / IDENTITY)
@@ -376,7 +350,9 @@ def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
         raise BackupError(f"cannot write to {data_dir}: {error.strerror}") from error
 
 
-def _fetch(repository: Repository, name: str, file: Path, progress: Progress) -> LoadedSnapshot:
+def fetch_backup(
+    repository: Repository, name: str, file: Path, progress: Progress
+) -> LoadedSnapshot:
     """Download a backup to `file`, verify it against its metadata record, and load it."""
     record = repository.record(name)
     repository.fetch(name, file, progress)

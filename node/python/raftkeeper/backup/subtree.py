@@ -1,26 +1,19 @@
-"""Subtree backups: extracting a subtree from a snapshot, and copying it into a running ensemble."""
+"""Subtree backups: extracting a subtree from a snapshot."""
 
-import asyncio
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 from raftkeeper._engine import Engine, Replay
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.repository import BackupError
-from raftkeeper.client.errors import ClientError, ConnectionLost
-from raftkeeper.client.session import Server
+from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import CONFIG, QUOTA, ZOOKEEPER
 from raftkeeper.server import limits
 from raftkeeper.storage import SnapshotMeta, StorageOptions
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.transfer.importer import connected_as_superuser
-from raftkeeper.transfer.preparation import check_path, copy_once
-
-CONNECT_TIMEOUT_S = 30.0
-"""Timeout for opening a session on the target ensemble."""
+from raftkeeper.transfer.preparation import check_path
 
 
 def extract_subtree(engine: Engine, meta: SnapshotMeta, root: str, directory: Path) -> Path:
@@ -80,32 +73,3 @@ def _delete(client: EngineClient, root: str) -> None:
             raise BackupError(
                 f"cannot exclude {path} from the backup: {wire.describe_error(error)}"
             )
-
-
-def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> dict[str, Any]:
-    """Copy a subtree from `engine` into a running ensemble. Raises BackupError if the copy is incomplete."""
-
-    async def copy() -> dict[str, Any]:
-        async with connected_as_superuser(target, CONNECT_TIMEOUT_S) as session:
-            option = "" if overwrite else "--replace"
-            findings = await copy_once(EngineClient(engine), session, root, option)
-        if findings.unwritten:
-            lines = findings.unwritten.lines()
-            raise BackupError("some znodes could not be written:\n" + "\n".join(lines))
-        return {
-            "created": findings.created,
-            "changed": findings.changed,
-            "deleted": findings.deleted,
-            "ephemerals_skipped": len(findings.ephemerals),
-        }
-
-    try:
-        return asyncio.run(copy())
-    except ConnectionLost as error:
-        # If the restore was partly applied, the retry may need --replace. Do not suggest that flag here, because
-        # the retry's own error message does so when it is needed.
-        raise BackupError(
-            "the connection to the ensemble was lost; run the same command again"
-        ) from error
-    except ClientError as error:
-        raise BackupError(str(error)) from error

@@ -66,9 +66,9 @@ SECTIONS = {
         "log-level": Entry("Show or change the log level of running members.", "on_call.members"),
     },
     "Back up, recover and migrate": {
-        "backup": Entry("Create, list, restore and delete backups.", "backup"),
+        "backup": Entry("Create, list and delete backups.", "backup"),
         "history": Entry("Show who changed or deleted a znode, and when.", "history"),
-        "restore": Entry("Restore a subtree or the whole tree as of a zxid or a time.", "history"),
+        "restore": Entry("Restore znodes from the history or a backup.", "restore"),
         "data": Entry(
             "Inspect, recover, convert and export data directories offline.",
             "inspect_data recover convert",
@@ -140,10 +140,12 @@ def load_command(name: str) -> Any:
     found = find_commands(name)
     group = _new_app()
     if name not in found:
-        examples = [command.examples[0] for command in found.values()]
+        examples = [command.examples[0] for command in found.values() if command.examples]
         group.callback(help=ENTRIES[name].summary, epilog=_epilog(examples))(lambda: None)
     for full_name, command in found.items():
-        group.command(full_name.split()[-1], epilog=_epilog(command.examples))(command.callback)
+        group.command(
+            full_name.split()[-1], epilog=_epilog(command.examples), hidden=not command.examples
+        )(command.callback)
     loaded = get_command(group)
     loaded.name = name
     return loaded

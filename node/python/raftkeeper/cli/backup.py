@@ -4,7 +4,7 @@ import os
 import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
@@ -12,30 +12,20 @@ from raftkeeper.backup.operations import (
     RestoreTarget,
     create_backup,
     restore_member,
-    restore_subtree,
 )
 from raftkeeper.backup.repository import (
     BackupError,
-    Progress,
     check_name,
     open_repository,
     read_records,
 )
 from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
-from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup, ResultFileOption
-from raftkeeper.cli.connection import (
-    AuthOption,
-    CaOption,
-    CertificateOption,
-    KeyOption,
-    parse_credentials,
-)
+from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.ensemble import Admin, admin_options
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption, check_address
 from raftkeeper.cli.output import format_fields, format_table, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
-from raftkeeper.client.admin import AdminClient, AdminError, build_tls
-from raftkeeper.client.session import Server
+from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.protocol.plans import Step
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
@@ -121,28 +111,7 @@ def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -
     print_result([record.as_json() for record in records], text, as_json=as_json)
 
 
-def _live_target(
-    *,
-    into: Annotated[
-        str | None,
-        typer.Option(
-            metavar="HOST:PORT,...",
-            help="Copy the znodes into the running ensemble at these client addresses.",
-        ),
-    ] = None,
-    auth: AuthOption = None,
-    ca: CaOption = None,
-    certificate: CertificateOption = None,
-    key: KeyOption = None,
-) -> Server | None:
-    return Server(into, parse_credentials(auth), build_tls(ca, certificate, key)) if into else None
-
-
-@commands.add(
-    "backup restore",
-    "s3://bucket/zk --data-dir /var/lib/raftkeeper",
-    "/backups/daily.snap --into zk-1:2181 --path /app",
-)
+@commands.add("backup restore")
 def restore(
     source: Annotated[
         str,
@@ -165,35 +134,17 @@ def restore(
             "Intended for an init container that runs in every pod.",
         ),
     ] = False,
-    ensemble: Annotated[Server | None, OptionGroup(_live_target)],
-    path: Annotated[str, typer.Option(help="With --into: restore only this subtree.")] = "",
-    replace: Annotated[
-        bool,
-        typer.Option(
-            "--replace",
-            help="With --into: overwrite existing znodes, and delete those that are not in the backup.",
-        ),
-    ] = False,
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
 ) -> None:
-    """Restore a backup as a new ensemble, or into a running one.
-
-    By default, an empty data directory becomes the first member of an ensemble with a new cluster
-    ID. Start it, then add the other members. Restored sessions remain until they expire.
-
-    With --into, the znodes are copied into a running ensemble instead. This requires superuser
-    credentials (--auth), unless the command runs on a member's host.
-    """
-    with progress_bar() as progress:
-        if ensemble is not None:
-            result = restore_subtree(source, ensemble, path, overwrite=replace, progress=progress)
-        else:
-            check_address(address)
-            settings = load_config(config, os.environ, {})
-            result = _restore_member(
-                source, settings, data_dir, address, progress, bootstrap_only=bootstrap_only
-            )
+    """Restore a backup in an init container. Elsewhere, use `restore --from-backup`."""
+    check_address(address)
+    settings = load_config(config, os.environ, {})
+    if bootstrap_only and (reason := _skip_reason(settings)):
+        result = {"restored": False, "reason": reason}
+    else:
+        target = RestoreTarget.of(settings, data_dir, address)
+        result = restore_member(target, source, skip_if_used=bootstrap_only)
     print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
 
 
@@ -271,21 +222,6 @@ def delete(
     )
     result = {"deleted": [name] if exists else []}
     print_result(result, text, as_json=as_json, result_file=result_file)
-
-
-def _restore_member(
-    source: str,
-    settings: Config,
-    data_dir: Path | None,
-    address: str,
-    progress: Progress,
-    *,
-    bootstrap_only: bool,
-) -> dict[str, Any]:
-    if bootstrap_only and (reason := _skip_reason(settings)):
-        return {"restored": False, "reason": reason}
-    target = RestoreTarget.of(settings, data_dir, address)
-    return restore_member(target, source, skip_if_used=bootstrap_only, progress=progress)
 
 
 def _skip_reason(settings: Config) -> str:

@@ -13,9 +13,6 @@ from raftkeeper.history.model import format_time
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.wording import count
 
-EXAMPLE_PATHS = 5
-"""Number of paths listed for each effect of a restore. The JSON output lists more."""
-
 _CAUSES = {
     "multi": "in a multi",
     "import": "by a restore or migration",
@@ -42,7 +39,7 @@ def format_windows(windows: Sequence[Window]) -> str:
 
 
 def format_history(history: History, restore_commands: Sequence[str]) -> str:
-    """Format the list of changes, followed by a summary of each recursive delete, newest last."""
+    """Format the list of changes, followed by a summary of each deletion, the most likely accident last."""
     parts = [paragraph(f"Member {history.window.member_id} has history from {history.window}.")]
     if not history.total_changes:
         parts.append(f"No changes to {terminal_safe(history.path)} were found.")
@@ -53,31 +50,34 @@ def format_history(history: History, restore_commands: Sequence[str]) -> str:
         )
     if history.changes:
         parts.append(_format_changes(history.changes))
+    if omitted := max(0, history.total_deletions - len(history.deletions)):
+        omission = count(omitted, "smaller or routine deletion")
+        parts.append(paragraph(f"{omission} omitted; to see more, pass a longer path or --since."))
     deletions = zip(history.deletions, restore_commands, strict=True)
     parts += reversed([_format_deletion(deletion, command) for deletion, command in deletions])
     return "\n\n".join(parts)
 
 
 def format_subtree_restore(report: SubtreeRestore) -> str:
-    """Format the effect of a subtree restore, or its preview."""
-    title = "Restored" if report.applied else "Preview of restoring"
-    point = f"zxid {format_hex(report.zxid)} ({format_time(report.time_ms)})"
-    lines = [f"{title} {terminal_safe(report.path)} as of {point}:"]
-    for done, planned, znodes in (
-        ("created", "to create", report.created),
-        ("overwritten", "to overwrite", report.overwritten),
-        ("deleted", "to delete", report.deleted),
-        ("changed or created later, and kept", "changed or created later, to keep", report.kept),
-        ("skipped as ephemeral", "to skip as ephemeral", report.ephemerals_skipped),
-    ):
-        if znodes.count or znodes is report.created:
-            lines.append(f"  {count(znodes.count, 'znode')} {done if report.applied else planned}")
-            lines += [f"    {terminal_safe(path)}" for path in znodes.paths[:EXAMPLE_PATHS]]
-            if znodes.count > EXAMPLE_PATHS:
-                lines.append(f"    and {znodes.count - EXAMPLE_PATHS:,} more")
-    if report.unchanged:
-        lines.append(f"  {count(report.unchanged, 'znode')} unchanged")
-    return "\n".join(lines)
+    """Format the figures of a subtree restore. For a preview, omit those that its plan shows."""
+    figures = {
+        "created": report.created.count,
+        "overwritten": report.overwritten.count,
+        "deleted": report.deleted.count,
+    }
+    figures = figures if report.applied else {}
+    figures |= {
+        "recreated since, and NOT restored": report.recreated.count,
+        "changed or created since, and kept": report.kept.count,
+        "skipped as ephemeral": report.ephemerals_skipped.count,
+        "unchanged": report.unchanged,
+    }
+    lines = [
+        f"  {count(n, 'znode')} {what}" for what, n in figures.items() if n or what == "created"
+    ]
+    title = "Partly restored" if report.recreated.count else "Restored"
+    title = f"{title} {terminal_safe(report.path)}:" if report.applied else "Not in the plan:"
+    return "\n".join([title, *lines]) if lines else ""
 
 
 def format_whole_restore(result: Mapping[str, Any]) -> str:
@@ -128,7 +128,8 @@ def _format_deletion(deletion: Deletion, command: str) -> str:
         subject = f"{count(deletion.znodes, 'znode')} under {deletion.path} were"
     summary = (
         f"{subject} deleted at {format_time(deletion.time_ms)} "
-        f"by {_describe_actor(deletion.actor)}. To restore:"
+        f"by {_describe_actor(deletion.actor)}. "
+        f"{f'The grouping is a guess. {deletion.guess} ' if deletion.guess else ''}To restore:"
     )
     return f"{paragraph(summary)}\n  {terminal_safe(command)}"
 

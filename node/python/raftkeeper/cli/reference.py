@@ -30,6 +30,8 @@ def build_reference() -> str:
             loaded = load_command(top_level)
             for name, command in find_commands(top_level).items():
                 leaf = loaded if name == top_level else loaded.commands[name.split()[-1]]
+                if leaf.hidden:
+                    continue
                 parts.append(f"### {name}\n\n{inspect.cleandoc(leaf.help)}\n")
                 parts.append("```sh\n" + "\n".join(command.examples) + "\n```\n")
                 if rows := "".join(_row(item) for item in leaf.params if not item.hidden):

@@ -360,10 +360,12 @@ class AdminClient:
         """Take a snapshot on the member at `endpoint`."""
         return self._request(endpoint, routes.TAKE_SNAPSHOT, self._with_timeout(models.Operation()))
 
-    def superuser_token(self, endpoint: str) -> bytes:
+    def superuser_token(self, endpoint: str, purpose: str = "") -> bytes:
         """Return the token that makes a client of the member at `endpoint` a superuser."""
         return bytes.fromhex(
-            self.call(endpoint, routes.SUPERUSER_TOKEN, models.Operation())["token"]
+            self.call(
+                endpoint, routes.SUPERUSER_TOKEN, models.TokenRequest(purpose=purpose[:1000])
+            )["token"]
         )
 
     def download(

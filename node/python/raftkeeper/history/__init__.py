@@ -5,10 +5,12 @@ functions block, so an asyncio program must run them in a thread.
 
     source = EnsembleSource(admin_client)
     deletion = read_history(source, "/app").deletions[0]
-    restore_subtree(source, "/app", Point(zxid=deletion.restore_zxid), source.client_target())
+    with load_point(source, deletion.path, deletion.zxids) as earlier:
+        Restore(earlier, lambda purpose: source.client_target(purpose=purpose)).execute()
 """
 
 from raftkeeper.history.changes import read_history
+from raftkeeper.history.earlier import load_backup, load_point
 from raftkeeper.history.model import (
     Actor,
     Change,
@@ -18,9 +20,16 @@ from raftkeeper.history.model import (
     OutsideWindow,
     Point,
     Window,
+    ZxidRange,
     to_json,
 )
-from raftkeeper.history.restore import restore_backup, restore_data_directory, restore_subtree
+from raftkeeper.history.restore import (
+    Restore,
+    check_restorable,
+    read_cluster_id,
+    restore_backup,
+    restore_data_directory,
+)
 from raftkeeper.history.sources import DirectorySource, EnsembleSource, Source, read_windows
 from raftkeeper.transfer.findings import PathList, SubtreeRestore
 
@@ -35,13 +44,18 @@ __all__ = [
     "OutsideWindow",
     "PathList",
     "Point",
+    "Restore",
     "Source",
     "SubtreeRestore",
     "Window",
+    "ZxidRange",
+    "check_restorable",
+    "load_backup",
+    "load_point",
+    "read_cluster_id",
     "read_history",
     "read_windows",
     "restore_backup",
     "restore_data_directory",
-    "restore_subtree",
     "to_json",
 ]

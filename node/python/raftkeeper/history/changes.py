@@ -1,15 +1,18 @@
 """Lists the changes to a znode or a subtree."""
 
 from collections import deque
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
+from itertools import chain
 from pathlib import Path
 
 from raftkeeper.backup.repository import Progress, no_progress
-from raftkeeper.history.deletions import DeletionFinder
-from raftkeeper.history.model import Actor, Change, Deletion, History, Point, check_path
+from raftkeeper.history.deletions import DeletionFinder, Group
+from raftkeeper.history.model import Actor, Change, History, Point, check_path
 from raftkeeper.history.replay import Replayer, bases_until, try_members, work_directory
 from raftkeeper.history.sources import MemberHistory, Source, longest_first
+from raftkeeper.protocol.paths import is_within
 
 
 def read_history(
@@ -47,34 +50,54 @@ def read_history(
         before = Point(zxid=first_zxid - 1) if first_zxid else Point(time_ms=first_ms - 1)
         base = (bases_until(member, before) or member.bases[:1])[-1]
         replayer = Replayer(member, base, directory, progress)
-        state = replayer.state
-        state.record_changes(path)
         latest: deque[Change] = deque(maxlen=limit)
         total, last_omitted_zxid = 0, 0
 
-        def is_wanted(deletion: Deletion) -> bool:
-            is_of_znode = deletion.path == path and deletion.includes_root
-            return (recursive or is_of_znode) and deletion.last_zxid > last_omitted_zxid
+        def is_wanted(group: Group) -> bool:
+            is_of_znode = group.path == path and group.includes_root
+            return (recursive or is_of_znode) and group.last.zxid > last_omitted_zxid
 
         finder = DeletionFinder(is_wanted)
-        for _ in replayer.steps():
-            for zxid, operation, znode, cause, is_ephemeral, session, ids in state.take_changes():
-                actor = _build_actor(session, tuple(ids))
-                change = Change(state.time_ms, zxid, operation, znode, cause, is_ephemeral, actor)
-                if zxid < first_zxid or state.time_ms < first_ms:
-                    last_omitted_zxid = zxid
-                elif recursive or znode == path:
-                    latest.append(change)
-                    total += 1
-                # `finder` detects recursive deletes and suggests a zxid to restore to. Give it every change, even
-                # those that are not listed. If it missed the start of a delete, it would suggest a zxid at which
-                # some znodes were already gone.
-                finder.add(change)
-        window = replace(member.window, last_zxid=state.zxid)
-        return History(path, window, tuple(latest), total, finder.finish())
+        for change in replay_changes(replayer, path):
+            if not is_within(change.path, path):
+                continue
+            if change.zxid < first_zxid or change.time_ms < first_ms:
+                last_omitted_zxid = change.zxid
+            elif recursive or change.path == path:
+                latest.append(change)
+                total += 1
+            # Give `finder` every change, even those that are not listed. If it missed the start of a recursive
+            # delete, the suggested restore would be partial.
+            finder.add(change)
+        window = replace(member.window, last_zxid=replayer.state.zxid)
+        deletions = tuple(group.summarize() for group in finder.finish())
+        return History(path, window, tuple(latest), total, deletions, finder.total)
 
     with work_directory(work_dir) as directory:
         return try_members(source, lambda members: sorted(members, key=longest_first), read_from)
+
+
+def replay_changes(replayer: Replayer, path: str, until: Point | None = None) -> Iterator[Change]:
+    """Continue a replay, and yield the changes to a znode, its descendants and its ancestors."""
+    state = replayer.state
+    state.record_changes(path)
+    # The last item collects the changes of an entry that was applied only in part.
+    for _ in chain(replayer.steps(until), [None]):
+        for (
+            zxid,
+            operation,
+            znode,
+            cause,
+            is_ephemeral,
+            session,
+            ids,
+            before,
+            acl,
+        ) in state.take_changes():
+            actor = _build_actor(session, tuple(ids))
+            yield Change(
+                state.time_ms, zxid, operation, znode, cause, is_ephemeral, actor, before, acl
+            )
 
 
 @lru_cache(maxsize=4096)

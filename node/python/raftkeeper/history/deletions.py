@@ -1,114 +1,279 @@
 """Recognizes recursive deletes in a sequence of changes.
 
-ZooKeeper has no recursive delete operation. A client deletes one znode at a time, children first, so the log
-contains only consecutive deletes from one session.
+ZooKeeper has no recursive delete operation. A client deletes one znode at a time, children first, so the log does
+not say which deletes belong together.
 
-To reconstruct the operation, deletes are counted per parent znode. When a parent is itself deleted, its count is
-added to its own parent's count. Each count that remains after the session's last delete is reported as one
-deletion.
+A *fragment* is one session's consecutive deletes of the children of one znode. When that znode is deleted too, the
+fragments that were part of emptying it are joined with it, and the result is filed under its parent. Whatever is
+never joined is a deletion of its own. In doubt, fragments are not joined: a second restore can still add them, but
+nothing takes back a finished job that was queued again.
 """
 
 import heapq
+from collections import OrderedDict
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from raftkeeper.history.model import Change, Deletion
-from raftkeeper.protocol.paths import parent_of
+from raftkeeper.protocol.paths import ancestors_of, has_sequence_number, parent_of
+from raftkeeper.wording import count
 
 PAUSE_MS_MAX: Final = 10_000
-"""Maximum time between two deletes of the same recursive delete. It is long enough for an election and a reconnect."""
+"""Maximum time between two deletes of the same fragment. It is long enough for an election and a reconnect."""
 
-DELETIONS_MAX: Final = 5
-"""Maximum number of deletions to report.
+RETRY_MS_MAX: Final = 600_000
+"""Maximum time after which a client is assumed to be finishing a recursive delete that was interrupted."""
 
-The largest deletions are kept, so that many small routine deletes cannot push an accidental one out of the list.
-"""
+SIBLINGS_MAX: Final = 4
+"""Maximum number of entries for one fragment. More siblings are reported together, as an emptied parent."""
+
+DELETIONS_MAX: Final = 10
+"""Maximum number of deletions to report. Those that look least like routine are kept."""
 
 
 @dataclass(slots=True)
-class _Run:
-    """One session's consecutive deletes."""
+class Group:
+    """Deletes that are reported together."""
 
-    last_ms: int = 0
-    by_parent: dict[str, Deletion] = field(default_factory=dict)
-    """Summaries of the deletes so far, keyed by the surviving parent of the deleted znodes."""
+    path: str
+    first: Change
+    last: Change
+    deletes: list[Change]
+    """Empty unless the finder keeps the deletes."""
+    includes_root: bool = True
+    has_subtree: bool = False
+    """Whether a znode was deleted together with its children."""
+    is_routine: bool = False
+    """Whether the deletes look like consuming a queue."""
+    znodes: int = 1
+    is_resumed: bool = False
+    """Whether the deletes span several sessions or a pause."""
+    excluded: int = 0
+    """The number of recent deletes under `path` that were not joined."""
+
+    def absorb(self, other: "Group") -> None:
+        self.first = min(self.first, other.first, key=lambda change: change.zxid)
+        self.last = max(self.last, other.last, key=lambda change: change.zxid)
+        self.deletes += other.deletes
+        self.has_subtree |= other.has_subtree
+        self.znodes += other.znodes
+        self.is_resumed |= other.is_resumed
+        self.excluded += other.excluded
+
+    def absorb_under(self, parent: str, other: "Group") -> None:
+        self.absorb(other)
+        self.path, self.includes_root = parent, False
+        self.is_routine &= other.is_routine
+
+    def summarize(self) -> Deletion:
+        guesses = []
+        if not self.includes_root:
+            guesses.append(
+                "These deletes look like routine work, such as consuming a queue."
+                if self.is_routine
+                else "These deletes are grouped only because one session made them in a row."
+            )
+        if self.is_resumed:
+            guesses.append(
+                "This joins deletes across a pause or across sessions of the same client."
+            )
+        if self.excluded:
+            guesses.append(
+                f"This excludes {count(self.excluded, 'znode')} under it, deleted by seemingly unrelated work."
+            )
+        first, last = self.first, self.last
+        return Deletion(
+            *(self.path, self.includes_root, self.znodes, first.time_ms),
+            *(first.previous_zxid, last.zxid, last.actor, " ".join(guesses)),
+        )
+
+
+@dataclass(slots=True, eq=False)
+class _Fragment:
+    parent: str
+    last: Change
+    creates_before: int
+    """The parent's `creates` when the fragment began."""
+    groups: list[Group] = field(default_factory=list)
+    """One group for each deleted subtree, and one for everything else."""
+    rest: Group | None = None
+    inner: "_Fragment | None" = None
+    """The fragment further down the tree with which the session continued."""
+    is_crowded: bool = False
+    children: int = 0
+    own_creates: int = 0
+    """The number of children that the same session has created since the fragment began."""
+    is_refilled: bool = False
+    """Whether children were created about as fast as this fragment deleted them."""
+
+    @property
+    def is_routine(self) -> bool:
+        return self.is_refilled or all(group.is_routine for group in self.groups)
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the session went on to refill the parent, and so was not emptying it."""
+        return self.own_creates >= self.children
+
+    def add(self, group: Group) -> None:
+        self.last, self.children = group.last, self.children + 1
+        self.is_crowded |= group.has_subtree and len(self.groups) >= SIBLINGS_MAX
+        if self.is_crowded:
+            self.merge()
+        if self.rest and (self.is_crowded or not group.has_subtree):
+            self.rest.absorb_under(self.parent, group)
+        else:
+            self.groups.append(group)
+            self.rest = self.rest if group.has_subtree else group
+
+    def merge(self) -> Group:
+        self.rest, *others = self.groups
+        for other in others:
+            self.rest.absorb_under(self.parent, other)
+        self.groups = [self.rest]
+        return self.rest
+
+
+@dataclass(slots=True)
+class _Parent:
+    fragments: dict[_Fragment, None] = field(default_factory=dict)
+    latest: dict[int, _Fragment] = field(default_factory=dict)
+    """Each session's most recent fragment."""
+    creates: int = 0
 
 
 class DeletionFinder:
-    """Groups the deletes in a log into recursive deletions. Call `add` for each change in order, then `finish`."""
+    """Groups the deletes in a log into deletions. Call `add` for each change in order, then `finish`."""
 
-    def __init__(self, is_wanted: Callable[[Deletion], bool] = lambda _: True) -> None:
+    def __init__(
+        self, is_wanted: Callable[[Group], bool] = lambda _: True, *, keeps_deletes: bool = False
+    ) -> None:
+        self.total = 0
+        """The number of wanted deletions, including those that `finish` omits."""
         self._is_wanted = is_wanted
-        self._runs: dict[int, _Run] = {}
-        """Each session's current sequence of deletes, ordered by the time of its last delete."""
-        self._largest: list[Deletion] = []
+        self._keeps_deletes = keeps_deletes
+        self._parents: dict[str, _Parent] = {}
+        self._recent: OrderedDict[_Fragment, None] = OrderedDict()
+        """The fragments that may still be joined, ordered by their last delete."""
+        self._best: list[tuple[tuple[bool, ...], int, int, Group]] = []
 
     def add(self, change: Change) -> None:
         """Process the next change in log order. Only deletes requested by a client are counted."""
-        while self._runs:
-            oldest = next(iter(self._runs))
-            if change.time_ms - self._runs[oldest].last_ms <= PAUSE_MS_MAX:
+        while self._recent:
+            oldest = next(iter(self._recent))
+            if change.time_ms - oldest.last.time_ms <= RETRY_MS_MAX:
                 break
-            self._end_run(oldest)
-        if change.cause not in {"request", "multi", "import"} or change.is_ephemeral:
+            self._close(oldest)
+        if change.is_ephemeral:
             return
-        session = change.actor.session
-        if change.operation != "delete":
-            # A client sends only deletes while it removes a subtree. Any other write from the same session
-            # therefore means that the recursive delete has ended.
-            self._end_run(session)
-            return
-        run = self._runs[session] = self._runs.pop(session, _Run())
-        run.last_ms = change.time_ms
-        deletion = Deletion(
-            path=change.path,
-            includes_root=True,
-            znodes=1,
-            time_ms=change.time_ms,
-            restore_zxid=change.zxid - 1,
-            last_zxid=change.zxid,
-            actor=change.actor,
-        )
-        if descendants := run.by_parent.pop(change.path, None):
-            deletion = _merge(descendants, deletion, change.path, includes_root=True)
-        parent = parent_of(change.path)
-        if siblings := run.by_parent.get(parent):
-            deletion = _merge(siblings, deletion, parent, includes_root=False)
-        run.by_parent[parent] = deletion
+        if change.operation == "create" and (parent := self._parents.get(parent_of(change.path))):
+            parent.creates += 1
+            if fragment := parent.latest.get(change.actor.session):
+                fragment.own_creates += 1
+        elif change.operation == "delete" and change.cause == "cleanup":
+            # The leader removed an emptied container before the client reached it.
+            for fragment in self._take_fragments(change.path):
+                for group in fragment.groups:
+                    group.is_routine |= fragment.is_refilled
+                    self._file(group, parent_of(change.path))
+        elif change.operation == "delete":
+            self._file(self._join(change), parent_of(change.path))
 
-    def finish(self) -> tuple[Deletion, ...]:
-        """Return the largest deletions, newest first."""
-        for session in list(self._runs):
-            self._end_run(session)
-        return tuple(sorted(self._largest, key=lambda one: one.last_zxid, reverse=True))
+    def finish(self) -> list[Group]:
+        """Return the deletions that look least like routine: deleted subtrees first, and the newest of a kind first."""
+        while self._recent:
+            self._close(next(iter(self._recent)))
+        kept = sorted(self._best, key=lambda one: (one[0], one[3].last.zxid), reverse=True)
+        return [group for *_, group in kept]
 
-    def _end_run(self, session: int) -> None:
-        run = self._runs.pop(session, None)
-        if run is None:
-            return
-        # Deletes are totaled per parent znode, and an interrupted recursive delete leaves totals at several depths.
-        # Merge each total into that of its topmost ancestor, so that a single deletion is reported.
-        totals = run.by_parent
-        for parent in sorted(totals, key=len, reverse=True):
-            ancestor = parent_of(parent)
-            while ancestor not in totals and ancestor != "/":
-                ancestor = parent_of(ancestor)
-            if ancestor != parent and ancestor in totals:
-                merged = _merge(totals[ancestor], totals.pop(parent), ancestor, includes_root=False)
-                totals[ancestor] = merged
-        self._largest = heapq.nlargest(
-            DELETIONS_MAX,
-            [*self._largest, *filter(self._is_wanted, totals.values())],
-            key=lambda one: (one.znodes, one.last_zxid),
-        )
+    def _join(self, change: Change) -> Group:
+        """Return the group of a deleted znode and of the deletes that emptied it."""
+        group = Group(change.path, change, change, [change] if self._keeps_deletes else [])
+        group.is_routine = has_sequence_number(change.path)
+        fragments = self._take_fragments(change.path)
+        latest_zxid = max((one.last.zxid for one in fragments), default=0)
+        for fragment in fragments:
+            actor, last = fragment.last.actor, fragment.last
+            is_certain = (
+                actor.session == change.actor.session
+                and change.time_ms - last.time_ms <= PAUSE_MS_MAX
+            )
+            if actor.identities:
+                # A recursive delete that was interrupted usually leaves some children, but a consumer leaves none.
+                is_consumer = fragment.is_refilled or (
+                    fragment.is_routine and last.zxid == latest_zxid
+                )
+            else:
+                is_consumer = fragment.is_routine or actor.address != change.actor.address
+            is_retried = actor.identities == change.actor.identities and not is_consumer
+            if fragment.is_settled or not (is_certain or is_retried):
+                group.excluded += sum(one.znodes for one in fragment.groups)
+                self._report(fragment)
+                continue
+            group.absorb(fragment.merge())
+            group.is_resumed |= not is_certain
+            group.has_subtree = True
+        return group
 
+    def _file(self, group: Group, path: str) -> None:
+        """Add a group to its session's fragment under the znode at `path`."""
+        parent, session = self._parents.setdefault(path, _Parent()), group.last.actor.session
+        fragment = parent.latest.get(session)
+        if (
+            fragment is None
+            or fragment.is_settled
+            or group.first.time_ms - fragment.last.time_ms > PAUSE_MS_MAX
+        ):
+            fragment = parent.latest[session] = _Fragment(path, group.last, parent.creates)
+            parent.fragments[fragment] = self._recent[fragment] = None
+            for ancestor in [*ancestors_of(path)][:-1]:
+                above = self._parents.get(ancestor)
+                if outer := above and above.latest.get(session):
+                    if group.first.time_ms - outer.last.time_ms <= PAUSE_MS_MAX:
+                        outer.inner = fragment
+                    break
+        fragment.add(group)
+        fragment.is_refilled = 2 * (parent.creates - fragment.creates_before) >= fragment.children
+        self._recent.move_to_end(fragment)
 
-def _merge(one: Deletion, other: Deletion, path: str, *, includes_root: bool) -> Deletion:
-    return replace(
-        one if one.restore_zxid <= other.restore_zxid else other,
-        path=path,
-        includes_root=includes_root,
-        znodes=one.znodes + other.znodes,
-        last_zxid=max(one.last_zxid, other.last_zxid),
-    )
+    def _take_fragments(self, path: str) -> list[_Fragment]:
+        fragments = list(self._parents.pop(path, _Parent()).fragments)
+        for fragment in fragments:
+            del self._recent[fragment]
+        return fragments
+
+    def _close(self, fragment: _Fragment) -> None:
+        """Report a fragment whose parent has survived."""
+        # An interrupted recursive delete leaves a fragment at each depth. Report them together, under the topmost.
+        inner = self._remove(fragment).inner
+        while (
+            inner is not None
+            and inner in self._recent
+            and not (fragment.is_routine or inner.is_routine)
+        ):
+            fragment.merge().absorb_under(fragment.parent, self._remove(inner).merge())
+            inner = inner.inner
+        self._report(fragment)
+
+    def _remove(self, fragment: _Fragment) -> _Fragment:
+        parent, session = self._parents[fragment.parent], fragment.last.actor.session
+        del self._recent[fragment], parent.fragments[fragment]
+        if parent.latest.get(session) is fragment:
+            del parent.latest[session]
+        if not parent.fragments:
+            del self._parents[fragment.parent]
+        return fragment
+
+    def _report(self, fragment: _Fragment) -> None:
+        for group in filter(self._is_wanted, fragment.groups):
+            self.total += 1
+            group.is_routine |= fragment.is_refilled and not group.includes_root
+            kind = (
+                not group.is_routine,
+                group.has_subtree,
+                group.has_subtree and group.includes_root,
+            )
+            heapq.heappush(self._best, (kind, group.znodes, self.total, group))
+            if len(self._best) > DELETIONS_MAX:
+                heapq.heappop(self._best)

@@ -72,6 +72,26 @@ class Point:
 
 
 @dataclass(frozen=True, slots=True)
+class ZxidRange:
+    """Identifies a deletion, together with its path."""
+
+    before: int
+    """The zxid just before the first delete."""
+    last: int
+
+    def __str__(self) -> str:
+        return f"{self.before:#x}-{self.last:#x}"
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Parse two zxids that are joined by a hyphen. Raise ValueError if they are invalid."""
+        zxids = [Point.parse_zxid(part).zxid or 0 for part in text.split("-")]
+        if len(zxids) != 2 or zxids[0] >= zxids[1]:
+            raise ValueError(f"invalid deletion {text!r}: expected two zxids, such as 0x1f-0x2a")
+        return cls(*zxids)
+
+
+@dataclass(frozen=True, slots=True)
 class Window:
     """The range of zxids and times that can be restored from one member's snapshots and log."""
 
@@ -123,11 +143,15 @@ class Change:
     is_ephemeral: bool
     """Whether a created or deleted znode is ephemeral. False for other operations."""
     actor: Actor
+    previous_zxid: int = 0
+    """The zxid of the state before the change."""
+    deleted_acl: bytes = b""
+    """The encoded ACL that a deleted znode had. It can contain password hashes, so `to_json` omits it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """Consecutive deletes by one session in one subtree, such as a recursive delete."""
+    """Deletes in one subtree that appear to belong together, such as a recursive delete."""
 
     path: str
     includes_root: bool
@@ -137,9 +161,16 @@ class Deletion:
     time_ms: int
     """The time of the first delete."""
     restore_zxid: int
-    """The zxid just before the first delete. Restoring `path` as of this zxid undoes the deletion."""
+    """The zxid just before the first delete."""
     last_zxid: int
     actor: Actor
+    """The client that made the last delete."""
+    guess: str = ""
+    """Sentences that explain what is uncertain about the grouping, if anything."""
+
+    @property
+    def zxids(self) -> ZxidRange:
+        return ZxidRange(self.restore_zxid, self.last_zxid)
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +184,9 @@ class History:
     total_changes: int
     """The number of changes found, including those that the limit excludes from `changes`."""
     deletions: tuple[Deletion, ...]
-    """The largest deletions by clients, newest first."""
+    """The deletions by clients that look least like routine, the most likely accident first."""
+    total_deletions: int = 0
+    """The number of deletions found, including those that `deletions` omits."""
 
 
 def to_json(value: Window | History | SubtreeRestore) -> dict[str, Any]:
@@ -165,6 +198,7 @@ def to_json(value: Window | History | SubtreeRestore) -> dict[str, Any]:
             if name.endswith(("zxid", "session")) and item is not None
             else item
             for name, item in fields
+            if not isinstance(item, bytes)
         }
 
     return asdict(value, dict_factory=convert)

@@ -17,6 +17,7 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.history.memory_guard import MemoryGuard
 from raftkeeper.history.model import HistoryError, OutsideWindow, Point, Window
 from raftkeeper.history.sources import ACCESS_DENIED, MemberHistory, Source
+from raftkeeper.protocol.plans import Ensemble
 from raftkeeper.raft import EntryKind
 from raftkeeper.server.state.history_bases import Base
 from raftkeeper.storage import Record, SnapshotMeta, StorageError
@@ -43,8 +44,7 @@ class RebuiltState:
     member_id: int
     zxid: int
     time_ms: int
-    later_counters: dict[str, int]
-    """The next unused sequence number of each znode that gained sequential children after the restore point."""
+    origin: Ensemble
 
 
 class Replayer:
@@ -111,24 +111,14 @@ def rebuild(
     point: Point,
     directory: Path,
     progress: Progress,
-    *,
-    with_counters: bool = False,
+    follow: Callable[[Replayer], None] = lambda _: None,
 ) -> RebuiltState:
-    """Write the state at `point` to a snapshot file below `directory`.
-
-    If `with_counters` is set, also replay the rest of the log to find the sequence numbers that were assigned after
-    `point`.
+    """Write the state at `point` to a snapshot file below `directory`, then pass the replay to `follow`.
 
     Raises:
         OutsideWindow: No member retains `point`.
         HistoryError: No member's history could be read.
     """
-
-    def select(members: list[MemberHistory]) -> list[MemberHistory]:
-        covering = [member for member in members if member.window.contains(point)]
-        if not covering:
-            raise _outside(point, [member.window for member in members])
-        return sorted(covering, key=lambda member: -member.last_index)
 
     def rebuild_from(member: MemberHistory) -> RebuiltState:
         replayer = _replay_until(member, point, directory, progress)
@@ -137,13 +127,23 @@ def rebuild(
         progress("Writing the state", 0, 0)
         meta = replace(replayer.meta, time_ms=time_ms)
         file = write_snapshot(state, meta, directory / secrets.token_hex(4))
-        if with_counters:
-            state.record_sequence_counters()
-            replayer.run()
-        counters = state.take_sequence_counters()
-        return RebuiltState(file, member.window.member_id, zxid, time_ms, counters)
+        follow(replayer)
+        return RebuiltState(file, member.window.member_id, zxid, time_ms, member.origin)
 
-    return try_members(source, select, rebuild_from)
+    return try_covering(source, [point], rebuild_from)
+
+
+def try_covering(source: Source, points: list[Point], work: Callable[[MemberHistory], T]) -> T:
+    """Call `work` with the most current member that retains `points`. Raise OutsideWindow if there is none."""
+
+    def select(members: list[MemberHistory]) -> list[MemberHistory]:
+        windows = [member.window for member in members]
+        for point in points:
+            if not (members := [member for member in members if member.window.contains(point)]):
+                raise _outside(point, windows)
+        return sorted(members, key=lambda member: -member.last_index)
+
+    return try_members(source, select, work)
 
 
 def bases_until(member: MemberHistory, point: Point) -> list[Base]:
@@ -246,7 +246,7 @@ def _outside(point: Point, windows: list[Window]) -> OutsideWindow:
     hint = "choose a zxid or time within one of these ranges, or use a member that has more recent entries"
     if is_early:
         hint = (
-            "another member may have older history; otherwise use `raftkeeper backup restore`. To keep "
+            "another member may have older history; otherwise use --from-backup. To keep "
             "more history in the future, raise history.retention_ms and history.bytes_max"
         )
     return OutsideWindow(

@@ -1,13 +1,11 @@
 """Restores the state at a point in history into a running ensemble, a data directory or a backup."""
 
 import asyncio
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Awaitable, Callable
 from dataclasses import replace as with_fields
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
-from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import (
     RestoreTarget,
     check_unused,
@@ -22,87 +20,106 @@ from raftkeeper.backup.repository import (
     no_progress,
     open_repository,
 )
-from raftkeeper.backup.subtree import CONNECT_TIMEOUT_S
 from raftkeeper.client.errors import ClientError, ConnectionLost
-from raftkeeper.client.session import Server
+from raftkeeper.client.session import Server, Session
+from raftkeeper.history.earlier import Earlier
 from raftkeeper.history.model import HistoryError, Point, check_path
 from raftkeeper.history.replay import RebuiltState, rebuild, work_directory
 from raftkeeper.history.sources import Source
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.addresses import format_address
+from raftkeeper.protocol.plans import Ensemble, Plan
 from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.transfer.findings import SubtreeRestore
-from raftkeeper.transfer.importer import Importer, connected_as_superuser
+from raftkeeper.transfer.importer import Importer, connected_as_superuser, read_status
 from raftkeeper.transfer.reading import Dialect, TreeReader
-from raftkeeper.transfer.subtree_merge import SubtreeMerge
+from raftkeeper.transfer.subtree_merge import Mode, SubtreeMerge
 
-RESUME_HINT: Final = "some znodes may already be restored; run the same command again to finish"
+T = TypeVar("T")
+
+CONNECT_TIMEOUT_S: Final = 30.0
+
+RESUME_HINT: Final = (
+    "some znodes may already be restored; run the same command again for a new plan"
+)
+
+FindTarget = Callable[[str], Server]
+"""Returns the settings for a superuser's session. The argument is the session's purpose, for the timeline."""
 
 
-def restore_subtree(
-    source: Source,
-    path: str,
-    point: Point,
-    target: Server,
-    *,
-    replace: bool = False,
-    dry_run: bool = False,
-    confirm: Callable[[SubtreeRestore], bool] | None = None,
-    work_dir: Path | None = None,
-    progress: Progress = no_progress,
-) -> SubtreeRestore:
-    """Restore a subtree into a running ensemble, with the data, ACLs and Stats that it had at `point`.
+class Restore:
+    """A restore into a running ensemble. Creating it computes `plan` and changes nothing.
 
-    Ephemeral znodes are neither restored nor deleted, and no sequence counter decreases. The restore
-    is not atomic, but it can be repeated.
+    Ephemeral znodes are neither restored nor deleted, and no sequence counter decreases. A restore is not atomic,
+    but it can be repeated. The methods raise HistoryError.
 
     Args:
-        source: The ensemble or data directory that has the history.
-        path: The root of the subtree. Missing ancestors are restored too.
-        point: The state to restore.
-        target: The ensemble to write to. The session must be a superuser, even for a preview.
-        replace: Also overwrite znodes that changed after `point`, and delete those created after it.
-            By default, only missing znodes are created.
-        dry_run: Return a preview and change nothing.
-        confirm: Receives a preview, and returns whether to apply it.
-        work_dir: Where to keep temporary snapshots. Defaults to the system's temporary directory.
-        progress: Receives progress reports.
-
-    Returns:
-        What was changed, or the preview if nothing was applied.
-
-    Raises:
-        OutsideWindow: No member retains `point`. Nothing was changed.
-        HistoryError: The subtree did not exist at `point`, or was not restored completely.
+        earlier: The state to restore.
+        find_target: The ensemble to write to.
+        mode: Whether existing znodes may be overwritten or deleted.
+        cluster_id: The ensemble that `earlier` must come from, or a prefix of its ID. By default, this is the target.
+        former_acls: Restore ACLs even if they admit readers whom a later ACL excluded.
     """
-    _check_restorable(path)
-    with work_directory(work_dir) as directory:
-        state = rebuild(source, point, directory, progress, with_counters=True)
-        progress("Verifying", 0, 0)
-        try:
-            earlier = EngineClient(read_snapshot(state.file).engine)
-        except BackupError as error:
-            raise HistoryError(str(error)) from error
 
-    def merge(*, apply: bool) -> SubtreeRestore:
-        progress("Writing znodes" if apply else "Comparing znodes", 0, 0)
-        report = SubtreeRestore(path, state.zxid, state.time_ms, applied=apply)
-        hint = RESUME_HINT if apply else ""
-        try:
-            asyncio.run(_merge(earlier, target, state, report, replace=replace))
-        except ConnectionLost as error:
-            raise HistoryError("the connection to the ensemble was lost", hint=hint) from error
-        except ClientError as error:
-            raise HistoryError(str(error), hint=error.hint or hint) from error
-        return report
+    def __init__(
+        self,
+        earlier: Earlier,
+        find_target: FindTarget,
+        mode: Mode = "create",
+        *,
+        cluster_id: str = "",
+        former_acls: bool = False,
+    ) -> None:
+        check_restorable(earlier.path)
+        self.report = SubtreeRestore(earlier.path, earlier.zxid, earlier.time_ms)
+        self._find_target = find_target
+        self._merge = merge = SubtreeMerge(earlier.tree, self.report, mode, former_acls=former_acls)
+        origin = earlier.origin
 
-    with closing(earlier):
-        _check_existed(earlier, path, point)
-        if dry_run or confirm is not None:
-            preview = merge(apply=False)
-            if dry_run or (confirm is not None and not confirm(preview)):
-                return preview
-        return merge(apply=True)
+        async def compare(session: Session, target: Ensemble) -> Ensemble:
+            if not origin.cluster_id.startswith(expected := cluster_id or target.cluster_id):
+                raise HistoryError(
+                    f"the source {origin} is not from the ensemble with cluster ID {expected}, so nothing was changed",
+                    hint=f"to write its data to {target} anyway, pass --cluster-id {origin.cluster_id}",
+                )
+            # A lagging member could still show znodes that have been deleted, which would then not be restored.
+            await session.send_batch([wire.path_request(wire.SYNC, "/")])
+            await merge.compare(TreeReader(session, Dialect(reveals_types=True)))
+            return target
+
+        target = _run(find_target(f"preview {earlier.path}"), compare)
+        title = f"Restore {earlier.path} {earlier.description}{', with former ACLs' if former_acls else ''}"
+        foreign = (
+            () if origin.cluster_id == target.cluster_id else ("The source is another ensemble.",)
+        )
+        self.plan = Plan(title, "znode", target, merge.steps, origin, foreign + merge.warnings)
+
+    def execute(self) -> None:
+        """Execute `plan`. Steps whose znodes have changed are skipped, and make the restore fail."""
+
+        async def apply(session: Session, target: Ensemble) -> None:
+            if target.cluster_id != self.plan.target.cluster_id:
+                raise HistoryError(
+                    f"the plan is for {self.plan.target}, but the target is now {target}"
+                )
+            await self._merge.apply(await Importer.begin(session, self.report.zxid))
+
+        if self.plan.steps:
+            _run(self._find_target(f"restore {self.report.path}"), apply, RESUME_HINT)
+        if self._merge.failures:
+            lines = "\n".join(self._merge.failures.lines())
+            raise HistoryError(f"some znodes could not be restored:\n{lines}", hint=RESUME_HINT)
+        self.report.applied = True
+
+
+def read_cluster_id(find_target: FindTarget) -> str:
+    """Return the cluster ID of the ensemble that a restore would write to. Raise HistoryError on failure."""
+
+    async def identify(_: Session, target: Ensemble) -> str:
+        return target.cluster_id
+
+    return _run(find_target("read the cluster ID"), identify)
 
 
 def restore_data_directory(
@@ -174,7 +191,7 @@ def restore_backup(
         OutsideWindow: No member retains `point`. Nothing was changed.
         HistoryError: The backup could not be stored. No backup was added.
     """
-    _check_restorable(path)
+    check_restorable(path)
     try:
         repository, name = open_repository(location)
         if name and repository.record(check_name(name)) is not None:
@@ -183,7 +200,7 @@ def restore_backup(
             state = rebuild(source, point, directory, progress)
             progress("Verifying", 0, 0)
             # Timestamp the backup with the time of the restored state, not the current time.
-            # Otherwise `backup restore` would treat this old state as the newest backup.
+            # Otherwise a restore would treat this old state as the newest backup.
             file, record = prepare_backup(state.file, path, name, taken_ms=state.time_ms)
             if not dry_run:
                 repository.store(with_fields(record, member_id=state.member_id), file, progress)
@@ -193,50 +210,27 @@ def restore_backup(
     return {**result, "path": path, "location": f"{repository.url}/{record.name}.snap"}
 
 
-async def _merge(
-    earlier: EngineClient,
-    target: Server,
-    state: RebuiltState,
-    report: SubtreeRestore,
-    *,
-    replace: bool,
-) -> None:
-    dialect = Dialect(reveals_types=True)
-    async with connected_as_superuser(target, CONNECT_TIMEOUT_S) as session:
-        # Sync first. A lagging member could still show znodes that have been deleted, and the merge would then not
-        # restore them.
-        await session.send_batch([wire.path_request(wire.SYNC, "/")])
-        merge = SubtreeMerge(
-            TreeReader(earlier, dialect),
-            TreeReader(session, dialect),
-            await Importer.begin(session, state.zxid) if report.applied else None,
-            report,
-            later_counters=state.later_counters,
-            replace=replace,
-        )
-        await merge.run()
-    if merge.failures:
-        lines = "\n".join(merge.failures.lines())
-        raise HistoryError(f"some znodes could not be restored:\n{lines}", hint=RESUME_HINT)
+def _run(server: Server, work: Callable[[Session, Ensemble], Awaitable[T]], hint: str = "") -> T:
+    """Do `work` in a new superuser session."""
+
+    async def run() -> T:
+        async with connected_as_superuser(server, CONNECT_TIMEOUT_S) as session:
+            cluster_id = (await read_status(session)).cluster_id
+            return await work(session, Ensemble(cluster_id, format_address(*session.endpoint)))
+
+    try:
+        return asyncio.run(run())
+    except ConnectionLost as error:
+        raise HistoryError("the connection to the ensemble was lost", hint=hint) from error
+    except ClientError as error:
+        raise HistoryError(str(error), hint=error.hint or hint) from error
 
 
-def _check_restorable(path: str) -> None:
+def check_restorable(path: str) -> None:
+    """Raise HistoryError unless `path` is a valid path that can hold user data."""
     check_path(path)
     if is_reserved(path):
         raise HistoryError(f"cannot restore {path}, because the server manages this path")
-
-
-def _check_existed(earlier: EngineClient, path: str, point: Point) -> None:
-    reply = earlier.call(wire.read_request(wire.EXISTS, path))
-    if reply.error != wire.OK:
-        raise HistoryError(
-            f"{path} did not exist at {point}, so nothing was changed",
-            hint="`raftkeeper history PATH` shows when it was created and deleted",
-        )
-    if wire.parse_stat(reply.body).is_ephemeral:
-        raise HistoryError(
-            f"{path} was an ephemeral znode at {point}, and ephemeral znodes cannot be restored"
-        )
 
 
 def _summarize(state: RebuiltState, znodes: int, *, applied: bool) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models.history import LogQuery, RetainedHistory
 from raftkeeper.protocol.admin_models.route import NoParameters
+from raftkeeper.protocol.plans import Ensemble
 from raftkeeper.server.state.history_bases import (
     Base,
     find_bases,
@@ -60,6 +61,10 @@ class MemberHistory:
     """The last entry that is known to be committed."""
     is_serving: bool
     files: HistoryFiles
+
+    @property
+    def origin(self) -> Ensemble:
+        return Ensemble(self.cluster_id.hex(), self.window.source)
 
 
 class Source(Protocol):
@@ -115,7 +120,10 @@ class EnsembleSource:
         return found
 
     def client_target(
-        self, identities: tuple[tuple[str, str], ...] = (), tls: ssl.SSLContext | None = None
+        self,
+        identities: tuple[tuple[str, str], ...] = (),
+        tls: ssl.SSLContext | None = None,
+        purpose: str = "",
     ) -> Server:
         """Return the settings for connecting to a serving member as a superuser, with a token from the admin API.
 
@@ -123,6 +131,7 @@ class EnsembleSource:
             identities: Additional (scheme, credential) pairs, for an ensemble that requires
                 authentication.
             tls: The TLS context for the client port, or None for plaintext.
+            purpose: What the session will do, for the member's timeline.
 
         Raises:
             HistoryError: No member accepts clients on a port of this kind.
@@ -143,7 +152,7 @@ class EnsembleSource:
             )
 
         def fetch_token(_host: str) -> bytes:
-            return self._client.superuser_token(endpoint)
+            return self._client.superuser_token(endpoint, purpose)
 
         host = member.client_host or split_endpoint(endpoint)[1]
         return Server(format_address(host, port), identities, tls, fetch_token)

@@ -1,6 +1,6 @@
-"""Parses the text form of ACLs, `scheme:id:permissions`."""
+"""Parses the text form of ACLs, `scheme:id:permissions`, and compares ACLs."""
 
-from raftkeeper.protocol.wire import AclEntry, parse_permissions
+from raftkeeper.protocol.wire import PERMISSIONS, AclEntry, decode_acl, parse_permissions
 
 
 def parse_acl_entry(text: str) -> AclEntry:
@@ -19,3 +19,18 @@ def parse_acl_entry(text: str) -> AclEntry:
             f"the password hash in {text!r} is masked; enter the hash, or use auth::cdrwa for your own identities"
         )
     return AclEntry(permissions, scheme, identity)
+
+
+def is_as_private(acl: bytes, other: bytes) -> bool:
+    """Return whether everyone who can read under an encoded ACL can read under `other` too.
+
+    The admin permission counts as reading, because it can grant that.
+    """
+    if acl == other:
+        return True
+    mask = PERMISSIONS["read"] | PERMISSIONS["admin"]
+    mine, theirs = (
+        {entry[1:] for entry in decode_acl(one, "surrogateescape") if entry.permissions & mask}
+        for one in (acl, other)
+    )
+    return ("world", "anyone") in theirs or mine <= theirs

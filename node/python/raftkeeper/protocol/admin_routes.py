@@ -139,7 +139,7 @@ SHED = Route(
     "Disconnect some clients, so that they resume their sessions on other members.",
 )
 SUPERUSER_TOKEN = Route(
-    "POST", "/v1/superuser-token", ensemble.Operation, ensemble.SuperuserToken, _ADMIN,
+    "POST", "/v1/superuser-token", ensemble.TokenRequest, ensemble.SuperuserToken, _ADMIN,
     "Get the token that makes a client of this member a superuser.",
 )
 

@@ -17,3 +17,13 @@ def ancestors_of(path: str) -> Iterator[str]:
     while path != "/":
         path = parent_of(path)
         yield path
+
+
+def is_within(path: str, root: str) -> bool:
+    """Return whether `path` is `root` or one of its descendants."""
+    return f"{path}/".startswith(f"{root.rstrip('/')}/")
+
+
+def has_sequence_number(path: str) -> bool:
+    """Return whether a path ends like that of a sequential znode."""
+    return len(path) > 10 and path[-10:].isdecimal()

@@ -157,6 +157,11 @@ def count_creations(cversion: int, children: int, near: int = 0) -> int:
     return lower + max(0, (near - lower + (1 << 30)) >> 31 << 31)
 
 
+def to_int32(number: int) -> int:
+    """Wrap a number around, as the 32-bit versions of a Stat do."""
+    return (number + (1 << 31)) % (1 << 32) - (1 << 31)
+
+
 def split_by_size(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
     """Split items with the given `lengths` into batches of at most `bytes_max`, and yield a slice per batch.
 

@@ -314,7 +314,7 @@ def _check_not_half_restored(files: Files, path: Path) -> None:
     raise StorageError(
         path,
         "the directory contains an unfinished restore or conversion",
-        "Run `raftkeeper backup restore` or `raftkeeper data convert` again, or empty the directory",
+        "Run `raftkeeper restore` or `raftkeeper data convert` again, or empty the directory",
     )
 
 

@@ -30,7 +30,7 @@ CORRUPTION_HINT = (
     "data inspect` to see what is intact. If the volume or a copy of it still has the original "
     "file, restore that file. Otherwise, if the other members are healthy, keep a copy of this "
     "directory and restart the member with an empty one, so that it rejoins without data loss. "
-    "A standalone node must be restored from its latest backup with `raftkeeper backup restore`, "
+    "A standalone node must be restored from its latest backup with `raftkeeper restore`, "
     "which loses later writes"
 )
 

@@ -232,7 +232,7 @@ class SubtreeRestore:
 
     path: str
     zxid: int
-    """The zxid of the restored state. To apply a preview, restore to this zxid."""
+    """The zxid of the restored state."""
     time_ms: int
     """The time of the last log entry in the restored state."""
     applied: bool = False
@@ -240,8 +240,10 @@ class SubtreeRestore:
     created: PathList = field(default_factory=PathList)
     overwritten: PathList = field(default_factory=PathList)
     deleted: PathList = field(default_factory=PathList)
+    recreated: PathList = field(default_factory=PathList)
+    """Znodes that were deleted and created again, and are left without their former data or ACL."""
     kept: PathList = field(default_factory=PathList)
-    """Current znodes that differ from the restored state but are left unchanged.
+    """Other current znodes that differ from the restored state but are left unchanged.
 
     Descendants of these znodes may be omitted from the list.
     """

@@ -8,6 +8,7 @@ from raftkeeper.protocol import wire
 from raftkeeper.protocol.wire import STAT_BYTES, Stat, ZnodeMetadata
 
 DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER, KEEP_DATA = 1, 2, 4, 8, 16, 32
+NEW_WRITE, NEW_CHILD = 64, 128
 UNCHANGED, CREATED, UPDATED, DELETED = range(4)
 
 STAMP_SHIFT: Final = 32

@@ -62,6 +62,7 @@ class Status(NamedTuple):
     is_superuser: bool
     request_bytes_max: int
     token_file: str
+    cluster_id: str
 
 
 def connected_as_superuser(
@@ -79,11 +80,11 @@ async def _authorize(server: Server, session: Session) -> None:
         except AdminError as error:
             raise OSError(str(error)) from error
         await session.send_batch([wire.auth_request("token", fetched)])
-    status = await _read_status(session)
+    status = await read_status(session)
     path, local = Path(status.token_file), session.local_server
     if not status.is_superuser and local is not None and (token := read_token(path, local)):
         await session.send_batch([wire.auth_request("token", token)])
-        status = await _read_status(session)
+        status = await read_status(session)
     if not status.is_superuser:
         raise UnusableServer(
             "importing znodes requires a superuser, but this session is not authenticated as "
@@ -93,14 +94,15 @@ async def _authorize(server: Server, session: Session) -> None:
         )
 
 
-async def _read_status(session: RequestSender) -> Status:
+async def read_status(session: RequestSender) -> Status:
     ((error, body),) = await session.send_batch([_STATUS_REQUEST])
     if error != wire.OK:
         raise UnusableServer(
             f"the target is not a RaftKeeper server that supports imports: {wire.describe_error(error)}"
         )
     is_superuser, request_bytes_max = _STATUS.unpack_from(body)
-    return Status(is_superuser, request_bytes_max, body[_STATUS.size + 4 :].decode())
+    token_file, end = wire.take_buffer(body, _STATUS.size)
+    return Status(is_superuser, request_bytes_max, token_file.decode(), body[end + 4 :].hex())
 
 
 class Importer:
@@ -127,7 +129,7 @@ class Importer:
         """
         if guard is not None:  # the guard sends a request, which also updates `session.zxid`
             await guard(session)
-        status = await _read_status(session)
+        status = await read_status(session)
         # An import request from an earlier connection may still be in flight and start the next epoch. Skip that
         # epoch, so that this importer's epoch is higher.
         epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
@@ -218,7 +220,9 @@ class Importer:
                 f"{record.path} needs a request of {self._request_bytes_max + excess} bytes, but the target accepts"
                 f" at most {self._request_bytes_max}; raise its client.frame_bytes_max"
             )
-        (first,) = await self._send([options + parts[0]])
+        # The second request is conditional on the record's own stamp, which NEW_WRITE would change.
+        plain = bytes([options[0] & ~import_format.NEW_WRITE]) + options[1:]
+        (first,) = await self._send([plain + parts[0]])
         if first[0] != wire.OK:
             return first
         flags = options[0] | import_format.APPEND

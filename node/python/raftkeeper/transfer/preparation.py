@@ -1,4 +1,4 @@
-"""Preflight checks, and the one-off copy that restores a backup into a running ensemble."""
+"""Preflight checks, and the one-off copy of an offline import."""
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import RequestSender, SingleSession

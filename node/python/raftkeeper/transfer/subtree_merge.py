@@ -1,268 +1,405 @@
 """Merges an earlier state of a subtree into a running ensemble while clients continue to use the ensemble.
 
-Unlike a migration's `TreeCopy`, which stops if another client writes to the target, the merge tolerates concurrent
-clients. It never modifies ephemeral znodes, and it writes a znode only if the znode has not changed since it was
-read.
+`SubtreeMerge.compare` decides what to write and changes nothing. `SubtreeMerge.apply` then writes exactly that, and
+each znode only if it has not changed since it was compared (ADR 30). Ephemeral znodes are never modified.
 """
 
-from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+import re
+from collections import defaultdict
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import Final, Literal, NamedTuple, Protocol
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import ancestors_of, child_path, parent_of
+from raftkeeper.protocol.acls import is_as_private
+from raftkeeper.protocol.paths import ancestors_of, child_path, has_sequence_number, parent_of
+from raftkeeper.protocol.plans import Step
 from raftkeeper.protocol.system_paths import is_reserved
-from raftkeeper.protocol.wire import ZnodeMetadata
-from raftkeeper.transfer import import_format
+from raftkeeper.protocol.wire import STAT_BYTES, ZnodeMetadata
+from raftkeeper.transfer import import_format as records
 from raftkeeper.transfer.findings import PathList, PathReport, SubtreeRestore
-from raftkeeper.transfer.import_format import DELETE, KEEP_COUNTER, UPDATE_PARENT
-from raftkeeper.transfer.importer import Importer
-from raftkeeper.transfer.reading import PIECE_BYTES, TreeReader
+from raftkeeper.transfer.importer import Importer, Write
+from raftkeeper.transfer.reading import PIECE_BYTES, Dialect, TreeReader
 from raftkeeper.transfer.walk import CHUNK_ZNODES, Visit, Walk, visit_all
+from raftkeeper.wording import count
+
+Mode = Literal["create", "overwrite", "replace"]
+"""What a merge may do: create missing znodes, also overwrite differing ones, or also delete newer ones."""
+
+_ADVANCE: Final = "advance the sequence counter of"
+
+_RECREATED: Final = "Recreated since, so the former data and ACL are not restored: {}. Only overwriting restores them."
+_OPEN_PARENT: Final = (
+    "Recreated with another ACL, which may let other clients list and delete its children: {}."
+)
+_REUSED_NAME: Final = (
+    "Sequential names that a recreated parent has assigned again: {}. The former and the current znode are "
+    "probably different items, such as two jobs, and only one of them can have the name."
+)
+_STRICTER_ACL: Final = (
+    "Given a stricter ACL since, which stays so that the restore reveals no value: {}."
+)
+
+_CLICKHOUSE_SCHEMA: Final = re.compile(rb".{4}metadata format version: ", re.DOTALL)
+"""Matches the getData response for the `metadata` znode of a replicated ClickHouse table.
+
+ClickHouse uses this znode's version as the number of the schema, and stores that number in other znodes. With any
+other version than the former one, every ALTER of the restored table would fail.
+"""
+
+
+class Reader(Protocol):
+    """The bulk reads of `TreeReader`."""
+
+    async def heads(self, paths: Sequence[str]) -> list[ZnodeMetadata | int]: ...
+    async def contents(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, bytes]: ...
+    async def names(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, list[str]]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierTree:
+    """The znodes to restore, and what is known about their later history."""
+
+    reader: Reader
+    selected: Container[str] | None = None
+    """The znodes to restore, or None for the whole subtree. Their ancestors are only created if they are missing."""
+    modified: Container[str] | None = None
+    """The znodes of which clients may have seen a later state, or None if that is true of all."""
+    later_acls: Mapping[str, Collection[bytes]] = field(default_factory=dict)
+    """The ACLs that znodes had when they were deleted."""
+    later_counters: Mapping[str, int] = field(default_factory=dict)
+    """The next unused sequence number of each znode that gained sequential children later."""
 
 
 class _Write(NamedTuple):
-    """A znode to import."""
-
-    visit: Visit
-    head: ZnodeMetadata
+    action: str
+    path: str
     current: ZnodeMetadata | None
-    """The metadata of the existing znode that this write replaces, or None if the znode is being created."""
-    counter: int
-    """The lowest sequence counter that the znode may have after the write."""
-    counted_in: PathList | None
+    """The znode as it was compared, or None if it was missing."""
+    head: ZnodeMetadata
+    """The metadata to restore."""
+    flags: int = 0
+
+    @property
+    def stamp(self) -> int:
+        return records.stamp_of(self.path, self.current.stat) if self.current else 0
 
 
 class SubtreeMerge:
-    """Merges the earlier state of the subtree at `report.path` into the ensemble, and fills in `report`."""
+    """Merges the earlier state of the subtree at `report.path` into an ensemble, and fills in `report`."""
 
     def __init__(
-        self,
-        earlier: TreeReader,
-        target: TreeReader,
-        importer: Importer | None,
-        report: SubtreeRestore,
-        *,
-        later_counters: Mapping[str, int],
-        replace: bool,
+        self, earlier: EarlierTree, report: SubtreeRestore, mode: Mode, *, former_acls: bool = False
     ) -> None:
-        """Initialize the merge. If `importer` is None, the merge is a dry run and writes nothing."""
+        """With `former_acls`, ACLs are restored even if more clients can then read a znode."""
         self.failures = PathReport()
         self._earlier = earlier
-        self._target = target
-        self._importer = importer
         self._report = report
-        self._later_counters = later_counters
-        self._replace = replace
-        self._walk = Walk(report.path)
-        self._revisited: set[str] = set()
+        self._mode = mode
+        self._former_acls = former_acls
+        self._writes: list[_Write] = []
+        self._warnings: dict[str, PathList] = defaultdict(PathList, {_RECREATED: report.recreated})
 
-    async def run(self) -> None:
-        """Merge the subtree. Znodes that cannot be read or written are added to `failures`."""
-        for path in reversed([*ancestors_of(self._report.path)]):
-            await self._prepare_ancestor(path)
-        await visit_all(self._walk, self._visit)
+    @property
+    def steps(self) -> tuple[Step, ...]:
+        """The writes that `compare` has decided on."""
+        return tuple(
+            Step(one.action, one.path, one.head.stat.czxid if one.action == _ADVANCE else one.stamp)
+            for one in self._writes
+        )
 
-    async def _prepare_ancestor(self, path: str) -> None:
-        """Create an ancestor of the subtree if it is missing."""
-        visit = Visit(path, is_new=False)
-        earlier = (await self._heads(self._earlier, [path]))[path]
-        current = (await self._heads(self._target, [path])).get(path)
-        counter = self._counter(path, earlier)
-        if current is None:
-            await self._write(
-                self._earlier, [_Write(visit, earlier, None, counter, self._report.created)]
-            )
-        elif current.stat.is_ephemeral:
-            raise ClientError(
-                f"cannot restore {self._report.path}: its ancestor {path} is now an ephemeral znode",
-                hint="delete that znode, or wait until its session ends",
-            )
-        elif current.creations < counter:
-            await self._write(self._target, [_Write(visit, current, current, counter, None)])
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The ways in which the result will differ from the earlier state, other than by ordinary later writes."""
+        return tuple(
+            text.format(_name_some(found)) for text, found in self._warnings.items() if found.count
+        )
 
-    async def _visit(self, visits: Sequence[Visit]) -> None:
-        """Merge one chunk of znodes, and queue their children."""
-        report = self._report
-        earlier = await self._heads(self._earlier, [visit.path for visit in visits])
-        existing = await self._heads(self._target, [path for path, is_new in visits if not is_new])
-        restored: list[_Write] = []
-        counter_updates: list[_Write] = []
-        merged: list[str] = []
-        for visit in visits:
-            path = visit.path
-            head, current = earlier[path], existing.get(path)
-            counter = self._counter(path, head)
-            if current is None:
-                if head.stat.is_ephemeral:
-                    report.ephemerals_skipped.add(path)
-                else:
-                    restored.append(_Write(visit, head, None, counter, report.created))
-                continue
-            is_same = _stamp(path, current) == _stamp(path, head)
-            is_mergeable = not (head.stat.is_ephemeral or current.stat.is_ephemeral)
-            if is_mergeable:
-                merged.append(path)
-            # A very large znode is written in two requests. An interrupted restore can therefore leave a znode with
-            # the right versions but only part of its data. Rewrite such a znode.
-            is_truncated = is_same and current.stat.data_length < head.stat.data_length
-            if is_mergeable and (is_truncated or (self._replace and not is_same)):
-                restored.append(_Write(visit, head, current, counter, report.overwritten))
-                continue
-            if is_same:
-                report.unchanged += 1
-            else:
-                report.kept.add(path)
-            # If this znode was deleted and recreated, its sequence counter restarted at 0. Raise the counter, so
-            # that new sequential children do not reuse the names of restored children.
-            if is_mergeable and current.creations < counter:
-                counter_updates.append(_Write(visit, current, current, counter, None))
-        await self._write(self._target, counter_updates)
-        is_new = dict.fromkeys(merged, False) | await self._write(self._earlier, restored)
-        parents = [path for path in is_new if earlier[path].stat.children]
-        names = await self._earlier.names(parents, self.failures)
-        # To find newly created znodes, compare each parent's current children with its children at the restore
-        # point. Skip a parent if its earlier children could not be listed, or all its current children would appear
-        # to be new.
-        comparable = [path for path in merged if path in names or not earlier[path].stat.children]
-        await self._handle_newer([one for one in comparable if existing[one].stat.children], names)
-        for path, children in names.items():
-            self._walk.enter(path, children, is_new=is_new[path])
-
-    async def _write(self, reader: TreeReader, writes: Sequence[_Write]) -> dict[str, bool]:
-        """Import znodes, reading their data from `reader`.
-
-        Return a mapping from each written path to True if the znode was created, or False if it already existed.
-        """
-        is_new: dict[str, bool] = {}
-        for piece in wire.split_by_size([one.head.stat.data_length for one in writes], PIECE_BYTES):
-            for write, error in await self._import(reader, writes[piece]):
-                path = write.visit.path
-                if error == wire.OK:
-                    is_new[path] = write.current is None
-                    if write.counted_in is not None:
-                        write.counted_in.add(path)
-                elif (
-                    error == wire.BAD_VERSION
-                    and write.current is None
-                    and path not in self._revisited
-                ):
-                    # A client created this znode during the restore. Queue the znode again, so that it is merged
-                    # like any other existing znode. This is unnecessary for an ancestor of the subtree, which only
-                    # needs to exist.
-                    self._revisited.add(path)
-                    parent, _, name = path.rpartition("/")
-                    if len(path) >= len(self._report.path):
-                        self._walk.enter(parent or "/", [name], is_new=False)
-                else:
-                    self.failures.add(path, wire.describe_error(error))
-        return is_new
-
-    async def _import(
-        self, reader: TreeReader, writes: Sequence[_Write]
-    ) -> list[tuple[_Write, int]]:
-        """Send one batch of znodes, and return the error code of each."""
-        if self._importer is None:
-            return [(write, wire.OK) for write in writes]
-        contents = await reader.contents([write.visit.path for write in writes], self.failures)
-        # Skip znodes that were deleted from the ensemble after they were listed.
-        writes = [write for write in writes if write.visit.path in contents]
-        records = []
-        for (path, has_new_parent), head, current, counter, _ in writes:
-            # Update the parent's Stat only if the parent was not restored too. A restored parent's
-            # Stat already accounts for its children.
-            flags = KEEP_COUNTER | (0 if has_new_parent else UPDATE_PARENT)
-            options = import_format.encode_options(flags, _stamp(path, current) if current else 0)
-            records.append(
-                (options, import_format.encode_znode(path, head, contents[path], counter))
-            )
-        results = await self._importer.write(records)
-        for (_, record), (error, _, _, digest) in zip(records, results, strict=True):
-            if error == wire.OK and digest != record.digest:
-                self.failures.add(
-                    record.path, "the ensemble stored different values than were sent"
+    async def compare(self, target: TreeReader) -> None:
+        """Decide what to write. Raise ClientError if a znode cannot be read or restored safely."""
+        root = self._report.path
+        is_new = False
+        for path in reversed([*ancestors_of(root)]):
+            entered = await self._compare(target, [Visit(path, is_new)])
+            if path not in entered:
+                raise ClientError(
+                    f"cannot restore {root}: its ancestor {path} is now an ephemeral znode",
+                    hint="delete that znode, or wait until its session ends",
                 )
-        return [(write, result[0]) for write, result in zip(writes, results, strict=True)]
+            is_new = entered[path]
+        walk = Walk(root, is_new=is_new)
 
-    async def _handle_newer(self, parents: list[str], earlier: Mapping[str, list[str]]) -> None:
-        """Handle children created after the restore point: delete them with `replace`, or else report them as kept."""
-        listed = await self._target.names(parents, self.failures)
-        newer = [
+        async def visit(visits: Sequence[Visit]) -> None:
+            entered = await self._compare(target, visits)
+            names = await self._earlier.reader.names([*entered], self.failures)
+            if self._earlier.selected is None:
+                await self._find_newer(target, {p: names[p] for p in names if not entered[p]})
+            for path, children in names.items():
+                walk.enter(path, children, is_new=entered[path])
+
+        await visit_all(walk, visit)
+        if self.failures:
+            raise ClientError("cannot read some znodes:\n" + "\n".join(self.failures.lines()))
+
+    async def apply(self, importer: Importer) -> None:
+        """Execute the steps. Those whose znode has changed are skipped, and added to `failures`."""
+
+        def phase(write: _Write) -> tuple[int, int]:
+            depth = write.path.rstrip("/").count("/")
+            return {_ADVANCE: (0, 0), "delete": (2, -depth)}.get(write.action, (1, depth))
+
+        target = TreeReader(importer.session, Dialect(reveals_types=True))
+        unrestored: set[str] = set()
+        for _, group in groupby(sorted(self._writes, key=phase), phase):
+            level = list(group)
+            for piece in _pieces([write.head for write in level]):
+                # The children of a znode that could not be restored would end up under an ACL that was not shown.
+                failed = {
+                    one.path: "its parent was not restored"
+                    for one in level[piece]
+                    if one.action == "create" and parent_of(one.path) in unrestored
+                }
+                writes = [one for one in level[piece] if one.path not in failed]
+                failed |= await self._send(importer, target, writes) if writes else {}
+                for path, reason in failed.items():
+                    self.failures.add(path, reason)
+                if level[0].action != _ADVANCE:
+                    unrestored.update(failed)
+
+    async def _compare(self, target: TreeReader, visits: Sequence[Visit]) -> dict[str, bool]:
+        """Compare one chunk. Return the znodes whose children matter, each with whether it will be created."""
+        report, selected = self._report, self._earlier.selected
+        earlier = await _heads(self._earlier.reader, [visit.path for visit in visits])
+        existing = await _heads(target, [path for path, is_new in visits if not is_new])
+        same_data = await self._find_same_data(target, earlier, existing)
+        entered = {}
+        leaves = {
+            path for path, head in earlier.items() if not head.stat.children and selected is None
+        }
+        leaves -= {path for path, head in existing.items() if head.stat.children}
+        for path, has_new_parent in visits:
+            head, current = earlier[path], existing.get(path)
+            counter = max(head.creations, self._earlier.later_counters.get(path, 0))
+            head = _with_counter(head, counter)
+            if head.stat.is_ephemeral:
+                (report.kept if current else report.ephemerals_skipped).add(path)
+            elif current is None:
+                # A restored parent's sequence counter already accounts for its children.
+                flags = records.NEW_CHILD if has_new_parent else records.UPDATE_PARENT
+                head = head._replace(acl=self._choose_acl(path, head.acl))
+                self._add(_Write("create", path, None, head, flags), report.created)
+                entered[path] = True
+            elif current.stat.is_ephemeral:
+                report.recreated.add(path)
+            else:
+                entered[path] = False
+                is_wanted = len(path) >= len(report.path) if selected is None else path in selected
+                if is_wanted and self._overwrites(path, head, current, has_data=path in same_data):
+                    continue
+                is_recreated = head.stat.czxid != current.stat.czxid
+                if is_recreated and counter and head.acl not in {current.acl, wire.OPEN_ACL}:
+                    self._warnings[_OPEN_PARENT].add(path)
+                # The counter of a recreated znode restarted at 0. Raise it, so that new sequential children do not
+                # reuse the names of restored ones.
+                if current.creations < counter:
+                    self._writes.append(
+                        _Write(_ADVANCE, path, current, _with_counter(current, counter))
+                    )
+        return {path: is_new for path, is_new in entered.items() if path not in leaves}
+
+    def _overwrites(
+        self, path: str, head: ZnodeMetadata, current: ZnodeMetadata, *, has_data: bool
+    ) -> bool:
+        """Decide what happens to a znode that exists in both trees, and return whether it will be overwritten."""
+        report, then, now = self._report, head.stat, current.stat
+        is_recreated = then.czxid != now.czxid
+        # A very large znode is written in two requests, so an interrupted restore can leave it truncated.
+        is_truncated = (then.czxid, then.mzxid) == (
+            now.czxid,
+            now.mzxid,
+        ) and then.data_length > now.data_length
+        may_overwrite = self._mode != "create" or is_truncated
+        is_reused = is_recreated and has_sequence_number(path)
+        if may_overwrite:
+            head = head._replace(acl=self._choose_acl(path, head.acl, current.acl))
+        is_same = has_data and (head.acl, then.owner) == (current.acl, now.owner)
+        if is_same and (may_overwrite or not is_reused):
+            report.unchanged += 1
+            return False
+        if is_reused:
+            self._warnings[_REUSED_NAME].add(path)
+        if may_overwrite:
+            self._add(_Write("overwrite", path, current, head), report.overwritten)
+        else:
+            (report.recreated if is_recreated else report.kept).add(path)
+        return may_overwrite
+
+    def _choose_acl(self, path: str, former: bytes, *current: bytes) -> bytes:
+        """Return the first of a znode's ACLs that admits no reader whom one of the others excludes."""
+        acls = [former, *current, *sorted(self._earlier.later_acls.get(path, ()))]
+        for acl in acls:
+            if self._former_acls or all(is_as_private(acl, other) for other in acls):
+                if acl != former:
+                    self._warnings[_STRICTER_ACL].add(path)
+                return acl
+        raise ClientError(
+            f"cannot restore {path}: its former and its later ACL each admit a reader whom the other excludes, "
+            "so the restore could reveal its value",
+            hint="to restore the former ACL anyway, run `raftkeeper restore` with --former-acls",
+        )
+
+    def _add(self, write: _Write, counted_in: PathList) -> None:
+        self._writes.append(write)
+        counted_in.add(write.path)
+
+    async def _find_same_data(
+        self,
+        target: TreeReader,
+        earlier: Mapping[str, ZnodeMetadata],
+        existing: Mapping[str, ZnodeMetadata],
+    ) -> set[str]:
+        """Return the existing znodes that have their earlier data. Data is read only if the Stats cannot tell."""
+        same, unsure = set(), []
+        for path, current in existing.items():
+            then, now = earlier[path].stat, current.stat
+            if then.data_length != now.data_length:
+                continue
+            if not now.data_length or records.stamp_of(path, then) == records.stamp_of(path, now):
+                same.add(path)
+            else:
+                unsure.append(path)
+        for piece in _pieces([existing[path] for path in unsure]):
+            old = await self._earlier.reader.contents(unsure[piece], self.failures)
+            for path, content in (await target.contents(unsure[piece], self.failures)).items():
+                is_other_schema = earlier[path].stat.version != existing[path].stat.version
+                if content[:-STAT_BYTES] == old[path][:-STAT_BYTES] and not (
+                    is_other_schema and _CLICKHOUSE_SCHEMA.match(content)
+                ):
+                    same.add(path)
+        return same
+
+    async def _find_newer(self, target: TreeReader, earlier: Mapping[str, list[str]]) -> None:
+        """Handle children that were created later. Ephemeral znodes and their ancestors are never deleted."""
+        pending = [
             path
-            for parent, names in listed.items()
-            for path in _join(parent, sorted(set(names).difference(earlier.get(parent, ()))))
+            for parent, names in (await target.names([*earlier], self.failures)).items()
+            for path in _join(parent, sorted(set(names).difference(earlier[parent])))
         ]
-        if self._replace:
-            await self._delete_trees(newer)
+        if self._mode != "replace":
+            for path in pending:
+                self._report.kept.add(path)
             return
-        for path in newer:
-            self._report.kept.add(path)
-
-    async def _delete_trees(self, roots: list[str]) -> None:
-        """Delete subtrees, except for ephemeral znodes and their ancestors."""
-        stamps: dict[str, int] = {}  # ordered so that parents come before their children
-        protected: set[str] = set()
-        pending = list(roots)
+        found: dict[str, ZnodeMetadata] = {}  # ordered so that parents come before their children
         while chunk := pending[-CHUNK_ZNODES:]:
             del pending[-CHUNK_ZNODES:]
-            heads = await self._heads(self._target, chunk)
-            stamps |= {path: _stamp(path, head) for path, head in heads.items()}
-            protected.update(path for path, head in heads.items() if head.stat.is_ephemeral)
+            found |= (heads := await _heads(target, chunk))
             parents = [path for path, head in heads.items() if head.stat.children]
-            for parent, names in (await self._target.names(parents, self.failures)).items():
+            for parent, names in (await target.names(parents, self.failures)).items():
                 pending += _join(parent, names)
-        doomed = []
-        for path in reversed(stamps):
-            if path in protected:
+        protected = set()
+        for path, head in reversed(found.items()):
+            if head.stat.is_ephemeral or path in protected:
                 protected.add(parent_of(path))
                 self._report.kept.add(path)
             else:
-                doomed.append(path)
-        for start in range(0, len(doomed), CHUNK_ZNODES):
-            await self._delete(
-                {path: stamps[path] for path in doomed[start : start + CHUNK_ZNODES]}
-            )
+                self._add(_Write("delete", path, head, head), self._report.deleted)
 
-    async def _delete(self, stamps: Mapping[str, int]) -> None:
-        """Delete znodes in order, except those that a client has changed or recreated since they were read."""
-        errors = dict.fromkeys(stamps, wire.OK)
-        if self._importer is not None:
-            records = [
-                (
-                    import_format.encode_options(DELETE | UPDATE_PARENT, stamp),
-                    import_format.encode_deletion(path),
-                )
-                for path, stamp in stamps.items()
+    async def _send(
+        self, importer: Importer, target: TreeReader, writes: Sequence[_Write]
+    ) -> dict[str, str]:
+        """Execute writes of one phase, and return the reason for each failure."""
+        paths, action = [write.path for write in writes], writes[0].action
+        if action == "delete":
+            flags = records.DELETE | records.UPDATE_PARENT
+            encoded = [
+                (records.encode_options(flags, one.stamp), records.encode_deletion(one.path))
+                for one in writes
             ]
-            results = await self._importer.write(records)
-            errors = {path: result[0] for path, result in zip(stamps, results, strict=True)}
-        # A delete also fails if a client deleted the znode first. Report a failure only if the znode still exists.
-        remaining = await self._heads(self._target, [path for path in errors if errors[path]])
-        for path, error in errors.items():
-            if path in remaining:
-                self.failures.add(path, f"deletion failed: {wire.describe_error(error)}")
-            else:
-                self._report.deleted.add(path)
+        elif action == _ADVANCE:
+            heads = await _heads(target, paths)
+            encoded = [_encode_advance(one, heads.get(one.path)) for one in writes]
+        else:
+            contents = await self._earlier.reader.contents(paths, self.failures)
+            encoded = [self._encode(one, contents[one.path]) for one in writes]
+        failed = {}
+        for (_, record), (error, *_, digest) in zip(
+            encoded, await importer.write(encoded), strict=True
+        ):
+            if error in {wire.BAD_VERSION, wire.NOT_EMPTY}:
+                failed[record.path] = "a client changed it after the plan was made"
+            elif error != wire.OK:
+                failed[record.path] = wire.describe_error(error)
+            elif action != _ADVANCE and digest != record.digest:
+                failed[record.path] = "the ensemble stored different values than were sent"
+        if action == "delete":  # A delete also fails if a client deleted the znode first.
+            return {path: failed[path] for path in await _heads(target, [*failed])}
+        return failed
 
-    async def _heads(self, reader: TreeReader, paths: list[str]) -> dict[str, ZnodeMetadata]:
-        """Return the ACL and Stat of the znodes that exist."""
-        found = {}
-        for path, head in zip(paths, await reader.heads(paths), strict=True):
-            if isinstance(head, ZnodeMetadata):
-                found[path] = head
-            elif head != wire.NO_NODE:
-                raise ClientError(f"cannot read {path}: {wire.describe_error(head)}")
-        return found
+    def _encode(self, write: _Write, content: bytes) -> Write:
+        """Encode a create or an overwrite, as a new write if a client may have seen a later state of the znode."""
+        stat, flags = write.head.stat, write.flags | records.KEEP_COUNTER
+        modified = self._earlier.modified
+        if write.current or modified is None or write.path in modified:
+            flags |= records.NEW_WRITE
+        if write.current:
+            now = write.current.stat
+            version = stat.version if _CLICKHOUSE_SCHEMA.match(content) else _after(now.version)
+            stat = stat._replace(
+                czxid=now.czxid,
+                ctime=now.ctime,
+                mzxid=now.mzxid,
+                version=version,
+                aversion=now.aversion
+                if write.head.acl == write.current.acl
+                else _after(now.aversion),
+            )
+        content = content[:-STAT_BYTES] + wire.STAT.pack(*stat)
+        record = records.encode_znode(write.path, write.head._replace(stat=stat), content)
+        return records.encode_options(flags, write.stamp), record
 
-    def _counter(self, path: str, earlier: ZnodeMetadata) -> int:
-        """Return the minimum sequence counter for `path`, so that no sequence number in the history is reused."""
-        return max(earlier.creations, self._later_counters.get(path, 0))
+
+def _encode_advance(write: _Write, latest: ZnodeMetadata | None) -> Write:
+    """Encode a higher sequence counter. It is harmless for any version of the same znode, so use the latest one."""
+    if latest is not None and latest.stat.czxid == write.head.stat.czxid:
+        write = write._replace(current=latest, head=_with_counter(latest, write.head.counter))
+    content = wire.buffer(b"") + wire.STAT.pack(*write.head.stat)
+    options = records.encode_options(records.KEEP_DATA | records.KEEP_COUNTER, write.stamp)
+    return options, records.encode_znode(write.path, write.head, content)
 
 
-def _stamp(path: str, head: ZnodeMetadata) -> int:
-    return import_format.stamp_of(path, head.stat)
+def _with_counter(head: ZnodeMetadata, counter: int) -> ZnodeMetadata:
+    cversion = wire.to_int32(2 * counter - head.stat.children)
+    return ZnodeMetadata(head.acl, head.stat._replace(cversion=cversion), counter)
+
+
+def _after(version: int) -> int:
+    return wire.to_int32(version + 1)
+
+
+async def _heads(reader: Reader, paths: list[str]) -> dict[str, ZnodeMetadata]:
+    """Return the ACL and Stat of the znodes that exist."""
+    found = {}
+    for path, head in zip(paths, await reader.heads(paths), strict=True):
+        if isinstance(head, ZnodeMetadata):
+            found[path] = head
+        elif head != wire.NO_NODE:
+            raise ClientError(f"cannot read {path}: {wire.describe_error(head)}")
+    return found
+
+
+def _pieces(heads: Sequence[ZnodeMetadata]) -> Iterator[slice]:
+    """Split znodes into batches that are limited in both number and data size."""
+    overhead = PIECE_BYTES // CHUNK_ZNODES
+    return wire.split_by_size([head.stat.data_length + overhead for head in heads], PIECE_BYTES)
 
 
 def _join(parent: str, names: Sequence[str]) -> list[str]:
     paths = (child_path(parent, name) for name in names)
     return [path for path in paths if not is_reserved(path)]
+
+
+def _name_some(found: PathList) -> str:
+    names = ", ".join(sorted(found.paths)[:3])
+    return f"{count(found.count, 'znode')} ({names}{', ...' if found.count > 3 else ''})"

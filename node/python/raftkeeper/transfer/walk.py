@@ -23,10 +23,10 @@ class Visit(NamedTuple):
 class Walk:
     """The znodes that remain to be visited, stored as each parent's list of child names."""
 
-    def __init__(self, root: str, *, include_reserved: bool = False) -> None:
+    def __init__(self, root: str, *, include_reserved: bool = False, is_new: bool = False) -> None:
         self._visits_reserved = include_reserved
         self._lists: list[tuple[str, list[str], bool]] = []
-        self._first: list[Visit] = [Visit(root, is_new=False)]
+        self._first: list[Visit] = [Visit(root, is_new)]
 
     def enter(self, parent: str, names: list[str], *, is_new: bool) -> None:
         """Queue the children of `parent` to be visited next."""

@@ -7,7 +7,12 @@ import pytest
 from playwright.sync_api import expect
 
 from harness.console import run_console
-from harness.deleted_subtree import owner_client, read_subtree, stage_deleted_subtree
+from harness.deleted_subtree import (
+    owner_client,
+    read_subtree,
+    stage_deleted_subtree,
+    without_pzxids,
+)
 from harness.incidents import Incidents
 
 from .browser import DESKTOP, Tab, launch_chromium
@@ -117,7 +122,9 @@ def test_deleted_subtree_is_restored_with_versions_and_acls(tab: Tab, staged: In
         assert client.exists(deleted.path) is None
         tab.click("Restore", "button")
         expect(tab.page.get_by_text(f"Restored {len(deleted.contents)} znodes")).to_be_visible()
-        assert read_subtree(client, deleted.path) == deleted.contents
+        assert without_pzxids(read_subtree(client, deleted.path)) == without_pzxids(
+            deleted.contents
+        )
 
     tab.open(f"history?path={deleted.path}")
     tab.page.get_by_label("Restore point").fill("1999-01-01T00:00:00Z")

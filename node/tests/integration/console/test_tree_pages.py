@@ -134,17 +134,17 @@ def test_delete_fails_if_the_subtree_differs_from_the_preview(
     assert not client.exists("/doomed")
 
 
-def test_restore_deletes_no_more_than_its_preview_showed(
+def test_restore_deletes_only_what_its_preview_showed(
     visitor: Visitor, client: KazooClient
 ) -> None:
     _, stat = client.create("/rolled-back", include_data=True)
     client.create("/rolled-back/previewed")
-    form = {"point": hex(stat.czxid), "replace": "1"}
+    form = {"point": hex(stat.czxid), "mode": "replace"}
     page = visitor.get("restore", path="/rolled-back", **form)
+    client.delete("/rolled-back/previewed")
     client.create("/rolled-back/late")
-    for remaining in ({"previewed", "late"}, set()):
-        counts = {name: field(page, name) for name in ("overwritten", "deleted")}
-        page = visitor.post("restore", "/rolled-back", **form, **counts)
+    for remaining in ({"late"}, set()):
+        page = visitor.post("restore", "/rolled-back", **form, plan=field(page, "plan"))
         assert set(client.get_children("/rolled-back")) == remaining
 
 

@@ -1,14 +1,10 @@
 """Tests for subtree backups, using in-process engines instead of an ensemble."""
 
-import socket
-import struct
 from collections.abc import Sequence
 from pathlib import Path
-from threading import Thread
 
 import pytest
 from tests.unit.migration.live.fake_server import (
-    SESSION,
     bootstrapped_engine,
     create_typed,
     dump,
@@ -20,9 +16,8 @@ from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError
-from raftkeeper.backup.subtree import copy_into, extract_subtree
+from raftkeeper.backup.subtree import extract_subtree
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.session import Server
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.wire import OPEN_ACL, Stat, Znode
 from raftkeeper.storage import SnapshotMeta
@@ -93,30 +88,6 @@ async def test_subtree_copy_requires_the_replace_flag_to_overwrite_data(
     assert (await copy_once(source, target, "/other", "")).changed == 1
     assert (await copy_once(source, target, "/other", "--replace")).changed == 0
     assert (await copy_once(source, target, "/app-two", "--replace")).changed == 1
-
-
-def test_connection_loss_error_does_not_suggest_the_replace_flag(populated: Engine) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-
-        def serve_handshake_only() -> None:
-            with listener.accept()[0] as connection:
-                connection.recv(1000)
-                connection.sendall(SESSION)
-                while not connection.recv(1000).endswith(wire.request(wire.IMPORT_STATUS, b"")):
-                    pass
-                status = struct.pack(">iqi??ii", 1, 0, wire.OK, True, True, 1 << 20, 0)
-                connection.sendall(wire.buffer(status))
-                connection.recv(1000)
-
-        thread = Thread(target=serve_handshake_only)
-        thread.start()
-        server = Server(f"127.0.0.1:{listener.getsockname()[1]}")
-        with pytest.raises(
-            BackupError, match="connection to the ensemble was lost; run the same command"
-        ) as raised:
-            copy_into(populated, server, "/app", overwrite=False)
-        thread.join()
-    assert "--replace" not in str(raised.value)
 
 
 async def test_subtree_restore_preserves_znode_metadata(

@@ -1,8 +1,10 @@
 """Tests that individual znode deletes are grouped into recursive deletions."""
 
+import pytest
+
 from raftkeeper.history import Actor, Change
-from raftkeeper.history.deletions import DELETIONS_MAX, PAUSE_MS_MAX, DeletionFinder
-from raftkeeper.history.model import Operation
+from raftkeeper.history.deletions import DELETIONS_MAX, PAUSE_MS_MAX, RETRY_MS_MAX, DeletionFinder
+from raftkeeper.history.model import Cause, Operation
 
 
 class Changes:
@@ -10,7 +12,7 @@ class Changes:
 
     def __init__(self) -> None:
         self.now_ms = self._zxid = 0
-        self._finder = DeletionFinder()
+        self.finder = DeletionFinder()
 
     def add(
         self,
@@ -18,17 +20,28 @@ class Changes:
         operation: Operation = "delete",
         session: int = 1,
         ephemeral: bool = False,
+        user: str = "",
+        cause: Cause = "request",
     ) -> None:
         for path in paths:
             self._zxid += 1
-            actor = Actor(session, "", ())
-            self._finder.add(
-                Change(self.now_ms, self._zxid, operation, path, "request", ephemeral, actor)
+            actor = Actor(session, "", (f"digest:{user}",) if user else ())
+            self.finder.add(
+                Change(
+                    self.now_ms,
+                    self._zxid,
+                    operation,
+                    path,
+                    cause,
+                    ephemeral,
+                    actor,
+                    self._zxid - 1,
+                )
             )
 
     def deletions(self) -> list[tuple[str, bool, int, int]]:
         """Return a tuple for each deletion: (path, whether the root was deleted, znode count, zxid to restore)."""
-        found = self._finder.finish()
+        found = self.found = [group.summarize() for group in self.finder.finish()]
         return [(one.path, one.includes_root, one.znodes, one.restore_zxid) for one in found]
 
 
@@ -47,28 +60,76 @@ def test_interrupted_recursive_delete_is_reported_under_its_topmost_parent() -> 
     assert changes.deletions() == [("/app", False, 3, 0)]
 
 
-def test_deletes_separated_by_a_pause_or_another_write_are_reported_separately() -> None:
+def jobs(first: int, last: int) -> list[str]:
+    return [f"/app/jobs/job-{number:010}" for number in range(first, last)]
+
+
+def test_deletes_separated_by_a_long_pause_are_reported_separately() -> None:
     changes = Changes()
     changes.add("/app/first")
-    changes.now_ms += PAUSE_MS_MAX + 1
+    changes.now_ms += RETRY_MS_MAX + 1
     changes.add("/app/second")
     changes.add("/app", operation="set")
     changes.add("/app/third", "/app")
+    assert changes.deletions() == [("/app", True, 3, 1), ("/app/first", True, 1, 0)]
+    assert changes.found[0].guess == ""
+
+
+@pytest.mark.parametrize(("session", "user"), [(1, ""), (2, ""), (2, "deploy")])
+def test_delete_that_the_same_client_finishes_later_is_joined_as_a_guess(
+    session: int, user: str
+) -> None:
+    changes = Changes()
+    changes.add("/app/a/1", "/app/a", "/app/b/1", user=user)
+    changes.now_ms += PAUSE_MS_MAX + 1
+    changes.add("/app/b/2", "/app/b", "/app", session=session, user=user)
+    assert changes.deletions() == [("/app", True, 6, 0)]
+    assert "joins deletes" in changes.found[0].guess
+
+
+@pytest.mark.parametrize(
+    ("finished", "worker", "deleter"),
+    [
+        (jobs(0, 2), "", ""),
+        (jobs(0, 2), "app", "app"),
+        (["/app/jobs/a", "/app/jobs/b"], "worker", "intern"),
+    ],
+)
+def test_finished_jobs_under_a_deleted_root_are_not_joined(
+    finished: list[str], worker: str, deleter: str
+) -> None:
+    changes = Changes()
+    changes.add(*finished, session=2, user=worker)
+    changes.add("/app/jobs", "/app", user=deleter)
+    assert changes.deletions() == [("/app", True, 2, 2), ("/app/jobs", False, 2, 0)]
+    assert "excludes 2 znodes" in changes.found[0].guess
+
+
+def test_container_that_the_leader_removes_does_not_split_a_recursive_delete() -> None:
+    changes = Changes()
+    changes.add("/app/box/1", "/app/box/2")
+    changes.add("/app/box", session=0, cause="cleanup")
+    changes.add("/app")
+    assert changes.deletions() == [("/app", True, 3, 0)]
+
+
+def test_few_siblings_are_listed_separately_and_many_together() -> None:
+    changes = Changes()
+    changes.add("/a/1", "/a", "/b/1", "/b")
+    for number in range(20):
+        changes.add(f"/tenants/{number}/config", f"/tenants/{number}", session=2)
     assert changes.deletions() == [
-        ("/app", True, 2, 3),
-        ("/app/second", True, 1, 1),
-        ("/app/first", True, 1, 0),
+        ("/b", True, 2, 2),
+        ("/a", True, 2, 0),
+        ("/tenants", False, 40, 4),
     ]
 
 
-def test_many_small_deletions_do_not_hide_a_large_one() -> None:
+def test_consumers_do_not_hide_a_smaller_accident() -> None:
     changes = Changes()
-    changes.add("/app/a", "/app")
+    changes.add("/app/config/a", "/app/config", "/settings")
     for session in range(2, 100):
-        changes.add(f"/queue/{session}", session=session)
+        changes.add(*jobs(10 * session, 10 * session + 10), session=session)
     found = changes.deletions()
-    assert (len(found), found[0][0], found[-1]) == (
-        DELETIONS_MAX,
-        "/queue/99",
-        ("/app", True, 2, 0),
-    )
+    assert found[:2] == [("/app/config", True, 2, 0), ("/settings", True, 1, 2)]
+    assert (len(found), changes.finder.total) == (DELETIONS_MAX, 100)

@@ -10,7 +10,14 @@ from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import no_progress
 from raftkeeper.client.admin import AdminError
-from raftkeeper.history import HistoryError, OutsideWindow, Point, read_history, restore_backup
+from raftkeeper.history import (
+    HistoryError,
+    OutsideWindow,
+    Point,
+    load_point,
+    read_history,
+    restore_backup,
+)
 from raftkeeper.history.replay import rebuild
 from raftkeeper.history.sources import MemberHistory
 from raftkeeper.protocol import wire
@@ -143,8 +150,8 @@ def test_restore_to_a_zxid_within_a_log_entry_excludes_the_later_requests(
     assert len(member.log) == entries + 1
     middle = Point(zxid=member.engine.last_zxid - 1)
     assert top_level_at(member, middle, tmp_path) == {"a"}
-    state = rebuild(member, middle, tmp_path, no_progress, with_counters=True)
-    assert state.later_counters == {"/": 2}
+    with load_point(member, "/", middle) as earlier:
+        assert earlier.tree.later_counters == {"/": 2}
 
 
 def test_state_can_be_rebuilt_at_every_zxid_and_timestamp(

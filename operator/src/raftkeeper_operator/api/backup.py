@@ -133,7 +133,7 @@ class BackupStatus(ApiModel):
     started_at: str | None = None
     completed_at: str | None = None
     location: str | None = None
-    """Path or URL of the backup, in the form that `raftkeeper backup restore` accepts."""
+    """Path or URL of the backup, in the form that `raftkeeper restore` accepts."""
     file: str | None = None
     """Name of the backup file at the destination. Use it in bootstrap.restore.source.file."""
     cluster_id: str | None = None

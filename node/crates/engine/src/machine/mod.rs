@@ -565,6 +565,11 @@ impl Machine {
         self.tree.acls.used().map(|(id, list)| (id, &**list))
     }
 
+    /// Returns the encoded ACL with the given ID.
+    pub fn acl(&self, id: u32) -> &[u8] {
+        self.tree.acls.encoded(id)
+    }
+
     /// Returns the schemes that occur in the ACLs in use.
     pub fn acl_schemes(&self) -> BTreeSet<String> {
         let entries = self.acls().flat_map(|(_, list)| acl_list::Entries::new(list));

@@ -1,25 +1,29 @@
 """Pages that show the change history of a path and restore a subtree to an earlier point in time."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final, TypeVar, get_args
 
 from aiohttp import web
 
 from raftkeeper.client.admin import AdminClient
-from raftkeeper.console.context import CONSOLE, PageError, read_form, read_integer, read_path
+from raftkeeper.console.context import CONSOLE, PageError, read_form, read_path
 from raftkeeper.console.formats import shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.history import (
     EnsembleSource,
     Point,
+    Restore,
     SubtreeRestore,
+    ZxidRange,
+    load_point,
     read_history,
-    restore_subtree,
 )
+from raftkeeper.protocol.plans import Plan
 from raftkeeper.server.clock import SystemClock
+from raftkeeper.transfer.subtree_merge import Mode
 from raftkeeper.wording import count
 
 T = TypeVar("T")
@@ -48,37 +52,21 @@ async def show_changes(request: web.Request) -> web.Response:
 
 @routes.get("/restore")
 async def preview_restore(request: web.Request) -> web.Response:
-    replaces = "replace" in request.query
-    preview = await _restore(
-        request, request.query.get("point", ""), lambda _: False, replaces=replaces
-    )
-    return render(request, "dialogs/restore.html", preview=preview, replaces=replaces, problem="")
+    return await _restore(request, dict(request.query), digest=None)
 
 
 @routes.post("/restore")
 async def restore(request: web.Request) -> web.Response:
-    """Restore a subtree. Refuse if more znodes would be overwritten or deleted than were shown in the preview."""
-    form = await read_form(request, "point")
-    overwritten, deleted = read_integer(form, "overwritten"), read_integer(form, "deleted")
-    replaces = "replace" in form
-
-    def is_approved(preview: SubtreeRestore) -> bool:
-        return preview.overwritten.count <= overwritten and preview.deleted.count <= deleted
-
-    result = await _restore(request, form["point"], is_approved, replaces=replaces)
-    if not result.applied:
-        problem = "Nothing was restored, because the subtree has changed. Check the new preview."
-        return render(
-            request, "dialogs/restore.html", preview=result, replaces=replaces, problem=problem
-        )
-    restored = count(result.created.count + result.overwritten.count, "znode")
-    notice = f"Restored {restored} under {shorten(result.path)} as of zxid {result.zxid:#x}."
-    return redirect(request, link("tree", path=result.path), notice)
+    """Execute the plan that the dialog showed. If the plan has changed, show the new one instead."""
+    form = await read_form(request, "plan")
+    return await _restore(request, form, digest=form["plan"])
 
 
-def _parse_point(text: str) -> Point:
-    text = text.strip()
+def _parse_point(fields: Mapping[str, str]) -> Point | ZxidRange:
+    text = fields.get("point", "").strip()
     try:
+        if "deletion" in fields:
+            return ZxidRange.parse(fields["deletion"])
         if text.startswith("0x"):
             return Point.parse_zxid(text)
         return Point.parse_time(text, SystemClock.wall_ms())
@@ -87,20 +75,41 @@ def _parse_point(text: str) -> Point:
 
 
 async def _restore(
-    request: web.Request,
-    point_text: str,
-    confirm: Callable[[SubtreeRestore], bool],
-    *,
-    replaces: bool,
-) -> SubtreeRestore:
-    path, point = read_path(request), _parse_point(point_text)
+    request: web.Request, fields: Mapping[str, str], digest: str | None
+) -> web.Response:
+    path, point = read_path(request), _parse_point(fields)
+    mode: Mode = next((one for one in get_args(Mode) if one == fields.get("mode")), "create")
     client = request.app[CONSOLE].options.client
 
-    def run(source: EnsembleSource) -> SubtreeRestore:
-        target = source.client_target(client.identities, client.tls)
-        return restore_subtree(source, path, point, target, replace=replaces, confirm=confirm)
+    def run(source: EnsembleSource) -> tuple[Plan, SubtreeRestore]:
+        with load_point(source, path, point) as earlier:
+            planned = Restore(
+                earlier, partial(source.client_target, client.identities, client.tls), mode
+            )
+            if planned.plan.digest == digest:
+                planned.execute()
+        return planned.plan, planned.report
 
-    return await _replay(request, run)
+    plan, report = await _replay(request, run)
+    restored = f"Restored {count(report.created.count + report.overwritten.count, 'znode')}"
+    if report.applied and not plan.warnings:
+        return redirect(request, link("tree", path=path), f"{restored} under {shorten(path)}.")
+    is_stale = digest is not None and not report.applied
+    return render(
+        request,
+        "dialogs/restore.html",
+        plan=plan,
+        report=report,
+        restored=restored,
+        mode=mode,
+        # An age such as 15m would mean another point by the time of the confirmation.
+        state={"deletion": str(point)}
+        if isinstance(point, ZxidRange)
+        else {"point": hex(report.zxid)},
+        problem="Nothing was restored, because the subtree has changed. Check the new plan."
+        if is_stale
+        else "",
+    )
 
 
 async def _replay(request: web.Request, function: Callable[[EnsembleSource], T]) -> T:

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Final, Literal, NotRequired
 
 from typing_extensions import TypedDict  # pydantic rejects typing.TypedDict on Python 3.11
 
-from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS, Count, Range, TimeoutMs
+from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS, Count, Range, Text, TimeoutMs
 from raftkeeper.protocol.serving_state import ServingState
 
 SHED_CONNECTIONS_MAX: Final = 500
@@ -18,6 +18,14 @@ class Operation:
 
     timeout_ms: TimeoutMs = TIMEOUT_MS
     """How long to wait for the operation to complete, in milliseconds."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TokenRequest(Operation):
+    """A request for the superuser token."""
+
+    purpose: Annotated[str, Text(".*", "one line of text")] = ""
+    """What the token will be used for, such as `restore /app`. It appears on the timeline and in the audit log."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,7 +33,7 @@ def bootstrapped_engine() -> Engine:
 
 
 def restore(files: FaultyFiles) -> None:
-    """Restore into an empty data directory, as `raftkeeper backup restore` does."""
+    """Restore into an empty data directory, as `raftkeeper restore` does."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes, restoring=True)
     assert directory.identity is None
     old_data = begin_successor(directory, bootstrapped_engine(), IDENTITY, MEMBERSHIP, TERM)

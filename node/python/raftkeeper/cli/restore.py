@@ -1,0 +1,292 @@
+"""The `restore` command."""
+
+import os
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass
+from dataclasses import replace as with_fields
+from pathlib import Path
+from typing import Annotated, Any, Final
+
+import typer
+
+from raftkeeper import history
+from raftkeeper.backup.operations import RestoreTarget, restore_member
+from raftkeeper.backup.repository import BackupError, open_repository
+from raftkeeper.backup.selection import find_backup
+from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
+from raftkeeper.cli.connection import Credentials
+from raftkeeper.cli.history import TIME_FORMATS, Sources, SourcesGroup, parse_time
+from raftkeeper.cli.history_text import format_subtree_restore, format_whole_restore
+from raftkeeper.cli.node_options import AddressOption, ConfigOption, check_address
+from raftkeeper.cli.output import fail, format_fields, print_result, progress_bar
+from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
+from raftkeeper.client.admin import AdminError
+from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import Server
+from raftkeeper.history import HistoryError, Point, ZxidRange
+from raftkeeper.server.settings.sources import ConfigError, load_config
+from raftkeeper.transfer.subtree_merge import Mode
+from raftkeeper.wording import count
+
+EXIT_INCOMPLETE: Final = 3
+"""Exit code if the plan was executed, but recreated znodes still lack their former data or ACL."""
+
+commands = Commands(
+    errors=(HistoryError, AdminError, BackupError, ClientError), usage_errors=(ConfigError,)
+)
+
+
+def _state(
+    *,
+    deletion: Annotated[
+        str | None,
+        typer.Option(
+            metavar="ZXID-ZXID",
+            help="Restore only the znodes that this deletion removed. `history` prints the value.",
+        ),
+    ] = None,
+    zxid: Annotated[
+        str | None,
+        typer.Option(
+            "--zxid", metavar="ZXID", help="Restore the state just after the write with this zxid."
+        ),
+    ] = None,
+    moment: Annotated[
+        str | None,
+        typer.Option(
+            "--time",
+            metavar="TIME",
+            help=f"Restore the state as of this time. Accepts {TIME_FORMATS}.",
+        ),
+    ] = None,
+    from_backup: Annotated[
+        str | None,
+        typer.Option(
+            metavar="LOCATION",
+            help="Restore the newest full backup in this location. Pass LOCATION/NAME.snap to choose one.",
+        ),
+    ] = None,
+) -> ZxidRange | Point | str:
+    if sum(one is not None for one in (deletion, zxid, moment, from_backup)) != 1:
+        raise typer.BadParameter(
+            "pass one of --deletion, --zxid, --time and --from-backup; see `raftkeeper history PATH`"
+        )
+    if from_backup is not None:
+        return from_backup
+    if moment is not None:
+        return parse_time(moment, "--time")
+    try:
+        return Point.parse_zxid(zxid or "") if deletion is None else ZxidRange.parse(deletion)
+    except ValueError as error:
+        raise typer.BadParameter(
+            str(error), param_hint="--deletion" if zxid is None else "--zxid"
+        ) from error
+
+
+@dataclass(frozen=True, slots=True)
+class LiveOptions:
+    """The options that apply only to a running ensemble."""
+
+    server: Server
+    """The connection settings. `server.addresses` is empty unless --into is given."""
+    mode: Mode
+    former_acls: bool
+    yes: bool
+    digest: str
+
+
+def _live_options(
+    *,
+    overwrite: Annotated[
+        bool,
+        typer.Option(
+            "--overwrite",
+            help="Also overwrite znodes that were changed or recreated since. Deletes nothing.",
+        ),
+    ] = False,
+    replace: Annotated[
+        bool,
+        typer.Option(
+            "--replace", help="Overwrite, and also delete znodes that were created since."
+        ),
+    ] = False,
+    former_acls: Annotated[
+        bool,
+        typer.Option(
+            "--former-acls",
+            help="Restore ACLs even if they admit readers whom a later ACL excluded.",
+        ),
+    ] = False,
+    yes: YesOption = False,
+    digest: PlanOption = "",
+    into: Annotated[
+        str,
+        typer.Option(
+            metavar="HOST:PORT,...",
+            help="Client addresses of the ensemble to write to. Requires superuser credentials (--auth), unless "
+            "the command runs on a member's host. Default: a member from --endpoints.",
+        ),
+    ] = "",
+    credentials: Credentials,
+) -> LiveOptions:
+    if overwrite and replace:
+        raise typer.BadParameter(
+            "--overwrite never deletes and --replace does: pass only one of them"
+        )
+    server = with_fields(credentials, addresses=into)
+    mode: Mode = "replace" if replace else "overwrite" if overwrite else "create"
+    return LiveOptions(server, mode, former_acls, yes, digest)
+
+
+@commands.add(
+    "restore",
+    "/app --deletion 0x1a2b-0x1a40",
+    "/app --time 15m --replace --dry-run",
+    "/app --from-backup s3://bucket/zk",
+    "/ --from-backup /backups/daily.snap --to-data-dir data",
+    "/ --zxid 0x1a2b --to-backup s3://bucket/zk/good.snap",
+)
+def restore(
+    path: Annotated[str, typer.Argument(help="The subtree to restore, or / for the whole tree.")],
+    *,
+    state: Annotated[ZxidRange | Point | str, OptionGroup(_state)],
+    cluster_id: Annotated[
+        str,
+        typer.Option(
+            metavar="ID",
+            help="The ensemble whose backup or history to restore. Default: the ensemble that is written to.",
+        ),
+    ] = "",
+    dry_run: DryRunOption = False,
+    live: Annotated[LiveOptions, OptionGroup(_live_options)],
+    to_backup: Annotated[
+        str | None,
+        typer.Option(
+            metavar="LOCATION",
+            help="Store the restored state as a backup instead of changing the ensemble. Pass "
+            "LOCATION/NAME.snap to choose the backup's name.",
+        ),
+    ] = None,
+    to_data_dir: Annotated[
+        Path | None,
+        typer.Option(
+            help="Write the whole tree into this empty directory, as the first member of a new ensemble."
+        ),
+    ] = None,
+    config: ConfigOption = None,
+    address: AddressOption = "",
+    as_json: JsonOption = False,
+    sources: SourcesGroup,
+) -> None:
+    """Restore znodes from the history or a backup.
+
+    By default, the znodes that are missing from the running ensemble are created with their former
+    data, versions and ACLs. The command shows its plan, asks for confirmation, and changes nothing
+    that the plan does not list. Ephemeral znodes are neither restored nor deleted. The exit code is
+    3 if recreated znodes are left without their former data or ACL.
+
+    With --to-data-dir, the directory becomes the first member of an ensemble with a new cluster ID,
+    as described by --config and --address. Start it, then add the other members.
+    """
+    if isinstance(state, ZxidRange) and (live.mode == "replace" or to_backup or to_data_dir):
+        raise typer.BadParameter(
+            "--deletion cannot be combined with --replace, --to-backup or --to-data-dir; use --zxid"
+        )
+    if to_backup and (to_data_dir or isinstance(state, str)):
+        raise typer.BadParameter(
+            "--to-backup cannot be combined with --to-data-dir or --from-backup"
+        )
+    if isinstance(state, ZxidRange) or not (to_backup or to_data_dir):
+        _restore_live(path, state, cluster_id, live, sources, dry_run=dry_run, as_json=as_json)
+        return
+    if live.mode != "create" or live.server.addresses or live.digest:
+        raise typer.BadParameter(
+            "--overwrite, --replace, --plan and --into apply only to a running ensemble, so they cannot be "
+            "combined with --to-backup or --to-data-dir"
+        )
+    if to_data_dir and path != "/":
+        raise typer.BadParameter(f"--to-data-dir restores the whole tree: pass / instead of {path}")
+    source, work_dir = sources.source, sources.work_dir
+    format_result: Callable[[Mapping[str, Any]], str] = format_whole_restore
+    with progress_bar() as progress:
+        if to_data_dir:
+            check_address(address)
+            member = RestoreTarget.of(load_config(config, os.environ, {}), to_data_dir, address)
+            if isinstance(state, str):
+                result = restore_member(
+                    member, state, cluster_id=cluster_id, dry_run=dry_run, progress=progress
+                )
+                format_result = format_fields
+            else:
+                result = history.restore_data_directory(
+                    source, state, member, dry_run=dry_run, work_dir=work_dir, progress=progress
+                )
+        else:
+            assert isinstance(state, Point)
+            result = history.restore_backup(
+                source,
+                path,
+                state,
+                to_backup or "",
+                dry_run=dry_run,
+                work_dir=work_dir,
+                progress=progress,
+            )
+    print_result(result, format_result(result), as_json=as_json)
+
+
+def _restore_live(
+    path: str,
+    state: ZxidRange | Point | str,
+    cluster_id: str,
+    live: LiveOptions,
+    sources: Sources,
+    *,
+    dry_run: bool,
+    as_json: bool,
+) -> None:
+    history.check_restorable(path)
+    server = live.server
+
+    def find_target(purpose: str) -> Server:
+        if server.addresses:
+            return server
+        return sources.ensemble.client_target(server.identities, server.tls, purpose)
+
+    with ExitStack() as loaded:
+        with progress_bar() as progress:
+            if isinstance(state, str):
+                is_named = bool(open_repository(state)[1])
+                wanted = cluster_id or ("" if is_named else history.read_cluster_id(find_target))
+                repository, name = find_backup(
+                    state, cluster_id=wanted, strict=live.mode != "create"
+                )
+                load = history.load_backup(repository, name, path, sources.work_dir, progress)
+            else:
+                load = history.load_point(sources.source, path, state, sources.work_dir, progress)
+            earlier = loaded.enter_context(load)
+            if isinstance(state, str) and is_named and not cluster_id:
+                cluster_id = earlier.origin.cluster_id
+            progress("Comparing znodes", 0, 0)
+            planned = history.Restore(
+                earlier, find_target, live.mode, cluster_id=cluster_id, former_acls=live.former_acls
+            )
+        if not dry_run:
+            approve(planned.plan, yes=live.yes, digest=live.digest)
+            with progress_bar() as progress:
+                progress("Writing znodes", 0, 0)
+                planned.execute()
+    report, plan = planned.report, planned.plan
+    text = format_subtree_restore(report)
+    if dry_run:
+        text = "\n".join(filter(None, [format_plan(plan, in_full=True), text]))
+    print_result(history.to_json(report) | {"plan": plan.as_json()}, text, as_json=as_json)
+    if report.applied and report.recreated.count:
+        fail(
+            f"incomplete restore: {count(report.recreated.count, 'recreated znode')} kept the new data and ACL",
+            hint="preview the same command with --overwrite, which deletes nothing"
+            if live.mode == "create"
+            else "they are ephemeral; run the command again when their sessions have ended",
+            exit_code=EXIT_INCOMPLETE,
+        )
