@@ -15,9 +15,12 @@ class ConsoleClient:
             urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
         )
         self._opener.addheaders = [("Origin", self._origin)]
-        self.first_page = self.fetch("/login", urlencode({"token": token}).encode())
+        form = urlencode({"token": token}).encode()
+        with self._opener.open(f"{self._origin}/login", form, TIMEOUT_S) as response:
+            self._home = response.url.rstrip("/")
+            self.first_page = str(response.read().decode())
 
     def fetch(self, path: str, form: bytes | None = None) -> str:
         """Return a page, after posting `form` if it is given. Raise HTTPError for an error status."""
-        with self._opener.open(self._origin + path, form, TIMEOUT_S) as response:
+        with self._opener.open(self._home + path, form, TIMEOUT_S) as response:
             return str(response.read().decode())

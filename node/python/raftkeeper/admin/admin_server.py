@@ -9,11 +9,11 @@ import socket
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import Handler, error_response, errors_as_json
+from raftkeeper.admin.api_messages import Handler, error_response, errors_as_json, route_of
 from raftkeeper.admin.authentication import CALLER, Authenticator
 from raftkeeper.admin.errors import AdminApiError
 from raftkeeper.admin.history_api import HistoryApi
-from raftkeeper.admin.http_port import HttpPort
+from raftkeeper.admin.http_port import HttpPort, protect
 from raftkeeper.admin.member_api import MemberApi
 from raftkeeper.admin.membership_api import MembershipApi
 from raftkeeper.admin.node_access import NodeAccess
@@ -42,7 +42,7 @@ class AdminServer:
         self._series = TimeSeries(view)
         self._sampling: asyncio.Task[None] | None = None
         application = build_application(view, authenticator, self._series)
-        self._port = HttpPort(view, application, "admin", requires_auth=True)
+        self._port = HttpPort(view, application, "admin", view.config)
 
     async def start(self, *sockets: socket.socket) -> None:
         """Start serving on bound sockets."""
@@ -66,13 +66,14 @@ def build_application(
         try:
             request[CALLER] = authenticator.identify(request)
         except AdminApiError as error:
-            log.warning("admin.unauthenticated", peer=request.remote, path=request.path)
+            log.warning("admin.unauthenticated", peer=request.remote, path=route_of(request))
             response = error_response(error)
             if authenticator.has_outdated_certificate(request):
                 # Only a new handshake can tell whether the new files accept the certificate. Otherwise a client
                 # that reuses its connections would be rejected forever.
                 response.force_close()
             return response
+        protect(request)
         with authenticator.tracking(request):
             return await handler(request)
 

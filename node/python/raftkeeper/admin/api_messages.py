@@ -65,5 +65,14 @@ async def errors_as_json(request: web.Request, handler: Handler) -> web.StreamRe
     except web.HTTPException:
         raise
     except Exception as error:
-        log.critical("admin.internal_error", path=request.path, exc_info=error)
+        log.critical("admin.internal_error", path=route_of(request), exc_info=error)
         raise
+
+
+def route_of(request: web.Request) -> str:
+    """Return the pattern of the route that a request matched, or ''.
+
+    Log this instead of the request's path, which a mistake in a script can fill with a secret.
+    """
+    resource = request.match_info.route.resource
+    return "" if resource is None else resource.canonical

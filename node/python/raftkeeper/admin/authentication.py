@@ -18,6 +18,7 @@ from typing import Any
 
 from aiohttp import web
 
+from raftkeeper.admin.api_messages import route_of
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.protocol.admin_models.route import Role
 from raftkeeper.server.logs import get_logger
@@ -126,7 +127,7 @@ class Authenticator:
             except AdminApiError:
                 is_revoked = True
             if is_revoked and request.transport is not None:
-                log.warning("admin.revoked", principal=request[CALLER].name, path=request.path)
+                log.warning("admin.revoked", principal=request[CALLER].name, path=route_of(request))
                 request.transport.abort()
 
     def identify(self, request: web.Request) -> Caller:

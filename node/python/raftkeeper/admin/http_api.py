@@ -15,6 +15,7 @@ import socket
 from aiohttp import web
 
 from raftkeeper.admin.access_policy import is_command_enabled
+from raftkeeper.admin.api_messages import route_of
 from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.monitoring import can_answer, describe_mode, why_not_live
@@ -40,7 +41,7 @@ class HttpApi:
             application.router.add_get("/health/ready", self._ready)
             application.router.add_get("/commands", self._index)
             application.router.add_get("/commands/{name}", self._command)
-        self._port = HttpPort(view, application, "http", requires_auth=False)
+        self._port = HttpPort(view, application, "http", view.config)
 
     async def start(self, *sockets: socket.socket) -> None:
         """Start serving on bound sockets."""
@@ -120,7 +121,7 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
         if request.transport is not None:
             request.transport.abort()
     except ConnectionResetError:
-        log.debug("http.client_disconnected", path=request.path)
+        log.debug("http.client_disconnected", path=route_of(request))
     return response
 
 

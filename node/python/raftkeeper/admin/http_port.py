@@ -1,4 +1,4 @@
-"""An HTTP listener with a connection limit. All parsing and all handlers run through the node's scheduler.
+"""An HTTP listener with a connection limit. All parsing and all handlers run through the process's scheduler.
 
 Each connection uses a file descriptor that the Raft log may need, so at most HTTP_CONNECTIONS_MAX can be open. At
 the limit, a new connection evicts an existing one, so that health probes can still connect. The evicted connection
@@ -14,7 +14,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
-from typing import cast
+from typing import Protocol, cast
 
 from aiohttp import web
 
@@ -27,7 +27,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.listening import accept, choose_eviction, close_all, wait_readable
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.scheduler import Lane, Scheduler
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
 
@@ -35,28 +35,50 @@ TlsSource = Callable[[], ssl.SSLContext]
 """Returns the TLS context for a new connection."""
 
 
+class PortOwner(Protocol):
+    """The state that the listeners of one process share."""
+
+    @property
+    def scheduler(self) -> Scheduler: ...
+
+    http_connections_evicted: int
+
+
+def protect(request: web.Request) -> None:
+    """Exempt an authenticated request's connection from eviction until the request has been handled."""
+    if isinstance(request.protocol, _Connection):
+        request.protocol.is_protected = True
+
+
 class HttpPort:
     """Serves an aiohttp application on one port."""
 
     def __init__(
-        self, view: NodeView, application: web.Application, name: str, *, requires_auth: bool
+        self, owner: PortOwner, application: web.Application, name: str, config: Config | None
     ) -> None:
-        """Create the listener. `name` is the configuration section of the port: `http` or `admin`."""
+        """Create the listener.
+
+        Args:
+            owner: The node or the console.
+            application: The handlers. Call `protect` for each request that they authenticate.
+            name: `http`, `admin` or `console`.
+            config: The node's configuration, or None if the application checks the Host header itself.
+        """
 
         @web.middleware
         async def track(request: web.Request, handler: Handler) -> web.StreamResponse:
             return await self._handle(request, handler)
 
         application.middlewares.insert(0, track)
-        self._view = view
+        self._owner = owner
+        self._config = config
         self._name = name
-        self._requires_auth = requires_auth
         self._runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
         self.line_bytes_max = (
-            limits.ADMIN_LINE_BYTES_MAX if requires_auth else limits.HTTP_LINE_BYTES_MAX
+            limits.HTTP_LINE_BYTES_MAX if name == "http" else limits.ADMIN_LINE_BYTES_MAX
         )
         self._checks_host = False
-        self._lane = Lane.ADMIN if requires_auth else Lane.HTTP
+        self._lane = Lane.HTTP if name == "http" else Lane.ADMIN
         self._connections: dict[_Connection, asyncio.TimerHandle] = {}
         """Open connections with their idle timers, least recently used first."""
         self._accepting: asyncio.Task[None] | None = None
@@ -93,19 +115,19 @@ class HttpPort:
             while True:
                 accepted, (address, *_) = await accept(sockets, self._name)
                 if len(self._connections) >= limits.HTTP_CONNECTIONS_MAX:
-                    self._view.http_connections_evicted += 1
+                    self._owner.http_connections_evicted += 1
                     if not (evictable := self._evictable()):
                         accepted.close()
                         continue
                     choose_eviction(evictable).abort()
-                connection = _Connection(self, server, self._view.scheduler, address)
+                connection = _Connection(self, server, self._owner.scheduler, address)
                 connection.task = loop.create_task(connection.open(accepted, tls))
                 connection.task.add_done_callback(partial(self._on_opened, accepted, connection))
                 self._touch(connection)
                 # Wait until the input queued from this address has been parsed before accepting
                 # another connection. Otherwise a flood of new connections would evict earlier ones
                 # before their requests are read.
-                await self._view.scheduler.wait_turn(Lane.HTTP_INPUT, address)
+                await self._owner.scheduler.wait_turn(Lane.HTTP_INPUT, address)
 
     def _evictable(self) -> "dict[_Connection, str]":
         return {one: one.address for one in self._connections if not one.is_protected}
@@ -135,22 +157,20 @@ class HttpPort:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
                 return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
-            # On a port that requires authentication, protect the connection from eviction while its request runs.
-            # An unauthenticated client cannot abuse this, because the handler rejects its request before any
-            # eviction can happen.
-            connection.is_protected = self._requires_auth
             return await handler(request)
 
         try:
             lane = Lane.PROBES if is_probe else self._lane
-            return await self._view.scheduler.run(lane, connection.address, respond)
+            return await self._owner.scheduler.run(lane, connection.address, respond)
         finally:
             connection.task, connection.is_protected = None, False
             if connection in self._connections:
                 self._touch(connection)
 
     def _check_host(self, request: web.Request) -> str:
-        config, headers = self._view.config, request.headers
+        config, headers = self._config, request.headers
+        if config is None:
+            return ""
         allowed = (*config.http.allowed_hosts, config.http.listen, config.admin.listen)
         return check_local_request(headers.get("Host"), headers.get("Origin"), allowed)
 

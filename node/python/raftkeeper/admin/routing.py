@@ -110,7 +110,8 @@ def _audit(
     GET requests are written to the node's log only if the audit log is disabled.
     """
     request, caller = call.request, call.caller
-    given = asdict(call.params) if call.params is not None else dict(request.match_info)
+    # Record only validated parameters. Other input could be a misplaced secret.
+    given = asdict(call.params) if call.params is not None else {}
     parameters = " ".join(
         f"{name.rstrip('_')}={value}"
         for name, value in given.items()
@@ -139,7 +140,7 @@ def _audit(
         principal=caller.name,
         peer=request.remote,
         method=request.method,
-        path=request.path,
+        path=route.path if call.params is None else request.path,
         operation=operation,
         outcome=outcome,
         **fields,

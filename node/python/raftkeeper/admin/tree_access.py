@@ -139,5 +139,7 @@ def _identities_of(inspector: "Inspector", call: Call[Any]) -> tuple[tuple[str, 
                 credentials = base64.b64decode(encoded, validate=True).decode()
             except ValueError as error:
                 raise bad_request("invalid Znode-Auth header", ZNODE_AUTH.description) from error
+            if ":" not in credentials:  # the audit log would record the password as a user name
+                raise bad_request("invalid Znode-Auth header", ZNODE_AUTH.description)
             identities += inspector.digest_identities(credentials)
     return tuple(identities)

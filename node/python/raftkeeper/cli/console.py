@@ -62,8 +62,9 @@ def console(
 ) -> None:
     """Serve the web console and print a sign-in link.
 
-    One admin address is enough; the other members are discovered from it. The link works once, and a
-    new one is printed after each sign-in. Everyone who signs in has the identities given with --auth.
+    One admin address is enough; the other members are discovered from it. The link works once, within 15
+    minutes. A new one is printed after each sign-in, and on SIGUSR1.
+    Everyone who signs in has the identities given with --auth.
     """
     from raftkeeper.console.app import run_console  # imported lazily, because the import is slow
 

@@ -13,22 +13,23 @@ from typing import Final
 from aiohttp import web
 from yarl import URL
 
+from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.console.context import CONSOLE, Console
 from raftkeeper.console.options import ConsoleError, ConsoleOptions
 from raftkeeper.console.pages import account, activity, edits, history, overview, sessions, tree
 from raftkeeper.console.rendering import show_errors
 from raftkeeper.console.security import add_headers, check_request
-from raftkeeper.protocol.addresses import is_loopback
+from raftkeeper.protocol.addresses import format_address, is_loopback
+from raftkeeper.server.listening import bind
+from raftkeeper.server.logs import set_up_logging
+from raftkeeper.server.node_error import NodeError
 
 SECTIONS: Final = (account, overview, tree, edits, history, sessions, activity)
 
 BODY_BYTES_MAX: Final = 5 << 20
 """Maximum size of a request body. It leaves room for a 1 MiB value after base64 and URL encoding."""
-LINE_BYTES_MAX: Final = 256 << 10
-"""Maximum length of a URL or header. Either can contain the path of a very deeply nested znode."""
 THREADS: Final = 16
 """Size of the thread pool that runs blocking queries. The threads mostly wait for responses from members."""
-SHUTDOWN_TIMEOUT_S: Final = 2.0
 
 
 def run_console(
@@ -38,7 +39,7 @@ def run_console(
 
     Args:
         options: The console's settings.
-        announce: Called with a one-time sign-in link at startup, and again after each sign-in.
+        announce: Called with a one-time sign-in link at startup, after each sign-in and on SIGUSR1.
         exit_with_stdin: Also stop when standard input is closed.
 
     Raises:
@@ -63,6 +64,7 @@ def run_console(
         async with serving(options, announce):
             await stop.wait()
 
+    set_up_logging("warning", "auto")
     asyncio.run(main())
 
 
@@ -80,30 +82,26 @@ async def serving(options: ConsoleOptions, announce: Callable[[str], None]) -> A
             hint="set --public-url to the URL at which browsers reach the console",
         )
     console = Console(options, lambda token: announce(f"{options.public_url or url}login#{token}"))
-    runner = web.AppRunner(
-        _build_app(console),
-        access_log=None,
-        shutdown_timeout=SHUTDOWN_TIMEOUT_S,
-        max_line_size=LINE_BYTES_MAX,
-        max_field_size=LINE_BYTES_MAX,
-        auto_decompress=False,
-    )
-    await runner.setup()
     try:
-        try:
-            await web.TCPSite(runner, options.listen, options.port).start()
-        except OSError as error:
-            raise ConsoleError(
-                f"cannot listen on {options.listen}:{options.port}: {error.strerror}",
-                hint="choose another port with --port, or 0 for any free port",
-            ) from error
-        host, port = runner.addresses[0][:2]
-        host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
-        url = URL.build(scheme="http", host=host, port=port, path="/")
+        sockets = bind(options.listen, options.port, "console")
+    except NodeError as error:
+        raise ConsoleError(
+            f"cannot listen on {format_address(options.listen, options.port)}: {error.__cause__}",
+            hint="choose another port with --port, or 0 for any free port",
+        ) from error
+    host, number = sockets[0].getsockname()[:2]
+    host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
+    url = URL.build(scheme="http", host=host, port=number, path="/")
+    port = HttpPort(console, _build_app(console), "console", None)
+    await port.start(sockets)
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGUSR1, console.sign_ins.issue_token)
+    try:
         console.sign_ins.issue_token()
         yield url
     finally:
-        await runner.cleanup()
+        loop.remove_signal_handler(signal.SIGUSR1)
+        await port.stop()
         await console.session_pool.close()
 
 
@@ -120,8 +118,8 @@ def _build_app(console: Console) -> web.Application:
     routes = [route for section in SECTIONS for route in section.routes]
     routes.append(web.get("/static/{name}", console.static_files.serve))
     # Some reverse proxies strip the path prefix and others keep it, so register each route both
-    # with and without it.
-    for root in {"", prefix}:
+    # with and without it. Without a sign-in's key, a protected page only redirects to the login page.
+    for root in {base + key for base in ("", prefix) for key in ("", "/{key:[0-9a-f]{24}}")}:
         for route in routes:
             assert isinstance(route, web.RouteDef)
             app.router.add_route(route.method, root + route.path, route.handler)

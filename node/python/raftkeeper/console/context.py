@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final, Self
@@ -20,6 +19,8 @@ from raftkeeper.diagnostics.reports import Overview
 from raftkeeper.history import HistoryError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.fields import PATH_CHARACTERS_MAX
+from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.scheduler import Scheduler
 
 _IDENTITY_HINT: Final = "Add an identity with the key button in the menu."
 _FAILURES: Final[dict[object, tuple[int, str, str]]] = {
@@ -69,9 +70,8 @@ class Console:
         self.options = options
         self.static_files = StaticFiles()
         self.sign_ins = SignIns(announce)
-        # Browsers share cookies across the ports of a host. Use a random cookie name, so that two consoles on the
-        # same host do not overwrite each other's cookie.
-        self.cookie_name = f"raftkeeper-{secrets.token_hex(4)}"
+        self.scheduler = Scheduler(SystemClock())
+        self.http_connections_evicted = 0
         self.diagnostics = Diagnostics(options.admin)
         self.session_pool = SessionPool(options.client, self._client_addresses)
         self.replay_lock = asyncio.Lock()

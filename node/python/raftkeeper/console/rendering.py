@@ -1,6 +1,5 @@
 """Rendering of templates, redirects and errors, for both full pages and htmx requests."""
 
-import logging
 from collections.abc import Callable
 from typing import Any, Final
 from urllib.parse import urlencode
@@ -12,6 +11,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from raftkeeper import wording
+from raftkeeper.admin.api_messages import route_of
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ZnodeError
 from raftkeeper.console import formats
@@ -22,10 +22,9 @@ from raftkeeper.history import HistoryError
 from raftkeeper.protocol.paths import child_path, parent_of
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.logs import format_without_message, get_logger
 
-# Use `logging` instead of structlog, whose default tracebacks include local variables and could
-# leak credentials.
-log = logging.getLogger(__name__)
+log = get_logger(__name__)
 
 FILTERS: Final[dict[str, Callable[..., object]]] = {
     "ancestors": formats.ancestors,
@@ -110,8 +109,9 @@ async def show_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         failure = PageError.from_cause(error)
     except web.HTTPException:
         raise
-    except Exception:
-        log.exception("internal error in %s %r", request.method, request.path)
+    except Exception as error:  # noqa: BLE001  logged and shown
+        exception = format_without_message(error)
+        log.error("console.internal_error", page=route_of(request), exception=exception)
         failure = PageError(500, "Internal error", "The console's log has the details.")
     target = request.headers.get("HX-Target", "")
     template = {"": "error.html", "dialog": "dialogs/error.html"}.get(target, "error_region.html")

@@ -3,6 +3,7 @@
 They are implemented as middleware, so that new routes are protected automatically.
 """
 
+import asyncio
 import secrets
 from typing import Final
 
@@ -10,10 +11,17 @@ from aiohttp import web
 from aiohttp.typedefs import Handler
 from yarl import URL
 
+from raftkeeper.admin.api_messages import route_of
+from raftkeeper.admin.http_port import protect
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
 from raftkeeper.console.rendering import redirect
 from raftkeeper.console.sign_in import LIFETIME_S
 from raftkeeper.protocol.addresses import is_loopback
+from raftkeeper.server import limits
+
+COOKIE: Final = "raftkeeper"
+LOGIN_BYTES_MAX: Final = 4096
+"""Maximum size of a request body before sign-in."""
 
 PUBLIC_PAGES: Final = frozenset({"login", "static"})
 READ_ONLY_FORMS: Final = frozenset({"login", "logout", "identity"})
@@ -50,15 +58,22 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
     is_change = request.method not in {"GET", "HEAD"}
     if is_change and request.headers.get("Origin") not in origins:
         raise web.HTTPForbidden(text="The request did not come from one of the console's pages.")
-    page = _page_name(request)
+    page = route_of(request).removesuffix("/{name}").rpartition("/")[2]
     if page in PUBLIC_PAGES:
+        if is_change:
+            await _receive_form(request, LOGIN_BYTES_MAX)
         return await handler(request)
-    sign_in = console.sign_ins.find(read_cookie(request))
+    if request.match_info.http_exception is not None:
+        raise request.match_info.http_exception
+    key = request.match_info.get("key", "")
+    sign_in = console.sign_ins.find(key, request.cookies.get(COOKIE, ""))
     if sign_in is None:
-        return redirect(request, "login")
+        return redirect(request, from_root(request, "login"))
     request[SIGN_IN] = sign_in
+    protect(request)
     await console.observe()
     if is_change:
+        await _receive_form(request, request.client_max_size)
         token = str((await request.post()).get("csrf", ""))
         if not secrets.compare_digest(token.encode(errors="replace"), sign_in.csrf_token.encode()):
             raise PageError(403, "The form has expired", "Reload the page and try again.")
@@ -75,21 +90,36 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
     return await handler(request)
 
 
-def read_cookie(request: web.Request) -> str:
-    return request.cookies.get(request.app[CONSOLE].cookie_name, "")
+async def _receive_form(request: web.Request, bytes_max: int) -> None:
+    """Read and parse a request's form within the size and time limits, so that `request.post()` cannot fail."""
+    size = request.content_length
+    if request.body_exists and (size is None or size > bytes_max):
+        raise web.HTTPRequestEntityTooLarge(bytes_max, size or 0)
+    if request.body_exists and request.content_type != "application/x-www-form-urlencoded":
+        raise web.HTTPUnsupportedMediaType
+    try:
+        async with asyncio.timeout(limits.HTTP_IDLE_TIMEOUT_S):
+            await request.post()
+    except (ValueError, LookupError, OSError, web.RequestPayloadError):
+        raise web.HTTPBadRequest(text="The form is malformed or incomplete.") from None
 
 
-def write_cookie(request: web.Request, response: web.StreamResponse, value: str) -> None:
-    """Set the sign-in cookie, or delete it if `value` is empty."""
+def from_root(request: web.Request, url: str) -> str:
+    """Convert a URL that is relative to the console's root into one that is relative to the requested page."""
+    return f"../{url}" if "key" in request.match_info else url
+
+
+def write_cookie(request: web.Request, response: web.StreamResponse, key: str, value: str) -> None:
+    """Set the cookie of the sign-in with this key, or delete it if `value` is empty."""
     console = request.app[CONSOLE]
     url = console.options.public_url
     if url is not None and request.headers.get("Origin") != str(url.origin()):
         url = None
     response.set_cookie(
-        console.cookie_name,
+        COOKIE,
         value,
         max_age=LIFETIME_S if value else 0,
-        path="/" if url is None else url.raw_path,
+        path=f"{'/' if url is None else url.raw_path}{key}/",
         secure=url is not None and url.scheme == "https",
         httponly=True,
         samesite="Strict",
@@ -117,12 +147,3 @@ def _allowed_origins(request: web.Request) -> set[str]:
     if public_url is not None and (origins or host == public_url.host):
         origins.add(str(public_url.origin()))
     return origins
-
-
-def _page_name(request: web.Request) -> str:
-    """Return the last fixed path segment of the matched route, such as "login".
-
-    The result is the same with or without a URL prefix.
-    """
-    resource = request.match_info.route.resource
-    return "" if resource is None else resource.canonical.removesuffix("/{name}").rpartition("/")[2]

@@ -1,4 +1,8 @@
-"""Console sign-in. A browser exchanges a one-time token for a session cookie."""
+"""Console sign-in. A browser exchanges a one-time token for a secret path and a cookie.
+
+Browsers send cookies to every port of a host, but only for URLs under the cookie's path (RFC 6265, section 8.5). Each
+sign-in therefore has its own random path, which other servers on the host cannot know.
+"""
 
 import hashlib
 import secrets
@@ -8,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 LIFETIME_S: Final = 12 * 3600
+LINK_LIFETIME_S: Final = 15 * 60
 SIGN_INS_MAX: Final = 64
 """Maximum number of signed-in browsers. Beyond this limit, a new sign-in evicts the oldest one."""
 
@@ -17,6 +22,8 @@ class SignIn:
     """The state of one signed-in browser."""
 
     expires_at_s: float
+    key: str = field(default_factory=lambda: secrets.token_hex(12))
+    """The path segment under which this browser's pages are."""
     csrf_token: str = field(default_factory=secrets.token_urlsafe)
     identities: tuple[tuple[str, str], ...] = ()
     """The (scheme, credential) pairs that the user added. They are kept in memory and never sent to the browser."""
@@ -38,32 +45,33 @@ class SignIns:
         self._announce = announce
         self._now_s = now_s
         self._token_digest = b""
+        self._token_expires_at_s = 0.0
         self._by_cookie_digest: dict[bytes, SignIn] = {}
 
     def issue_token(self) -> None:
         """Generate and announce a new sign-in token, which invalidates the previous one."""
         token = secrets.token_urlsafe(24)
         self._token_digest = _digest(token)
+        self._token_expires_at_s = self._now_s() + LINK_LIFETIME_S
         self._announce(token)
 
-    def redeem(self, token: str) -> str | None:
-        """Exchange the current sign-in token for a session cookie value. Return None if `token` is not valid."""
-        if not secrets.compare_digest(_digest(token), self._token_digest):
+    def redeem(self, token: str) -> tuple[str, str] | None:
+        """Exchange the current token for a sign-in's key and cookie value. Return None if `token` is not valid."""
+        is_current = secrets.compare_digest(_digest(token), self._token_digest)
+        if not is_current or self._now_s() >= self._token_expires_at_s:
             return None
         self.issue_token()
         if len(self._by_cookie_digest) >= SIGN_INS_MAX:
             del self._by_cookie_digest[next(iter(self._by_cookie_digest))]
-        cookie = secrets.token_urlsafe()
-        self._by_cookie_digest[_digest(cookie)] = SignIn(self._now_s() + LIFETIME_S)
-        return cookie
+        cookie, sign_in = secrets.token_urlsafe(), SignIn(self._now_s() + LIFETIME_S)
+        self._by_cookie_digest[_digest(sign_in.key + cookie)] = sign_in
+        return sign_in.key, cookie
 
-    def find(self, cookie: str) -> SignIn | None:
-        """Return the sign-in that a cookie value belongs to, unless it has expired."""
-        found = self._by_cookie_digest.get(_digest(cookie))
-        return found if found is not None and self._now_s() < found.expires_at_s else None
-
-    def end(self, cookie: str) -> None:
-        self._by_cookie_digest.pop(_digest(cookie), None)
+    def find(self, key: str, cookie: str) -> SignIn | None:
+        """Return the sign-in that a key and a cookie value belong to, unless it has expired."""
+        found = self._by_cookie_digest.get(_digest(key + cookie))
+        is_valid = found is not None and found.key == key and self._now_s() < found.expires_at_s
+        return found if is_valid else None
 
 
 def _digest(secret: str) -> bytes:

@@ -7,7 +7,9 @@ standard library loggers use the same format. All lines are rate-limited and tru
 
 import asyncio
 import logging
+import re
 import sys
+import traceback
 from collections.abc import Callable, MutableMapping
 from typing import Any
 
@@ -62,6 +64,7 @@ def set_up_logging(level: str, form: str) -> None:
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter)
     handler.addFilter(_limit_record)
+    handler.addFilter(_omit_http_input)
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
@@ -118,6 +121,28 @@ def _limit_record(record: logging.LogRecord) -> bool:
     if isinstance(record.msg, dict):
         return True
     return limiter.allows(f"{record.name}:{record.filename}:{record.lineno}")
+
+
+def _omit_http_input(record: logging.LogRecord) -> bool:
+    """Remove the arguments and exception messages from aiohttp's records, because they quote the request.
+
+    A malformed request is the client's error, so it is logged without a traceback.
+    """
+    if record.name.startswith("aiohttp"):
+        error = record.exc_info[1] if record.exc_info else None
+        record.msg, record.args = re.sub(r"( from)? %[rsd]", "", str(record.msg)), ()
+        record.exc_info = None
+        if error is not None and type(error).__module__.startswith("aiohttp"):
+            record.msg, record.problem = "http.bad_request", type(error).__name__
+            record.levelno, record.levelname = logging.WARNING, "WARNING"
+        elif error is not None:
+            record.exception = format_without_message(error)
+    return True
+
+
+def format_without_message(error: BaseException) -> str:
+    """Format an exception's traceback and type, but not its message, which may contain remote input."""
+    return "".join(traceback.format_tb(error.__traceback__)) + type(error).__name__
 
 
 def _truncate_fields(

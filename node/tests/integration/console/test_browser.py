@@ -29,11 +29,10 @@ def staged(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Incidents]:
 @pytest.fixture(scope="module")
 def signed_in(staged: Incidents) -> Iterator[Tab]:
     with launch_chromium() as browser, run_console(staged.ensemble.nodes[1]) as next_link:
-        link = next_link()
-        tab = Tab(browser.new_page(viewport=DESKTOP), link.partition("login")[0])  # type: ignore[arg-type]
-        tab.page.goto(link)
-        expect(tab.page.get_by_role("heading", name="Overview")).to_be_visible()
-        yield tab
+        page = browser.new_page(viewport=DESKTOP)  # type: ignore[arg-type]
+        page.goto(next_link())
+        expect(page.get_by_role("heading", name="Overview")).to_be_visible()
+        yield Tab(page, page.url)
 
 
 @pytest.fixture
@@ -208,3 +207,15 @@ def test_page_keeps_its_data_and_warns_while_the_console_is_unreachable(tab: Tab
         tab.page.unroute(tab.url)
     expect(warning).to_be_hidden()
     tab.problems.clear()
+
+
+def test_other_local_port_receives_no_cookie_and_the_root_leads_back_to_the_sign_in(
+    tab: Tab, staged: Incidents
+) -> None:
+    home = tab.page.url
+    with tab.page.expect_request("**/health/live") as other:
+        tab.page.goto(f"http://127.0.0.1:{staged.ensemble.nodes[1].http_port}/health/live")
+    assert "cookie" not in other.value.all_headers()
+    tab.page.goto(f"{home}../")
+    expect(tab.page).to_have_url(home)
+    tab.problems.clear()  # the other port has no icon

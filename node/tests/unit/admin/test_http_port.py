@@ -14,7 +14,7 @@ from tests.unit.admin.fake_node import build_view
 from tests.unit.server.test_node_settings import make_certificate
 
 from raftkeeper.admin.http_input import ScheduledTransport
-from raftkeeper.admin.http_port import HttpPort
+from raftkeeper.admin.http_port import HttpPort, protect
 from raftkeeper.client.admin import build_client_context
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
@@ -29,12 +29,15 @@ class Served:
 
     def __init__(self, *, requires_auth: bool = True) -> None:
         self.view: NodeView = build_view()
+        self.view.config = Config.model_validate({"http": {"allowed_hosts": "Proxy.example"}})
         self.may_respond = asyncio.Event()
         self.waiting: asyncio.Queue[None] = asyncio.Queue()
         """A queue that receives one item for each request that reaches the blocking route."""
         application = web.Application()
         application.add_routes([web.get("/", self._respond), web.get("/slow", self._wait)])
-        self.port = HttpPort(self.view, application, "http", requires_auth=requires_auth)
+        self._authenticates = requires_auth
+        name = "admin" if requires_auth else "http"
+        self.port = HttpPort(self.view, application, name, self.view.config)
         self.sock = socket.create_server(("127.0.0.1", 0))
         self.address = self.sock.getsockname()
         self.clients: list[socket.socket] = []
@@ -42,7 +45,9 @@ class Served:
     async def _respond(self, _request: web.Request) -> web.Response:
         return web.Response(text="ok")
 
-    async def _wait(self, _request: web.Request) -> web.Response:
+    async def _wait(self, request: web.Request) -> web.Response:
+        if self._authenticates:
+            protect(request)
         self.waiting.put_nowait(None)
         await self.may_respond.wait()
         return web.Response(text="late")
@@ -203,7 +208,6 @@ async def test_large_request_is_parsed_incrementally() -> None:
 async def test_loopback_listener_rejects_foreign_hosts_and_origins(
     served: Served, headers: str, *, is_allowed: bool
 ) -> None:
-    served.view.config = Config.model_validate({"http": {"allowed_hosts": "Proxy.example"}})
     client = await served.connect(f"GET / HTTP/1.0\r\n{headers}\r\n\r\n".encode())
     response = await asyncio.get_running_loop().sock_recv(client, 4096)
     assert response.split()[1] == (b"200" if is_allowed else b"403")

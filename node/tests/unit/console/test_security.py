@@ -1,8 +1,10 @@
 """Tests of the console's security middleware. They run without an ensemble, so every member is unreachable."""
 
+import asyncio
 import re
+import signal
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,8 +17,9 @@ from raftkeeper.client.admin import Access
 from raftkeeper.client.session import Server
 from raftkeeper.console.app import SECTIONS, serving
 from raftkeeper.console.options import ConsoleError, ConsoleOptions, parse_public_url
-from raftkeeper.console.security import READ_ONLY_FORMS
-from raftkeeper.console.sign_in import LIFETIME_S, SIGN_INS_MAX, SignIns
+from raftkeeper.console.security import LOGIN_BYTES_MAX, READ_ONLY_FORMS
+from raftkeeper.console.sign_in import LIFETIME_S, LINK_LIFETIME_S, SIGN_INS_MAX, SignIns
+from raftkeeper.server import limits
 
 ROUTES = [(route.method, route.path[1:]) for section in SECTIONS for route in section.routes]  # type: ignore[attr-defined]
 PROTECTED = [(method, page) for method, page in ROUTES if page != "login"]
@@ -46,6 +49,7 @@ class Visitor:
 
     async def sign_in(self) -> aiohttp.ClientResponse:
         response = await self.send("POST", "login", {"token": self.links[-1]})
+        self.url = self.url.join(URL(response.headers["Location"]))
         self.headers["Cookie"] = response.headers["Set-Cookie"].partition(";")[0]
         page = await (await self.send("GET", "")).text()
         self.csrf = re.findall(r'name="csrf" value="(.+?)"', page)[0]
@@ -92,10 +96,69 @@ def test_sign_ins_expire_and_the_oldest_is_evicted_at_the_limit() -> None:
     now_s = 0.0
     sign_ins = SignIns(tokens.append, lambda: now_s)
     sign_ins.issue_token()
-    cookies = [sign_ins.redeem(tokens[-1]) or "" for _ in range(SIGN_INS_MAX + 1)]
-    assert [bool(sign_ins.find(cookie)) for cookie in cookies] == [False] + [True] * SIGN_INS_MAX
+    made = [sign_ins.redeem(tokens[-1]) or ("", "") for _ in range(SIGN_INS_MAX + 1)]
+    assert [bool(sign_ins.find(*one)) for one in made] == [False] + [True] * SIGN_INS_MAX
     now_s = LIFETIME_S
-    assert sign_ins.find(cookies[-1]) is None
+    assert sign_ins.find(*made[-1]) is None
+
+
+def test_link_expires_and_is_not_replaced_automatically() -> None:
+    tokens: list[str] = []
+    now_s = 0.0
+    sign_ins = SignIns(tokens.append, lambda: now_s)
+    sign_ins.issue_token()
+    now_s = LINK_LIFETIME_S
+    assert (sign_ins.redeem(tokens[0]), len(tokens)) == (None, 1)
+
+
+async def test_sigusr1_prints_a_new_link() -> None:
+    async with visit() as visitor:
+        signal.raise_signal(signal.SIGUSR1)
+        while len(visitor.links) < 2:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        assert (await visitor.sign_in()).status == 303
+
+
+async def test_cookie_works_only_under_the_secret_path_of_its_sign_in() -> None:
+    async with visit() as visitor:
+        root = visitor.url
+        response = await visitor.sign_in()
+        assert f"Path={visitor.url.path}" in response.headers["Set-Cookie"].split("; ")
+        first = visitor.headers["Cookie"]
+        await visitor.sign_in()
+        assert (await visitor.send("GET", "", Cookie=first)).status == 303
+        visitor.url = root
+        assert (await visitor.send("GET", "")).status == 303
+
+
+async def test_unfinished_logins_are_bounded_and_cannot_lock_out_a_user() -> None:
+    async with visit() as visitor:
+        head = (
+            f"POST /login HTTP/1.1\r\nHost: {visitor.url.raw_authority}\r\nOrigin: {visitor.url.origin()}\r\n"
+            "Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 100\r\n\r\na"
+        )
+        held = []
+        for _ in range(2 * limits.HTTP_CONNECTIONS_MAX):
+            held.append(await asyncio.open_connection(visitor.url.host, visitor.url.port))
+            held[-1][1].write(head.encode())
+        assert (await visitor.sign_in()).status == 303
+        with suppress(ConnectionError):
+            assert await held[0][0].read() == b""
+        for _, writer in held:
+            writer.close()
+
+
+async def test_malformed_or_large_login_is_rejected_without_an_internal_error() -> None:
+    form = "application/x-www-form-urlencoded"
+    async with visit() as visitor:
+        for body, kind, status in (
+            (b"a" * (LOGIN_BYTES_MAX + 1), form, 413),
+            (b"--x", "multipart/form-data; boundary=x", 415),
+            (b"token=\xff", form, 400),
+            (b"token=a", f"{form}; charset=none", 400),
+        ):
+            response = await visitor.send("POST", "login", body, **{"Content-Type": kind})
+            assert response.status == status, kind
 
 
 async def test_non_loopback_host_header_is_rejected() -> None:
@@ -159,8 +222,8 @@ async def test_console_works_behind_a_proxy(prefix: str, host: str) -> None:
             "Authorization": "Basic eDp5",
         }
         response = await visitor.sign_in()
-        assert response.headers["Location"] == "./"
-        assert {"Secure", "Path=/ops/zk/"} <= set(response.headers["Set-Cookie"].split("; "))
+        path = f"Path=/ops/zk/{response.headers['Location']}"
+        assert {"Secure", path} <= set(response.headers["Set-Cookie"].split("; "))
         page = await (await visitor.send("GET", "")).text()
         assert re.findall(r'(?:href|src|action|hx-get)="(?:/|http)[^"]*', page) == []
         assert (await visitor.send("GET", "static/console.css")).status == 200

@@ -250,7 +250,9 @@ def _relay_links(
                 url = f"http://{address}{path}"
                 context.console.print(f"Console: {url}", markup=False, soft_wrap=True)
                 if is_first:
-                    context.console.print("Each link works once. Press Ctrl-C to stop the console.")
+                    context.console.print(
+                        "Each link works once, within 15 minutes. Press Ctrl-C to stop."
+                    )
                     open_link(url)
                 is_first = False
 

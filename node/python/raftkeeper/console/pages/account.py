@@ -1,12 +1,14 @@
 """Pages for signing in and out, and for adding the identities that are used to access znodes."""
 
+import math
+import os
 from typing import Final
 
 from aiohttp import web
 
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError, read_form
 from raftkeeper.console.rendering import redirect, reload_page, render
-from raftkeeper.console.security import read_cookie, write_cookie
+from raftkeeper.console.security import from_root, write_cookie
 
 IDENTITIES_MAX: Final = 8
 
@@ -15,25 +17,26 @@ routes = web.RouteTableDef()
 
 @routes.get("/login")
 async def show_login(request: web.Request) -> web.Response:
-    return render(request, "login.html", is_rejected=False)
+    return render(request, "login.html", is_rejected=False, pid=os.getpid())
 
 
 @routes.post("/login")
 async def log_in(request: web.Request) -> web.Response:
     link = (await read_form(request)).get("token", "")
-    cookie = request.app[CONSOLE].sign_ins.redeem(link.rpartition("#")[2].strip())
-    if cookie is None:
-        return render(request, "login.html", status=403, is_rejected=True)
-    response = redirect(request, "./")
-    write_cookie(request, response, cookie)
+    redeemed = request.app[CONSOLE].sign_ins.redeem(link.rpartition("#")[2].strip())
+    if redeemed is None:
+        return render(request, "login.html", status=403, is_rejected=True, pid=os.getpid())
+    key, cookie = redeemed
+    response = redirect(request, from_root(request, f"{key}/"))
+    write_cookie(request, response, key, cookie)
     return response
 
 
 @routes.post("/logout")
 async def log_out(request: web.Request) -> web.Response:
-    request.app[CONSOLE].sign_ins.end(read_cookie(request))
-    response = redirect(request, "login")
-    write_cookie(request, response, "")
+    request[SIGN_IN].expires_at_s = -math.inf
+    response = redirect(request, from_root(request, "login"))
+    write_cookie(request, response, request[SIGN_IN].key, "")
     return response
 
 

@@ -9,6 +9,12 @@ const offline = document.getElementById("offline");
 let isPaused = false;
 let receivedAtMs = Date.now();
 
+// For the login page. Unlike a cookie, this storage is not shared with the other ports of the host.
+localStorage.setItem("home", new URL("./", location).pathname);
+
+// The URL can contain a path that exceeds the size limit of a header.
+document.addEventListener("htmx:configRequest", (event) => delete event.detail.headers["HX-Current-URL"]);
+
 // Live updates
 
 // Replacing a region would discard the focus, the selection or a click that has begun inside it.

@@ -10,3 +10,8 @@ function signInFromLink() {
 
 addEventListener("hashchange", signInFromLink);
 signInFromLink();
+
+// Return to this browser's sign-in, if it has one. Forget it first, because an expired one leads back here.
+const home = localStorage.getItem("home");
+localStorage.removeItem("home");
+if (home && !document.querySelector("form").elements.token.value) location.replace(home);

@@ -73,7 +73,9 @@ class PasswordExchange:
         expected = prove(user, password or "", fields, f"AUTHENTICATE:{uri}")
         is_proven = hmac.compare_digest(expected.encode(), fields.get("response", "").encode())
         if password is None or not is_proven:
-            raise AuthenticationFailed(f"unknown user {user!r} or wrong password")
+            # Do not log an unknown name, which may be a password in the wrong field.
+            who = "an unknown user" if password is None else f"user {user!r}"
+            raise AuthenticationFailed(f"wrong password for {who}")
         return StepResult(f"rspauth={prove(user, password, fields, f':{uri}')}".encode(), user)
 
 
