@@ -371,9 +371,9 @@ def test_follower_snapshot_can_be_downloaded_and_inspected(
     assert not report["errors"]
 
 
-def test_member_status_command_lists_all_members(ensemble: AdminEnsemble) -> None:
+def test_member_list_command_lists_all_members(ensemble: AdminEnsemble) -> None:
     endpoints = ",".join(ensemble.endpoint(number) for number in (1, 2, 3))
-    command = [sys.executable, "-m", "raftkeeper", "member", "status", "--endpoints", endpoints]
+    command = [sys.executable, "-m", "raftkeeper", "member", "list", "--endpoints", endpoints]
     result = subprocess.run(
         command,
         capture_output=True,

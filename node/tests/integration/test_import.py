@@ -1,4 +1,4 @@
-"""Tests for `raftkeeper import`, which must take effect at most once no matter how often it is run."""
+"""Tests for the imports that the operator runs, which must take effect at most once no matter how often it is run."""
 
 import asyncio
 import json
@@ -29,7 +29,7 @@ from raftkeeper.transfer.importer import Importer, connected_as_superuser
 
 
 class Target:
-    """A node to import into, and the `raftkeeper import` processes that run against it."""
+    """A node to import into, and the processes that run against it."""
 
     def __init__(self, node: Node, client: KazooClient, directory: Path) -> None:
         self.node = node
@@ -40,8 +40,8 @@ class Target:
 
     def start(self, *arguments: object) -> subprocess.Popen[bytes]:
         command = [
-            *(sys.executable, "-m", "raftkeeper", "import", *arguments),
-            *("--into", f"127.0.0.1:{self.node.port}", "--admin-port", self.node.admin_port),
+            *(sys.executable, "-m", "raftkeeper", *arguments),
+            *(f"127.0.0.1:{self.node.port}", "--admin-port", self.node.admin_port),
             *("--token-file", self.node.token_file, "--result-file", self.result_file),
         ]
         self.processes.append(subprocess.Popen(list(map(str, command))))
@@ -49,7 +49,7 @@ class Target:
 
     def follow(self, source: str) -> subprocess.Popen[bytes]:
         options = ("--auth", ":".join(AUTH), "--cut-over-file", self.cut_over_file)
-        return self.start("ensemble", source, *options)
+        return self.start("migrate", source, "--resume", *options)
 
     def result(self, process: subprocess.Popen[bytes], code: int) -> dict[str, Any]:
         assert process.wait(DEADLINE_S) == code
@@ -118,7 +118,7 @@ def test_import_stays_incomplete_after_a_failed_verification(
     process = target.follow(address)
     target.wait(lambda record: "the cutover will fail" in record.get("message", ""))
     target.cut_over_file.write_text("true")
-    result = target.result(process, 4)
+    result = target.result(process, 1)
     assert result == {
         "error": "the copy is incomplete: /app/hidden could not be read",
         "cutover_failed": True,
@@ -136,11 +136,11 @@ def test_importing_a_data_directory_requires_the_expected_log_position(
     printed = subprocess.run(command, capture_output=True, check=True, timeout=DEADLINE_S).stdout
     position = ",".join(map(str, json.loads(printed)["position"]))
 
-    stale = target.start("directory", data, "--expect-position", "0,1")
+    stale = target.start("import", "directory", data, "--expect-position", "0,1")
     assert "its server has run since" in target.result(stale, 1)["error"]
     assert not target.record()
 
-    target.result(target.start("directory", data, "--expect-position", position), 0)
+    target.result(target.start("import", "directory", data, "--expect-position", position), 0)
     assert target.record()["phase"] == "complete"
     for path in ("/0", "/1", "/2"):
         assert target.client.exists(path).czxid == server.tree[path].czxid
@@ -152,7 +152,7 @@ def test_superseded_importer_cannot_write(target: Target, source_epoch: int) -> 
     target.client.create("/kept")
     server = Server(f"127.0.0.1:{target.node.port}")
 
-    async def accept(_: RequestSender) -> None:
+    async def accept(_: RequestSender, _advice: str) -> None:
         pass
 
     async def scenario() -> None:
@@ -184,7 +184,7 @@ def test_ordinary_client_cannot_forge_or_delete_the_import_record(target: Target
     with pytest.raises(NoAuthError):
         target.client.create(IMPORT_RECORD, ImportRecord("forger", "/", "complete").encode())
 
-    async def accept_as_empty(_: RequestSender) -> None:
+    async def accept_as_empty(_: RequestSender, _advice: str) -> None:
         pass
 
     owner = Ownership(Server(f"127.0.0.1:{target.node.port}"), "/")

@@ -148,6 +148,33 @@ def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[No
         assert read_tree(new) == read_tree(old)
 
 
+@pytest.mark.slow
+def test_resume_overwrites_only_an_unfinished_migration(standalone: tuple[Node, Node]) -> None:
+    source, target = standalone
+
+    def migrate(path: str, *options: str) -> tuple[int, str]:
+        with MigrationProcess(address(source), address(target), "--path", path, *options) as run:
+            return run.process.wait(DEADLINE_S), run.stderr()
+
+    with client_of(address(source)) as old, client_of(address(target)) as new:
+        for path in ("/a/old", "/b/old", "/c/old"):
+            old.create(path, makepath=True)
+        new.create("/c/own", makepath=True)
+        for mode in ("--dry-run", "--cut-over"):
+            code, errors = migrate("/c", mode, "--resume")
+            assert (code, "already has znodes under /c" in errors) == (1, True)
+        with MigrationProcess(address(source), address(target), "--path", "/a") as killed:
+            killed.follow()
+        assert "unfinished migration of /a" in migrate("/b", "--cut-over")[1]
+        assert migrate("/a", "--cut-over", "--resume")[0] == 0
+        new.create("/a/own")
+        assert migrate("/a", "--cut-over", "--resume")[0] == 0
+        assert migrate("/a", "--cut-over")[0] == 1
+        assert migrate("/b", "--cut-over", "--resume")[0] == 0
+        assert migrate("/a", "--cut-over", "--resume")[0] == 1
+        assert all(map(new.exists, ("/a/old", "/a/own", "/b/old", "/c/own")))
+
+
 def test_migration_fails_without_superuser_credentials_or_the_token_file(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()

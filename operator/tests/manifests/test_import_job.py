@@ -49,7 +49,7 @@ def test_import_job_mounts_every_file_it_references() -> None:
     flags = dict(argument.split("=") for argument in container["args"] if "=" in argument)
     assert {path for path in flags.values() if path.startswith("/etc/")} == mounted
     assert {"--ca", "--key", "--target-ca", "--target-key"} <= flags.keys()
-    assert flags["--into"] == "zoo-0.zoo-members.ns.svc.cluster.local:2281"
+    assert "zoo-0.zoo-members.ns.svc.cluster.local:2281" in container["args"]
     assert [variable["name"] for variable in container["env"]] == ["RAFTKEEPER_AUTH"]
 
 
@@ -99,7 +99,7 @@ def test_importer_prefers_tls_if_the_operator_issues_the_certificate(
     template = build_pod_template(cluster).template
     job = build_copy_job(cluster, template, pods=("zoo-0",), member=0, position=())
     arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
-    assert f"--into=zoo-0.zoo-members.ns.svc.cluster.local:{port}" in arguments
+    assert f"zoo-0.zoo-members.ns.svc.cluster.local:{port}" in arguments
     assert any(argument.startswith("--target-ca=") for argument in arguments) == (port == 2281)
 
 

@@ -216,7 +216,7 @@ class Inspector:
             raise InspectionError(f"{self._path} is not a data directory: {missing}") from error
         except BlockingIOError as error:
             raise InspectionError(
-                f"{self._path} is in use by a running node; stop it first, or use `raftkeeper member status`"
+                f"{self._path} is in use by a running node; stop it first, or use `raftkeeper member list`"
             ) from error
         except OSError as error:
             raise InspectionError(f"cannot read {self._path}: {error.strerror}") from error

@@ -74,14 +74,17 @@ SECTIONS = {
             "inspect_data recover convert",
         ),
         "migrate": Entry("Copy the znodes of a live ensemble into RaftKeeper.", "migrate"),
-        "import": Entry("Run restartable imports, as the Kubernetes operator does.", "imports"),
     },
     "Other commands": {
         "completion": Entry("Print a shell completion script.", "app"),
         "version": Entry("Print the version.", "app"),
     },
 }
-ENTRIES = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
+HIDDEN = {"import": Entry("Import data directories into a running ensemble.", "imports")}
+"""The commands that only the Kubernetes operator runs. They are not a public interface."""
+ENTRIES = {
+    name: entry for section in (*SECTIONS.values(), HIDDEN) for name, entry in section.items()
+}
 
 commands = Commands()
 
@@ -173,7 +176,7 @@ class _LazyGroup(TyperGroup):
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
         for name, entry in ENTRIES.items():
-            self.commands[name] = TyperCommand(name, help=entry.summary)
+            self.commands[name] = TyperCommand(name, help=entry.summary, hidden=name in HIDDEN)
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         if args[0] in ENTRIES:

@@ -1,6 +1,6 @@
 """The `member`, `leader` and `snapshot` commands, which use the admin API.
 
-With --json, the API's response is printed unchanged.
+With --json, the API's response is validated and printed unchanged.
 """
 
 import os
@@ -34,7 +34,6 @@ from raftkeeper.client.admin import (
 )
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
-from raftkeeper.server.node_error import EXIT_FAILED
 
 
 def open_admin_client(
@@ -96,22 +95,22 @@ commands = Commands(errors=(AdminError,))
 
 @commands.add("member list", "--endpoints zk-1:8081,zk-2:8081,zk-3:8081")
 def list_members(*, as_json: JsonOption = False, client: Admin) -> None:
-    """List the members and their lag, as seen by the leader."""
-    members = client.members()
-    print_result(members, format_members(members), as_json=as_json)
+    """List the members, their lag and their Raft state.
 
-
-@commands.add("member status", "--endpoints zk-1:8081,zk-2:8081,zk-3:8081")
-def status(*, as_json: JsonOption = False, client: Admin) -> None:
-    """Show the Raft state that each endpoint reports. Works without a quorum."""
+    Only the leader knows the lag, so include it in --endpoints. Without a leader, the command shows
+    what the endpoints know, and exits with 1.
+    """
     statuses = client.statuses()
-    result = {
+    source, members, problem = client.best_members(statuses)
+    views = {
         endpoint: _error_json(state) if isinstance(state, AdminError) else state
         for endpoint, state in statuses.items()
     }
-    print_result(result, format_statuses(statuses), as_json=as_json)
-    if all(isinstance(state, AdminError) for state in statuses.values()):
-        raise typer.Exit(EXIT_FAILED)
+    tables = [format_members(source, members)] if members else []
+    text = "\n\n".join([*tables, format_statuses(statuses)])
+    print_result({**members, "endpoints": views}, text, as_json=as_json)
+    if problem:
+        raise problem
 
 
 @commands.add("member add", "zk-4:2888")

@@ -1,4 +1,4 @@
-"""Formats the output tables of `member list` and `member status`."""
+"""Formats the output tables of `member list`."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -37,12 +37,13 @@ def format_statuses(statuses: dict[str, dict[str, Any] | AdminError]) -> str:
     return "\n".join([format_table(rows), *notes])
 
 
-def format_members(membership: dict[str, Any]) -> str:
+def format_members(endpoint: str, membership: dict[str, Any]) -> str:
     """Format one row per member, with its lag behind the leader's commit index."""
     title = (
         f"Leader {membership['leader_id'] or 'none'}, term {membership['term']}, "
         f"config index {membership['config_index']}"
         f"{', membership change in progress' if membership['is_joint'] else ''}"
+        f", according to {endpoint}"
     )
     rows: list[Sequence[object]] = [MEMBER_COLUMNS]
     notes = []

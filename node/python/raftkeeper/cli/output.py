@@ -47,7 +47,7 @@ def fail(
     print_text(f"raftkeeper: {message}", file=sys.stderr)
     if hint:
         print_text(f"hint: {hint}", file=sys.stderr)
-    _write_result_file(result_file, {"error": f"{message}; {hint}" if hint else message})
+    write_result_file(result_file, {"error": f"{message}; {hint}" if hint else message})
     raise typer.Exit(exit_code)
 
 
@@ -63,10 +63,11 @@ def print_result(
         print_json(result)
     elif text:
         print_text(text)
-    _write_result_file(result_file, result)
+    write_result_file(result_file, result)
 
 
-def _write_result_file(file: Path | None, result: object) -> None:
+def write_result_file(file: Path | None, result: object) -> None:
+    """Write `result` as JSON to the value of --result-file, if it was given."""
     if file is not None:
         try:
             file.write_text(json.dumps(result) + "\n", encoding="utf-8")

@@ -155,6 +155,16 @@ def _decoder(model: type) -> Callable[[object], Any]:
     return TypeAdapter(model).validate_python
 
 
+def _decode(endpoint: str, route: Route[Any, ResponseT], payload: object) -> ResponseT:
+    try:
+        return _decoder(route.response)(payload)  # type: ignore[no-any-return, arg-type]
+    except ValueError as error:
+        raise AdminError(
+            f"{endpoint} returned an invalid response to {route.method} {route.path}: {error}",
+            hint="use the same RaftKeeper version for this tool and the node",
+        ) from error
+
+
 class AdminClient:
     """A client for the admin API. Every method raises AdminError on failure."""
 
@@ -202,14 +212,8 @@ class AdminClient:
         Raises:
             AdminError: The request failed, or the response does not match the model.
         """
-        payload = self._request(endpoint, route, request, headers)
-        try:
-            return _decoder(route.response)(payload)  # type: ignore[no-any-return, arg-type]
-        except ValueError as error:
-            raise AdminError(
-                f"{endpoint} returned an invalid response to {route.method} {route.path}: {error}",
-                hint="use the same RaftKeeper version for this tool and the node",
-            ) from error
+        target, body = encode_request(route, request)
+        return _decode(endpoint, route, self.ask(endpoint, route.method, target, body, headers))
 
     def fetch(self, endpoint: str, route: Route[RequestT, bytes], request: RequestT) -> bytes:
         """Send a typed request to one endpoint, and return its binary response."""
@@ -232,9 +236,11 @@ class AdminClient:
         request: RequestT,
         headers: dict[str, str] | None = None,
     ) -> dict[str, Any]:
-        """Send a typed request, and return the JSON response as received, so that `--json` omits nothing."""
+        """Send a typed request, validate the response and return it as received, so that `--json` omits nothing."""
         target, body = encode_request(route, request)
-        return self.ask(endpoint, route.method, target, body, headers)
+        payload = self.ask(endpoint, route.method, target, body, headers)
+        _decode(endpoint, route, payload)
+        return payload
 
     def _send(
         self,
@@ -304,6 +310,31 @@ class AdminClient:
         """Return the membership, using a linearizable read on the leader."""
         query = models.MembersQuery(linearizable=True)
         return self._request(self.find_leader(), routes.MEMBERS, query)
+
+    def best_members(
+        self, statuses: dict[str, dict[str, Any] | AdminError]
+    ) -> tuple[str, dict[str, Any], AdminError | None]:
+        """Return an endpoint, the membership according to it, and an error if no leader is known.
+
+        The endpoint is the leader if it can confirm its leadership, and otherwise the most recent one. The
+        membership is empty if no endpoint has one. Raises AdminError if no endpoint responded.
+        """
+        found = {e: s for e, s in statuses.items() if isinstance(s, dict)}
+        if not found:
+            raise _no_leader(statuses)
+        problem = None if any(s.get("leader_id") for s in found.values()) else _no_leader(statuses)
+        ranks = {
+            e: (s.get("term") or 0, _is_leader(s), s.get("commit_index") or 0)
+            for e, s in found.items()
+        }
+        endpoint = max(found, key=ranks.__getitem__)
+        for linearizable in (True, False) if _is_leader(found[endpoint]) else (False,):
+            try:
+                query = models.MembersQuery(linearizable=linearizable)
+                return endpoint, self._request(endpoint, routes.MEMBERS, query), problem
+            except AdminError as error:
+                problem = problem or error
+        return endpoint, {}, problem
 
     def change(
         self, route: Route[OperationT, Any], request: OperationT, config_index: int | None
@@ -463,7 +494,7 @@ def _no_leader(statuses: dict[str, dict[str, Any] | AdminError]) -> AdminError:
     return AdminError(
         "the ensemble has no leader, according to the endpoints that responded",
         code="NO_LEADER",
-        hint="a majority of the voters must be running; check with `raftkeeper member status`",
+        hint="a majority of the voters must be running; check with `raftkeeper member list`",
     )
 
 

@@ -1,4 +1,4 @@
-"""The znode in which `raftkeeper import` records its progress and its completion.
+"""The znode in which `raftkeeper migrate` records its progress and its completion.
 
 The record is replicated with the data that it describes, so it always matches that data.
 """

@@ -66,7 +66,8 @@ async def check_target_empty(
         )
 
 
-async def _check_readable(source: TreeReader, root: str) -> None:
+async def check_readable(source: TreeReader, root: str) -> None:
+    """Raise ClientError unless `root` can be read on the source."""
     (head,) = await source.heads([root])
     if not isinstance(head, ZnodeMetadata):
         raise ClientError(f"cannot read {root} on the source: {wire.describe_error(head)}")
@@ -76,20 +77,17 @@ async def check_source_and_target(
     source: TreeReader, target: RequestSender, root: str, option: str
 ) -> None:
     """Raise ClientError unless `root` is readable on the source and passes `check_target_empty`."""
-    await _check_readable(source, root)
+    await check_readable(source, root)
     await check_target_empty(source.session, target, root, option)
 
 
-async def check_is_empty(source: RequestSender, target: RequestSender, root: str) -> None:
-    """Raise ClientError unless `root` is readable on the source and empty on the target.
-
-    Unlike in `check_source_and_target`, no command-line flag can override this check.
-    """
-    await _check_readable(TreeReader(source), root)
+async def check_is_empty(
+    source: RequestSender, target: RequestSender, root: str, advice: str
+) -> None:
+    """Raise ClientError unless `root` is readable on the source and empty on the target."""
+    await check_readable(TreeReader(source), root)
     if found := await _find_existing(source, target, root):
-        raise ClientError(
-            f"the target already has {found}; nothing was written. Import into a new ensemble"
-        )
+        raise ClientError(f"the target already has {found}; nothing was written. {advice}")
 
 
 async def copy_ancestors(source: TreeReader, target: Importer, root: str) -> None:

@@ -16,7 +16,7 @@ from raftkeeper.cli.app import app
         "bench --server {bad}",
         "console --server {bad}",
         "member list --endpoints {good},{bad}",
-        "member status --endpoints http://{bad}",
+        "member list --endpoints http://{bad}",
         "top --once --endpoints {bad}",
         "history /a --endpoints {bad}",
         "migrate {bad} {good} --dry-run",

@@ -84,6 +84,12 @@ def test_every_command_that_prints_a_result_accepts_the_json_flag() -> None:
     assert without_json == WITHOUT_JSON
 
 
+def test_what_only_the_operator_uses_is_hidden() -> None:
+    texts = [build_reference(), *map(help_text, ["", "migrate", "console", "backup create"])]
+    hidden = r"^\W*import\b|--(result-file|bootstrap-only|cut-over-file|exit-with-stdin)"
+    assert re.findall(hidden, "\n".join(texts), re.MULTILINE) == []
+
+
 def test_command_groups_have_no_options_of_their_own() -> None:
     assert [name for name in ENTRIES.keys() - COMMANDS.keys() if load_command(name).params] == []
 

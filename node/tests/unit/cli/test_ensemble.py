@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from aiohttp.test_utils import TestClient
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer, TestClient
 from click.testing import Result
 from tests.unit.admin.admin_node import AdminNode, serving
 from tests.unit.admin.fake_ensemble import FakeEnsemble
@@ -46,9 +47,9 @@ async def run(endpoints: str, node: AdminNode, *arguments: str, timeout: str = "
 async def test_status_lists_reachable_and_unreachable_endpoints(node: AdminNode) -> None:
     async with serving(node) as client:
         address = endpoint(client)
-        result = await run(f"{address},127.0.0.1:1", node, "member", "status")
+        result = await run(f"{address},127.0.0.1:1", node, "member", "list")
     assert result.exit_code == 0, result.output
-    line = next(line for line in result.output.splitlines() if address in line)
+    line = next(line for line in result.output.splitlines() if line.startswith(address))
     assert line.split() == [
         address,
         "1",
@@ -65,22 +66,20 @@ async def test_status_lists_reachable_and_unreachable_endpoints(node: AdminNode)
 
 async def test_status_shows_the_memory_warning(node: AdminNode) -> None:
     async with serving(node) as client:
-        output = (await run(endpoint(client), node, "member", "status")).output
+        output = (await run(endpoint(client), node, "member", "list")).output
         assert f"{endpoint(client)}: memory warning: the state exceeds" in output
 
 
 async def test_endpoint_url_with_a_non_http_scheme_is_rejected(node: AdminNode) -> None:
     async with serving(node) as client:
-        result = await run(f"http://{endpoint(client)}", node, "member", "status", "--json")
-        assert json_of(result)[f"http://{endpoint(client)}"]["role"] == "leader"
-        rejected = await run(f"ftp://{endpoint(client)}", node, "member", "status")
+        result = await run(f"http://{endpoint(client)}", node, "member", "list", "--json")
+        assert json_of(result)["endpoints"][f"http://{endpoint(client)}"]["role"] == "leader"
+        rejected = await run(f"ftp://{endpoint(client)}", node, "member", "list")
     assert rejected.exit_code == 1
     assert "expected host:port" in rejected.output
 
 
-@pytest.mark.parametrize(
-    "command", ["member status", "member list", "member drain", "snapshot create"]
-)
+@pytest.mark.parametrize("command", ["member list", "member drain", "snapshot create"])
 async def test_output_is_json_only_with_the_json_flag(node: AdminNode, command: str) -> None:
     async with serving(node) as client:
         as_json = await run(endpoint(client), node, *command.split(), "--json")
@@ -101,8 +100,28 @@ async def test_connection_options_come_from_environment(node: AdminNode) -> None
 
 
 async def test_status_fails_if_no_endpoint_responds(node: AdminNode) -> None:
-    result = await run("127.0.0.1:1", node, "member", "status")
+    result = await run("127.0.0.1:1", node, "member", "list")
     assert result.exit_code == 1
+
+
+@pytest.mark.parametrize(("leader", "code"), [(2, 0), (0, 1)])
+async def test_member_list_works_without_the_leader(tmp_path: Path, leader: int, code: int) -> None:
+    node = AdminNode(tmp_path, FakeEnsemble(leader=leader))
+    node.open()
+    async with serving(node) as client:
+        result = await run(endpoint(client), node, "member", "list")
+        assert f"according to {endpoint(client)}" in result.output
+    assert (result.exit_code, result.output.count("10.0.0.")) == (code, 3), result.output
+
+
+async def test_malformed_response_is_reported_instead_of_printed(node: AdminNode) -> None:
+    async def respond(_: web.BaseRequest) -> web.Response:
+        return web.json_response({"identity": "not an object"})
+
+    async with RawTestServer(respond) as server:
+        for command in ("list", "drain", "undrain"):
+            result = await run(f"127.0.0.1:{server.port}", node, "member", command)
+            assert (result.exit_code, "invalid response" in result.output) == (1, True)
 
 
 async def test_member_list_shows_unreachable_and_lagging_members(node: AdminNode) -> None:
@@ -177,12 +196,12 @@ async def test_wrong_token_fails_without_waiting_for_leader(node: AdminNode) -> 
     assert "UNAUTHENTICATED" in result.stderr
 
 
-async def test_member_list_reports_why_the_leader_was_not_found(node: AdminNode) -> None:
+async def test_membership_change_reports_why_the_leader_was_not_found(node: AdminNode) -> None:
     async with serving(node) as client:
         node.ensemble.leader = 0
-        no_leader = await run(endpoint(client), node, "member", "list", timeout="0.2")
+        no_leader = await run(endpoint(client), node, "member", "remove", "2", timeout="0.2")
         node.ensemble.leader = 3
-        other = await run(endpoint(client), node, "member", "list", timeout="0.2")
+        other = await run(endpoint(client), node, "member", "remove", "2", timeout="0.2")
     assert "NO_LEADER" in no_leader.stderr
     assert "the leader is member 3" in other.stderr
 

@@ -12,6 +12,7 @@ import pytest
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
+from raftkeeper.protocol.admin_models.route import Route
 
 TRUNCATED_RESPONSE = b'HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"identity"'
 
@@ -72,15 +73,14 @@ class ScriptedClient(AdminClient):
     def find_leader(self) -> str:
         return "here"
 
-    def ask(
+    def _request(
         self,
         endpoint: str,
-        method: str,
-        path: str,
-        body: dict[str, Any] | None = None,
+        route: Route[Any, Any],
+        request: object,
         headers: dict[str, str] | None = None,
     ) -> dict[str, Any]:
-        if method == "GET":
+        if route.method == "GET":
             self.config_index += 1
             return {"config_index": self.config_index}
         self.sent_indexes.append((headers or {})["If-Config-Index"])

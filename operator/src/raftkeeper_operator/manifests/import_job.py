@@ -1,4 +1,4 @@
-"""The Jobs that run `raftkeeper import`. The operator, not the Job controller, decides when to retry one.
+"""The Jobs that import a source. The operator, not the Job controller, decides when to retry one.
 
 Source volumes are usually bound to different zones, so each source member is inspected by a
 separate Job. The source claims are mounted read-only, which also keeps the kubelet from changing
@@ -138,7 +138,7 @@ def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command
 
 
 def _read_ensemble(source: SourceEnsemble) -> _Command:
-    command = _Command(["import", "ensemble", ",".join(source.servers)])
+    command = _Command(["migrate", ",".join(source.servers), "--resume"])
     command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
     # The operator requests the cut-over by annotating the Job's pod. Mount that annotation as a file, which the
     # kubelet keeps up to date, so that the running importer sees the request.
@@ -170,7 +170,7 @@ def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...
     uses_tls = not cluster.serves_plain or (cluster.serves_tls and has_own_certificate)
     port = CLIENT_TLS_PORT if uses_tls else CLIENT_PORT
     command.arguments += [
-        f"--into={','.join(f'{cluster.names.pod_host(pod)}:{port}' for pod in pods)}",
+        ",".join(f"{cluster.names.pod_host(pod)}:{port}" for pod in pods),
         f"--admin-port={ADMIN_PORT}",
         f"--token-file={TOKEN_DIR}/{TOKEN_FILE}",
         f"--admin-ca={PEER_TLS_DIR}/ca.crt",

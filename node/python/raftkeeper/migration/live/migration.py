@@ -29,7 +29,7 @@ from raftkeeper.protocol.wire import ZnodeMetadata
 from raftkeeper.transfer.findings import CutoverResult, Findings, Outcome
 from raftkeeper.transfer.importer import Guard, Importer, connected_as_superuser
 from raftkeeper.transfer.ledger import Ledger
-from raftkeeper.transfer.preparation import check_path, check_source_and_target, copy_ancestors
+from raftkeeper.transfer.preparation import check_path, check_readable, copy_ancestors
 from raftkeeper.transfer.reading import Dialect, TreeReader, detect_dialect
 from raftkeeper.transfer.tree_copy import TreeCopy
 from raftkeeper.transfer.walk import CHUNK_ZNODES
@@ -59,7 +59,7 @@ class Plan:
     target: Server
     root: str = "/"
     resume: bool = False
-    """Allow existing znodes on the target to be changed and deleted."""
+    """Continue an unfinished migration, which changes and deletes existing znodes on the target."""
     dry_run: bool = False
     """Check both ensembles without writing anything."""
     cut_over: bool = False
@@ -115,26 +115,19 @@ class Changes:
 class Migration:
     """Copies a running ensemble to the target and follows its changes until the cutover.
 
-    It must be created inside the event loop that runs it.
+    It overwrites the target, so run it with `supervised.migrate`.
     """
 
     def __init__(
         self,
         plan: Plan,
         notify: Callable[[str], None],
-        *,
-        guard: Guard | None = None,
-        prompt: str = PROMPT,
     ) -> None:
-        """Create the migration. `prompt` tells the user how to cut over, and may contain `{pid}`."""
         check_path(plan.root)
-        self._guard = guard
-        self._prompt = prompt
-        self._plan = plan
+        self._guard: Guard | None = None
+        self.plan = plan
         self._notify = notify
         self.changes = Changes()
-        if plan.cut_over:
-            self.changes.cut_over()
         self.outcome = Outcome(
             plan.source.addresses,
             plan.target.addresses,
@@ -178,7 +171,7 @@ class Migration:
         """Return a one-line progress summary."""
         findings, paths = self.outcome.findings, self.changes.paths
         if not self.is_following:
-            done = "to be copied" if self._plan.dry_run else "copied"
+            done = "to be copied" if self.plan.dry_run else "copied"
             return f"{self._phase}: {findings.seen:,} znodes read, {findings.created:,} {done}"
         if not self._can_watch:
             return f"following: {self._expected_pause()}"
@@ -190,14 +183,18 @@ class Migration:
     def _expected_pause(self) -> str:
         return f"expected write pause at cutover: about {self._scan_s:.1f} s, for one scan of the source"
 
-    async def run(self) -> Outcome:
+    async def run(self, guard: Guard | None = None) -> Outcome:
         """Run the migration until the cutover is complete.
 
-        Until the cutover starts, the migration can safely be cancelled and resumed later.
+        Until the cutover starts, the migration can safely be cancelled and resumed later. `guard` checks that this
+        process still owns the import.
 
         Raises:
             ClientError: The migration failed before the cutover.
         """
+        self._guard = guard
+        if self.plan.cut_over:
+            self.changes.cut_over()
         try:
             await self._run()
         except ClientError as error:
@@ -205,9 +202,6 @@ class Migration:
                 # The cutover has happened, so clients may be using the target. Do not suggest --resume, which would
                 # overwrite their changes.
                 self._notify(str(error))
-            # An import that has a guard is resumed automatically, so do not suggest --resume.
-            elif self._guard is not None:
-                raise
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
                 raise ClientError(
                     f"{error}. Once the server is reachable, rerun with --resume to continue"
@@ -226,21 +220,20 @@ class Migration:
             seen = self.outcome.findings.seen
             timeout_s = RECONNECT_TIMEOUT_S if seen else FIRST_CONNECT_TIMEOUT_S
             try:
-                if self._must_check_source:
-                    await self._check_source()
-                self._dialect = self._dialect or await detect_dialect(self._plan.source, timeout_s)
+                await self.check_source()
+                self._dialect = self._dialect or await detect_dialect(self.plan.source, timeout_s)
                 if not self._can_watch:
                     self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
-                    connected(self._plan.source, timeout_s, self.changes.on_event) as source,
-                    reader_pool(source, self._plan.source) as sessions,
+                    connected(self.plan.source, timeout_s, self.changes.on_event) as source,
+                    reader_pool(source, self.plan.source) as sessions,
                     connected_as_superuser(
-                        self._plan.target, timeout_s, self._on_target_event
+                        self.plan.target, timeout_s, self._on_target_event
                     ) as target,
                 ):
                     readers = TreeReader(sessions, self._dialect)
-                    if self._plan.dry_run:
-                        await self._dry_run(readers, target)
+                    if self.plan.dry_run:
+                        await self._dry_run(readers)
                         return
                     if self.outcome.cutover is None:
                         importer = await self._copy(source, readers, target)
@@ -255,29 +248,26 @@ class Migration:
                         f"the connection to the source or the target was lost {losses} times in a row without progress"
                     ) from None
 
-    async def _check_source(self) -> None:
-        async with connected(self._plan.source, FIRST_CONNECT_TIMEOUT_S) as session:
-            if notice := await check_source(self._plan.source, session):
+    async def check_source(self) -> None:
+        """Check, once, that reading the source will not harm its clients. Raise ClientError otherwise."""
+        if not self._must_check_source:
+            return
+        async with connected(self.plan.source, FIRST_CONNECT_TIMEOUT_S) as session:
+            if notice := await check_source(self.plan.source, session):
                 self._notify(notice)
         self._must_check_source = False
 
-    async def _dry_run(self, readers: TreeReader, target: Session) -> None:
+    async def _dry_run(self, readers: TreeReader) -> None:
         """Run the preflight checks and count what would be copied."""
-        await check_source_and_target(readers, target, self._plan.root, self._option)
+        await check_readable(readers, self.plan.root)
         # Support for multiRead is detected by sending addWatch, because ZooKeeper 3.6 added both. A dry run sets no
         # watches, so assume that multiRead is not supported.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
-        await count_all(readers, self._plan.root, self.outcome.findings)
-
-    @property
-    def _option(self) -> str:
-        """The command-line flag to suggest if the target is not empty, or '' if overwriting is already allowed."""
-        may_replace = self._plan.resume or self.outcome.findings.seen > 0
-        return "" if may_replace else "--resume"
+        await count_all(readers, self.plan.root, self.outcome.findings)
 
     async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
-        root = self._plan.root
+        root = self.plan.root
         if foreign := self.outcome.findings.foreign:
             raise ClientError(
                 f"a connection was lost after another client changed {next(iter(foreign.paths))} in the target. To"
@@ -286,7 +276,7 @@ class Migration:
         if self._can_watch:
             await self._watch(source)
         if not self._since:  # this is the first scan
-            await check_source_and_target(readers, target, root, self._option)
+            await check_readable(readers, root)
         else:
             self._notify("a connection was lost; copying all znodes again")
         # After a reconnect, copy everything again. The target may have lost data or received writes in the
@@ -310,7 +300,7 @@ class Migration:
         if not self.changes.writers_stopped:
             if not self._can_watch:
                 self._notify(self._expected_pause())
-            prompt = self._prompt.format(pid=os.getpid())
+            prompt = PROMPT.format(pid=os.getpid())
             self._notify(f"initial copy complete, following changes{prompt}")
         now = asyncio.get_running_loop().time
         advanced = now()
@@ -340,7 +330,7 @@ class Migration:
         A single connection loss may be unrelated, so the source is considered unsupported only after two losses in
         a row.
         """
-        root = self._plan.root
+        root = self.plan.root
         try:
             reply, _ = await source.send_batch(
                 [wire.watch_request(root), wire.read_request(wire.EXISTS, root)]
@@ -361,10 +351,10 @@ class Migration:
     async def _watch_target(self, target: Session, importer: Importer) -> None:
         """Watch the target for other writers. The recorded target digests are valid only if there are none."""
         self._importer = importer
-        ((error, _),) = await target.send_batch([wire.watch_request(self._plan.root)])
+        ((error, _),) = await target.send_batch([wire.watch_request(self.plan.root)])
         if error != wire.OK:
             raise ClientError(
-                f"cannot watch {self._plan.root} in the target: {wire.describe_error(error)}"
+                f"cannot watch {self.plan.root} in the target: {wire.describe_error(error)}"
             )
 
     def _on_target_event(self, _kind: int, path: str) -> None:
@@ -394,8 +384,8 @@ class Migration:
         """Scan the whole tree, and copy the znodes that changed since the last scan."""
         now = asyncio.get_running_loop().time
         started_at, is_final = now(), self.changes.writers_stopped
-        await source.send_batch([wire.path_request(wire.SYNC, self._plan.root)])
-        await TreeReader(source).heads([self._plan.root])
+        await source.send_batch([wire.path_request(wire.SYNC, self.plan.root)])
+        await TreeReader(source).heads([self.plan.root])
         reached = source.zxid
         await copy.copy_all(self._since, is_abandoned)
         if not is_abandoned():
@@ -426,13 +416,13 @@ class Migration:
         event_count = -1
         while event_count != self.changes.event_count:
             if _now_s() - scanned_at > CUTOVER_TIMEOUT_S:
-                last = next(reversed(self.changes.paths), self._plan.root)
+                last = next(reversed(self.changes.paths), self.plan.root)
                 raise ClientError(
                     f"the source is still changing (most recently {last}); stop its writers first"
                 )
             event_count = self.changes.event_count
             await self._catch_up(copy, source)
-            await source.send_batch([wire.path_request(wire.SYNC, self._plan.root)])
+            await source.send_batch([wire.path_request(wire.SYNC, self.plan.root)])
         await copy.retry_differing()
         await importer.advance(source.zxid)
         self._since = source.zxid
@@ -454,7 +444,7 @@ class Migration:
         cutover, findings = self.outcome.cutover, self.outcome.findings
         assert cutover is not None
         if cutover.source_digest != cutover.target_digest:
-            await reconcile(readers, self._plan.root, findings)
+            await reconcile(readers, self.plan.root, findings)
             assert findings.reconciliation is not None
             missing = max(findings.reconciliation.copied - cutover.znodes, 0)
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
@@ -462,10 +452,10 @@ class Migration:
         self._phase = "rescanning the source"
         since = self._watched_since if self._can_watch else self._since
         found, cutover.gone, parents = await find_late(
-            readers, self._plan.root, self._ledger, findings, since
+            readers, self.plan.root, self._ledger, findings, since
         )
         late = sorted({*found, *self.changes.paths})
-        copy = TreeCopy(readers, importer, self._plan.root, ledger=self._ledger, findings=findings)
+        copy = TreeCopy(readers, importer, self.plan.root, ledger=self._ledger, findings=findings)
         for path in await copy.follow_late(list({*late, *parents})):
             cutover.late.add(path, "also changed by a client of the target, so not overwritten")
         for start in range(0, len(late), CHUNK_ZNODES):

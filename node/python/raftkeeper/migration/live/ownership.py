@@ -6,7 +6,8 @@ replacement.
 
 Each process therefore claims the import record, a znode on the target, with compare-and-swap, and then starts a new
 import epoch. The target rejects requests from earlier epochs. In each new epoch, `Importer` checks that it still
-owns the record before it sends any znode. Once the record is marked complete, it can never be claimed again.
+owns the record before it sends any znode. Once the record is marked complete, it can be claimed again only for a
+subtree that is empty on the target.
 """
 
 import secrets
@@ -16,7 +17,7 @@ from dataclasses import replace
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
-from raftkeeper.client.session import RequestSender, Server
+from raftkeeper.client.session import CONNECT_S, RequestSender, Server
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.import_record import ImportRecord, Phase
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
@@ -26,6 +27,11 @@ CONNECT_TIMEOUT_S: Final = 60.0
 ATTEMPTS_MAX: Final = 10
 """Maximum number of attempts to write the import record. Lost connections and write conflicts are retried."""
 MESSAGE_CHARACTERS_MAX: Final = 1000
+USE_EMPTY_TARGET: Final = "Use an empty target, or select another subtree with --path"
+RESUME: Final = (
+    "To continue the unfinished migration, add --resume, which overwrites znodes that differ and"
+    " deletes those that are not in the source"
+)
 
 
 class Superseded(ClientError):
@@ -40,28 +46,43 @@ class Ownership:
         self.root = root
         self._initial = ImportRecord(f"{socket.gethostname()}/{secrets.token_hex(8)}", root)
 
-    async def acquire(self, check_empty: Callable[[RequestSender], Awaitable[None]]) -> bool:
+    async def acquire(
+        self,
+        check_empty: Callable[[RequestSender, str], Awaitable[None]],
+        *,
+        resume: bool = True,
+        dry_run: bool = False,
+    ) -> bool:
         """Start the import, or take it over from an earlier process. Return False if it is already complete.
 
-        `check_empty` is called before the first import into the target, and must raise an error if the target has
-        data.
+        Args:
+            check_empty: Raises an error if the target has data under `root`. Its second argument is the advice for
+                the user. It is skipped only if an import of `root` is resumed.
+            resume: Continue the recorded import of `root`, if there is one.
+            dry_run: Only run the checks.
         """
 
         async def attempt(session: RequestSender) -> bool:
             record, version = await _read(session)
-            if record is None:
-                await check_empty(session)
-            elif record.phase == "complete":
-                return False
+            if record is None or (record.phase == "complete" and record.path != self.root):
+                await check_empty(session, USE_EMPTY_TARGET)
             elif record.path != self.root:
                 raise ClientError(
-                    f"the target has an incomplete import of {record.path}, not of {self.root}; import the same path,"
-                    " or use an empty target"
+                    f"the target has an unfinished migration of {record.path}, not of {self.root}. Finish it"
+                    f" first, or abandon it by deleting {IMPORT_RECORD} as a superuser"
                 )
-            await _write(session, self._initial, version)
+            elif not resume:
+                await check_empty(
+                    session, USE_EMPTY_TARGET if record.phase == "complete" else RESUME
+                )
+            elif record.phase == "complete":
+                return False
+            if not dry_run:
+                await _write(session, self._initial, version)
             return True
 
-        return await self._retry(attempt)
+        # A first attempt fails sooner, because the address may be wrong.
+        return await self._retry(attempt, CONNECT_TIMEOUT_S if resume else CONNECT_S)
 
     async def check(self, session: RequestSender) -> int:
         """Return the znode version of the import record. Raise Superseded if another process owns the import."""
@@ -90,12 +111,14 @@ class Ownership:
             await self.report(session, "complete", znodes, message)
             return True
 
-        await self._retry(attempt)
+        await self._retry(attempt, CONNECT_TIMEOUT_S)
 
-    async def _retry(self, attempt: Callable[[RequestSender], Awaitable[bool]]) -> bool:
+    async def _retry(
+        self, attempt: Callable[[RequestSender], Awaitable[bool]], timeout_s: float
+    ) -> bool:
         for _ in range(ATTEMPTS_MAX):
             try:
-                async with connected_as_superuser(self.target, CONNECT_TIMEOUT_S) as session:
+                async with connected_as_superuser(self.target, timeout_s) as session:
                     return await attempt(session)
             except ConnectionLost:
                 continue

@@ -1,59 +1,46 @@
-"""Runs an import under a supervisor that may kill and restart the process.
+"""Runs a migration so that the process can be killed and restarted at any time.
 
 The import takes effect at most once. See the `ownership` module.
 """
 
 import asyncio
-from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import replace
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, SingleSession, connected
-from raftkeeper.migration.live.migration import FIRST_CONNECT_TIMEOUT_S, Migration, Plan
+from raftkeeper.migration.live.migration import FIRST_CONNECT_TIMEOUT_S, Migration
 from raftkeeper.migration.live.ownership import CONNECT_TIMEOUT_S, Ownership
 from raftkeeper.migration.live.source_scan import QUOTAS
 from raftkeeper.protocol.import_record import Phase
 from raftkeeper.transfer.findings import Findings, Outcome
 from raftkeeper.transfer.importer import connected_as_superuser
-from raftkeeper.transfer.preparation import check_is_empty, check_path, copy_once
+from raftkeeper.transfer.preparation import check_is_empty, copy_once
 
-POLL_S: Final = 0.1
-"""Interval between checks for a cutover request. It is short because any delay lengthens the write pause."""
 REPORT_S: Final = 2.0
 """Minimum interval between progress reports, each of which is a write to the target."""
-ALREADY_COMPLETE: Final = "the target has already completed an import; nothing was written"
+ALREADY_COMPLETE: Final = "the target has already completed this migration; nothing was written"
 
 Progress = Callable[[], tuple[Phase, int, str]]
 
 
-class CutoverFailed(ClientError):
-    """The cutover could not be verified.
+async def migrate(migration: Migration, notify: Callable[[str], None]) -> str:
+    """Claim the import record, run the migration and, if the copy is verified, mark the import as complete.
 
-    Do not retry automatically: a retry could succeed by chance while the source still has writers.
-    """
-
-
-async def import_ensemble(
-    plan: Plan, is_cutover_requested: Callable[[], bool], notify: Callable[[str], None]
-) -> str:
-    """Follow a live ensemble until the cutover, verify the copy and mark the import as complete. Return a summary.
+    Returns:
+        A summary or `ALREADY_COMPLETE` if the import is complete, and otherwise ''. See `migration.outcome`.
 
     Raises:
-        CutoverFailed: The import failed after the cutover had started.
-        ClientError: The import failed earlier.
+        ClientError: The migration failed.
     """
-    check_path(plan.root)
+    plan = migration.plan
     ownership = Ownership(plan.target, plan.root)
 
-    async def check_empty(target: RequestSender) -> None:
+    async def check_empty(target: RequestSender, advice: str) -> None:
+        await migration.check_source()
         async with connected(plan.source, FIRST_CONNECT_TIMEOUT_S) as source:
-            await check_is_empty(source, target, plan.root)
-
-    if not await ownership.acquire(check_empty):
-        return ALREADY_COMPLETE
-    migration = Migration(replace(plan, resume=True), notify, guard=ownership.check, prompt="")
+            await check_is_empty(source, target, plan.root, advice)
 
     def progress() -> tuple[Phase, int, str]:
         phase: Phase = "following" if migration.is_following else "copying"
@@ -63,26 +50,15 @@ async def import_ensemble(
         stopped = migration.changes.writers_stopped
         return "cutting over" if stopped else phase, migration.znodes, message
 
-    async def await_cutover() -> None:
-        while not (migration.is_following and is_cutover_requested()):  # noqa: ASYNC110  a file can only be polled
-            await asyncio.sleep(POLL_S)
-        migration.changes.cut_over()
-
-    helpers = [
-        asyncio.create_task(await_cutover()),
-        asyncio.create_task(_report(ownership, progress, notify)),
-    ]
-    try:
-        outcome = await migration.run()
-    except ClientError as error:
-        if migration.changes.writers_stopped:
-            raise CutoverFailed(str(error)) from error
-        raise
-    finally:
-        await _cancel(helpers)
-    notify(outcome.as_text())
+    if not await ownership.acquire(check_empty, resume=plan.resume, dry_run=plan.dry_run):
+        return ALREADY_COMPLETE
+    if plan.dry_run:
+        await migration.run()
+        return ""
+    async with _reporting(ownership, progress, notify):
+        outcome = await migration.run(ownership.check)
     if not outcome.is_done:
-        raise CutoverFailed(_why_unverified(outcome))
+        return ""
     reconciliation = outcome.findings.reconciliation
     has_quotas = reconciliation is not None and bool(reconciliation.skipped[QUOTAS])
     summary = _summarize(
@@ -102,7 +78,9 @@ async def import_tree(
 ) -> str:
     """Copy a tree that no longer changes, verify the copy and mark the import as complete. Return a summary."""
     root, findings = ownership.root, Findings()
-    if not await ownership.acquire(lambda target: check_is_empty(tree, target, root)):
+    if not await ownership.acquire(
+        lambda target, advice: check_is_empty(tree, target, root, advice)
+    ):
         return ALREADY_COMPLETE
 
     def copied() -> int:
@@ -111,14 +89,14 @@ async def import_tree(
     def progress() -> tuple[Phase, int, str]:
         return "cutting over", copied(), f"copying {origin}"
 
-    reporter = asyncio.create_task(_report(ownership, progress, notify))
     try:
-        async with connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target:
+        async with (
+            _reporting(ownership, progress, notify),
+            connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target,
+        ):
             await copy_once(tree, target, root, "", findings=findings, guard=ownership.check)
     except ConnectionLost as error:
         raise ClientError("the connection to the target was lost") from error
-    finally:
-        await _cancel([reporter])
     if problem := findings.first_problem():
         raise ClientError(f"the copy is incomplete: {problem}")
     summary = _summarize(origin, copied(), findings, has_quotas=has_quotas)
@@ -143,13 +121,20 @@ async def _report(ownership: Ownership, progress: Progress, notify: Callable[[st
         notify(f"no longer reporting progress: {error}")
 
 
-async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
+@asynccontextmanager
+async def _reporting(
+    ownership: Ownership, progress: Progress, notify: Callable[[str], None]
+) -> AsyncIterator[None]:
+    reporter = asyncio.create_task(_report(ownership, progress, notify))
+    try:
+        yield
+    finally:
+        reporter.cancel()
+        await asyncio.gather(reporter, return_exceptions=True)
 
 
-def _why_unverified(outcome: Outcome) -> str:
+def why_unverified(outcome: Outcome) -> str:
+    """Return in one line why a cutover failed."""
     if problem := outcome.findings.first_problem():
         return f"the copy is incomplete: {problem}"
     cutover = outcome.cutover

@@ -9,6 +9,7 @@ from tests.unit.migration.live.test_other_servers import migrate
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply, Server
+from raftkeeper.migration.live import supervised
 from raftkeeper.migration.live.migration import Changes, Migration, Plan
 from raftkeeper.protocol import wire
 
@@ -87,9 +88,9 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
         Reply(wire.OK, names) if request == listing else source.client.call(request)
     )
     create(target.client, "/zookeeper/old", b"old")
+    plan = Plan(source.server, target.server, cut_over=True)
     with pytest.raises(ClientError, match="such as zookeeper/old"):
-        await migrate(source, target)
-    plan = Plan(source.server, target.server, resume=True, cut_over=True)
+        await supervised.migrate(Migration(plan, print), print)
     assert (await Migration(plan, print).run()).is_done
     assert not read(target.client, "/zookeeper/old")
 

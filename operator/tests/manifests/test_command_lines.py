@@ -1,0 +1,60 @@
+"""Tests that the node's CLI accepts every command line that the operator generates."""
+
+import shlex
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from tests.manifests.test_golden import golden_objects
+from tests.manifests.test_import_job import LIVE, importing
+
+from raftkeeper.cli.app import load_command
+from raftkeeper.cli.server import parse_flags
+from raftkeeper_operator.api.backup import BackupSpec
+from raftkeeper_operator.manifests.backup_job import build_removal_job
+from raftkeeper_operator.manifests.import_job import build_copy_job, build_inspection_job
+from raftkeeper_operator.manifests.pod_template import build_pod_template
+from raftkeeper_operator.plugin.web_console import ConsoleOptions, _console_script
+
+
+def find_arguments(value: Any) -> Iterator[list[str]]:
+    if isinstance(value, dict):
+        yield from [value["args"]] if "args" in value else find_arguments(list(value.values()))
+    elif isinstance(value, list | tuple):
+        for item in value:
+            yield from find_arguments(item)
+
+
+def command_lines() -> list[list[str]]:
+    tls = {"client": {"mode": "Required", "clientAuth": "Need"}}
+    source = {"tls": {"secretName": "old", "clientCertificate": True}, "skipSourceCheck": True}
+    member = {"data": {"claimName": "data"}, "log": {"claimName": "log"}}
+    live = importing({"ensemble": LIVE | source}, tls=tls)
+    stopped = importing({"volumes": {"members": [member], "ignoreDigest": True}}, tls=tls)
+    template = build_pod_template(live).template
+    backup = {"cluster": "zoo", "destination": {"volume": {"claimName": "backups"}}}
+    objects = [
+        golden_objects(),
+        build_removal_job(
+            live, template, "old", "uid", BackupSpec.model_validate(backup), sha256="00"
+        ),
+        build_inspection_job(stopped, template, 0),
+        build_copy_job(stopped, template, pods=("zoo-0",), member=0, position=(1, 2)),
+        build_copy_job(live, template, pods=("zoo-0",), member=0, position=()),
+    ]
+    options = ConsoleOptions(read_only=True, client_secret="mine")
+    script = _console_script(live, ["zoo-0"], options, uses_tls=True)
+    (console,) = (line for line in script.splitlines() if line.startswith("raftkeeper "))
+    return [*find_arguments(objects), shlex.split(console)[1:]]
+
+
+@pytest.mark.parametrize("words", command_lines(), ids=lambda words: " ".join(words[:2]))
+def test_node_accepts_the_command_line(words: list[str]) -> None:
+    name, *arguments = words
+    if name == "server":
+        parse_flags(arguments)
+        return
+    command = load_command(name)
+    if subcommands := getattr(command, "commands", None):
+        command = subcommands[arguments.pop(0)]
+    command.make_context(name, arguments)
