@@ -34,7 +34,7 @@ case $1 in
         ;;
     status)
         find_client_address "$config"
-        echo "Client port found: $client_port. Client address: $client_host. Client SSL: false."
+        echo "Client port found: $client_port. Client address: $client_host. Client SSL: $client_tls."
         if ! send_command srvr 10 | grep '^Mode: '; then
             echo "Error contacting service. It is probably not running."
             exit 1

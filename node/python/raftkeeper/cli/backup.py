@@ -204,7 +204,9 @@ def prune(
 def delete(
     backup: Annotated[str, typer.Argument(help="The backup to delete: LOCATION/NAME.snap.")],
     *,
-    sha256: Annotated[str, typer.Option(hidden=True)] = "",
+    sha256: Annotated[
+        str, typer.Option(hidden=True, help="Delete the backup only if it has this checksum.")
+    ] = "",
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
 ) -> None:

@@ -79,7 +79,9 @@ def _connection_variables(config: Config, environment: Mapping[str, str]) -> dic
         )
         raise ConfigError([problem])
     variables = {"RAFTKEEPER_ADMIN_ENDPOINTS": _local_address(admin.listen, admin.port)}
-    if client.plaintext:
+    if environment.get("RAFTKEEPER_CA") and client.tls_port:
+        variables["RAFTKEEPER_SERVERS"] = _local_address(client.listen, client.tls_port)
+    elif client.plaintext:
         variables["RAFTKEEPER_SERVERS"] = _local_address(client.listen, client.port)
     return variables
 

@@ -82,6 +82,8 @@ class MemberReport:
 
     The address is empty if a member advertises none.
     """
+    has_plaintext_port: bool = False
+    """Whether the server has a plaintext port, in which case it advertises that one."""
 
     def condition(self) -> MemberCondition:
         """Extract the inputs to `assess_health` from the metrics."""
@@ -151,7 +153,8 @@ def probe_ensemble(
         for report in reports:
             report.id = report.id or ids.get(report.address)
         others = peers.keys() - {report.id for report in reports}
-        reports += pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, tls), others)
+        peer_tls = None if any(report.has_plaintext_port for report in reports) else tls
+        reports += pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, peer_tls), others)
     return sorted(reports, key=lambda report: (report.id is None, report.id))
 
 
@@ -184,6 +187,7 @@ def _probe(
         conf = send_command(address, "conf", timeout_s, tls)
         if match := _SERVER_ID.search(conf):
             report.id = int(match[1])
+        report.has_plaintext_port = bool(re.search(r"^clientPort=[1-9]", conf, re.MULTILINE))
         report.peers = {
             int(peer): "" if client.startswith(_WILDCARD_HOSTS) else client
             for peer, client in _MEMBER.findall(conf)

@@ -23,6 +23,7 @@ PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
 SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, NOT_READ_ONLY = -1, -4, -7, -119
+AUTHENTICATION_REQUIRED = -124
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
@@ -38,6 +39,7 @@ ERRORS: Final = {
     NOT_EMPTY: "the znode has children",
     -112: "the session has expired",
     -114: "the ACL is empty or larger than 64 KiB",
+    AUTHENTICATION_REQUIRED: "the server requires authentication with one of its auth.required_schemes",
     -125: "a quota is exceeded",
 }
 

@@ -96,6 +96,8 @@ async def _authorize(server: Server, session: Session) -> None:
 
 async def read_status(session: RequestSender) -> Status:
     ((error, body),) = await session.send_batch([_STATUS_REQUEST])
+    if error == wire.AUTHENTICATION_REQUIRED:
+        raise UnusableServer(wire.describe_error(error))
     if error != wire.OK:
         raise UnusableServer(
             f"the target is not a RaftKeeper server that supports imports: {wire.describe_error(error)}"

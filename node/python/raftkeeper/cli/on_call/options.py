@@ -16,6 +16,7 @@ from raftkeeper.client.admin import AdminClient
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.reports import Report
 from raftkeeper.protocol.admin_models.fields import DURATION_MS_MAX, PAGE_ROWS_MAX
+from raftkeeper.protocol.wire import SASL_SCHEME
 
 Admin = Annotated[AdminClient, admin_options(5.0)]
 AclAuthOption = Annotated[
@@ -25,7 +26,7 @@ AclAuthOption = Annotated[
         envvar="RAFTKEEPER_AUTH",
         metavar="digest:USER:PASSWORD",
         help="Check ACLs with these credentials. By default, an admin token bypasses ACLs and a "
-        "reader token is treated as anonymous. Can be repeated.",
+        "reader token is treated as anonymous. SASL credentials are ignored. Can be repeated.",
     ),
 ]
 LimitOption = Annotated[
@@ -39,7 +40,8 @@ def connect(client: AdminClient, auth: list[str] | None = None) -> Diagnostics:
     If --auth credentials are given, ACLs are checked against them.
     """
     diagnostics = Diagnostics(client.access, refresh_s=0.0)
-    credentials = parse_credentials(auth)
+    # RAFTKEEPER_AUTH also holds the SASL password for the client port, which the admin API does not accept.
+    credentials = [pair for pair in parse_credentials(auth) if pair[0] != SASL_SCHEME]
     for scheme, _ in credentials:
         if scheme != "digest":
             raise typer.BadParameter(

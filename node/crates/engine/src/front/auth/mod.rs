@@ -57,13 +57,12 @@ impl Authenticator {
 
     /// Returns whether a connection has authenticated with one of `Config::required_schemes`.
     ///
-    /// Also returns true if the connection's only credential is the node's superuser token. Other superusers must
-    /// still use a required scheme.
+    /// Also returns true if the client has presented the node's superuser token. Other superusers must still use a
+    /// required scheme.
     pub fn has_required_scheme(&self, connection: &Connection, config: &Config) -> bool {
         let (ids, required) = (self.ids(connection.auth), &config.required_schemes);
         ids.iter().any(|id| required.iter().any(|scheme| **scheme == *id.scheme))
-            || (superuser::is_superuser(config, ids)
-                && ids.iter().all(|id| matches!(&*id.scheme, "ip" | "super")))
+            || connection.has_superuser_token
     }
 
     /// Adds the subject of a verified client certificate as an `x509` identity. Returns false if the subject is too
@@ -101,7 +100,8 @@ impl Authenticator {
         meter.charge(own.len() * STEPS_PER_PATH);
         meter.charge_processing(bytes + packet.len());
         let ids = match decode_auth(packet) {
-            Ok((TOKEN_SCHEME, token)) => with_token(config, own, token.unwrap_or_default()),
+            Ok((TOKEN_SCHEME, token)) => with_token(config, own, token.unwrap_or_default())
+                .inspect(|_| connection.has_superuser_token = true),
             _ => authenticate(own, packet, config.digest_algorithm, &config.super_digest),
         };
         let Some(ids) = ids else { return false };

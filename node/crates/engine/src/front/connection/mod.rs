@@ -180,6 +180,8 @@ pub struct Connection {
     pub session: i64,
     pub timeout_ms: i32,
     pub auth: AuthSetId,
+    /// Whether the client has presented the node's superuser token.
+    pub has_superuser_token: bool,
     /// The queued requests, in arrival order.
     ///
     /// Invariant: unless the connection is paused, the first request is waiting for something: the log (if it is a
@@ -350,6 +352,7 @@ impl Connections {
             session: 0,
             timeout_ms: 0,
             auth,
+            has_superuser_token: false,
             queue: VecDeque::new(),
             queued_response_bytes: 0,
             queued_bytes: 0,
