@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
+from raftkeeper.protocol.addresses import host_of
 from raftkeeper.server.ensemble.zookeeper_config import election_address
 from raftkeeper.server.view import NodeParts, NodeView
 
@@ -138,7 +139,7 @@ def _leader(view: NodeView, parts: NodeParts) -> Fields:
     members = {member.id: member for member in parts.driver.members()}
     leader = members.get(status.leader_id)
     own = status.leader_id == status.member_id
-    host = leader.address.rpartition(":")[0] if leader is not None else ""
+    host = host_of(leader.address) if leader is not None else ""
     return {
         "is_leader": own,
         "leader_id": status.leader_id,

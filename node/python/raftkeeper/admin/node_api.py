@@ -11,6 +11,7 @@ from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.import_record import ImportRecord
@@ -135,7 +136,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "corruption": view.corruption,
         "reason": serving.reason,
         "peer_errors": list(map(asdict, view.transport.errors())) if view.transport else [],
-        "client_address": f"{view.config.client.listen}:{view.config.client.port}",
+        "client_address": format_address(view.config.client.listen, view.config.client.port),
     }
     parts = view.parts
     if parts is None:

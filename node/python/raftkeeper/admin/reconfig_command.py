@@ -33,6 +33,7 @@ from typing import Any
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
 from raftkeeper.admin.node_access import MemberView, NodeAccess, Views
+from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeView
@@ -104,7 +105,7 @@ def _parse_servers(texts: Iterable[str]) -> tuple[Joining, ...]:
 def parse_server(text: str) -> Joining:
     """Parse one `server.N=…` specification. Raise ReconfigError if it is invalid."""
     match = _SERVER.fullmatch(text)
-    if match is None or not 1 <= int(match[3]) <= 65535:
+    if match is None or not 1 <= int(match[3]) <= PORT_MAX:
         raise ReconfigError(f"invalid server {text!r}: expected server.<id>=<host>:<port>…")
     colons = [part for part in match[4].split(":") if part]
     semicolons = [part for part in match[5].split(";") if part]
@@ -119,7 +120,7 @@ def parse_server(text: str) -> Joining:
             raise ReconfigError(f"invalid server {text!r}: the priority must be an integer")
         priority = int(semicolons[1])
     is_learner = bool(roles) and roles[0] in LEARNER_ROLES
-    return Joining(int(match[1]), f"{match[2]}:{match[3]}", is_learner, priority)
+    return Joining(int(match[1]), format_address(match[2], int(match[3])), is_learner, priority)
 
 
 def _string(body: bytes, at: int) -> tuple[str, int]:

@@ -45,6 +45,11 @@ def format_address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host and not host.startswith("[") else f"{host}:{port}"
 
 
+def host_of(address: str) -> str:
+    """Return the host, without brackets, of an address that needs no validation, such as a socket's peer."""
+    return address.rpartition(":")[0].strip("[]")
+
+
 def is_address(text: str) -> bool:
     """Return whether `text` is a host:port that is safe to include in /zookeeper/config."""
     try:

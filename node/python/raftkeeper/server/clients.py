@@ -13,6 +13,7 @@ from functools import partial
 from typing import Protocol
 
 from raftkeeper._engine import ClientServer, Engine
+from raftkeeper.protocol.addresses import host_of
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.connection_limit import ConnectionLimit
@@ -213,7 +214,7 @@ class Clients:
             if not number:
                 self._log(kind, peer, detail)
             elif kind == "command":
-                address = peer.rpartition(":")[0]
+                address = host_of(peer)
                 self._in_progress[number] = _Command(detail, address, self._respond(peer, detail))
                 self._queue_part(number)
             elif kind == "command_continue":

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
+from raftkeeper.protocol.addresses import format_address
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
@@ -130,4 +131,4 @@ def _describe_bind_error(error: OSError, address: str, port: int, section: str, 
         return f"no permission to listen on port {port} of {address}: set {section}.{key} to a port above 1023"
     if error.errno == errno.EADDRNOTAVAIL:
         return f"{address} is not an address of this host: correct {section}.listen"
-    return f"cannot bind {address}:{port} ({section}.listen, {section}.{key}): {error.strerror}"
+    return f"cannot bind {format_address(address, port)} ({section}.listen, {section}.{key}): {error.strerror}"

@@ -26,6 +26,7 @@ from raftkeeper.migration.config.zookeeper_security import (
     take_providers,
 )
 from raftkeeper.migration.config.zookeeper_unused import UNKNOWN, UNUSED
+from raftkeeper.protocol.addresses import format_address
 
 TICK_MS = 3000
 """ZooKeeper's default tickTime."""
@@ -249,7 +250,8 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
             translation.put("http.metrics_port", metrics_port, "metricsProvider.httpPort")
         else:
             translation.add_task(
-                f"scrape metrics at {admin_host}:{admin_port} instead of {metrics_host}:{metrics_port}; see "
+                f"scrape metrics at {format_address(admin_host, admin_port)} instead of "
+                f"{format_address(metrics_host, metrics_port)}; see "
                 "docs/operating/monitoring.md"
             )
 

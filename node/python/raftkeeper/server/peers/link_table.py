@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
+from raftkeeper.protocol.addresses import host_of
 from raftkeeper.raft import BASE_LEVEL, Member
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
@@ -330,5 +331,4 @@ class LinkTable:
 
 def _name(member_id: int, connection: PeerConnection) -> str:
     """Return the name under which `RejectionLog` records rejected connections from this peer."""
-    host, _, _ = connection.peer.rpartition(":")
-    return f"member {member_id} at {host}"
+    return f"member {member_id} at {host_of(connection.peer)}"

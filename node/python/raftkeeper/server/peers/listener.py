@@ -10,6 +10,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from raftkeeper.protocol.addresses import host_of
 from raftkeeper.server.listening import accept, choose_eviction, close_all, wait_readable
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
@@ -164,7 +165,7 @@ class Listener:
         if rejection is None:
             return
         connection = peer.connection
-        host = connection.peer.rpartition(":")[0]
+        host = host_of(connection.peer)
         # Duplicate rejections are logged only once per peer name. An unauthenticated peer could flood the log by
         # claiming a different member ID each time, so leave the ID out of its name.
         name = "unauthenticated peer" if peer.rejection else f"member {peer.hello.member_id}"

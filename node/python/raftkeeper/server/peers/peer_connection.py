@@ -13,7 +13,7 @@ from typing import cast
 from aiohappyeyeballs import AddrInfoType, start_connection
 
 from raftkeeper._engine import FrameReader, frame_body
-from raftkeeper.protocol.addresses import NEXT_ADDRESS_DELAY_S, split_address
+from raftkeeper.protocol.addresses import NEXT_ADDRESS_DELAY_S, format_address, split_address
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.tls import PeerTls
@@ -102,7 +102,7 @@ class PeerConnection(asyncio.Protocol):
         self.transport = cast("asyncio.Transport", transport)
         peername = transport.get_extra_info("peername")
         if peername:
-            self.peer = f"{peername[0].removeprefix('::ffff:')}:{peername[1]}"
+            self.peer = format_address(peername[0].removeprefix("::ffff:"), peername[1])
         if self._aborted:
             self.transport.abort()
 

@@ -9,7 +9,7 @@ from typing import Literal, Self
 
 from pydantic import Field, model_validator
 
-from raftkeeper.protocol.addresses import format_address, is_address, is_loopback
+from raftkeeper.protocol.addresses import format_address, host_of, is_address, is_loopback
 from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
 from raftkeeper.server.settings.client_sections import Auth, Client, Features, FourLetter, Session
 from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
@@ -316,7 +316,7 @@ class Config(Section):
         client = self.client
         hosts = {"http": self.http.listen, "admin": self.admin.listen, "peer": self.peer.listen}
         return {
-            part: f"{hosts.get(part.partition('_')[0], client.listen)}:{port}"
+            part: format_address(hosts.get(part.partition("_")[0], client.listen), port)
             for part, _, port in self._ports()
             if port
         }
@@ -342,7 +342,7 @@ class Config(Section):
     @property
     def peer_address(self) -> str:
         """The address advertised to other members."""
-        default = f"{self.peer.listen}:{self.peer.port}"
+        default = format_address(self.peer.listen, self.peer.port)
         return self.peer.address or dict(self._listed()).get(self.ensemble.member, default)
 
     @property
@@ -353,12 +353,14 @@ class Config(Section):
             return ""
         host = client.listen
         if host in {ANY_ADDRESS, ANY_ADDRESS_V4} and self.has_peer_port:
-            host = self.peer_address.rpartition(":")[0]
-            if is_loopback(host.strip("[]")):
+            host = host_of(self.peer_address)
+            if is_loopback(host):
                 # Do not advertise a loopback address, because a Curator client on another host
                 # would then connect to itself.
                 return client.address
-        return client.address or f"{host}:{client.port if client.plaintext else client.tls_port}"
+        return client.address or format_address(
+            host, client.port if client.plaintext else client.tls_port
+        )
 
     @property
     def admin_address(self) -> str:
@@ -366,7 +368,7 @@ class Config(Section):
         admin = self.admin
         if admin.address or not admin.enabled:
             return admin.address if admin.enabled else ""
-        host, peer_host = admin.listen, self.peer_address.rpartition(":")[0].strip("[]")
+        host, peer_host = admin.listen, host_of(self.peer_address)
         if host in {ANY_ADDRESS, ANY_ADDRESS_V4}:
             host = peer_host if self.has_peer_port else host
         elif is_loopback(host) and self.has_peer_port and not is_loopback(peer_host):

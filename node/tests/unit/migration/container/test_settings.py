@@ -57,7 +57,7 @@ def test_defaults_give_a_standalone_node_without_warnings(
     container: Container, variant: str
 ) -> None:
     config = container.load(variant)
-    assert config.open_addresses == {"client": ":::2181", "http": ":::8080"}
+    assert config.open_addresses == {"client": "[::]:2181", "http": "[::]:8080"}
     assert config.storage.data_dir == container.root / "data/raftkeeper"
     assert (config.session.min_timeout_ms, config.session.max_timeout_ms) == (4000, 40_000)
     assert {"srvr", "ruok"} <= set(config.four_letter.whitelist) <= {"srvr", "ruok", "mntr"}
