@@ -77,6 +77,13 @@ ROWS = [
     ("usage", "", 0, "/app"),
     ("log-level", "", 0, "info"),
     ("backup create", "{directory}/backups", 0, "Created"),
+    (
+        "backup restore",
+        "{directory}/backups --into {source} --path /scratch --replace",
+        0,
+        "/scratch",
+    ),
+    ("backup prune", "{directory}/backups --keep 1 --dry-run", 0, ""),
     ("history", "/app", 0, "/app/config"),
     ("restore", "/deleted --zxid {zxid} --yes", 0, "/deleted"),
     ("migrate", f"{{source}} {TO_TARGET} --path /app --cut-over", 0, "target matches"),
@@ -97,7 +104,7 @@ ROWS = [
 WITH_OWN_TEST = {"watch", "console"}
 OFFLINE = {
     *("server", "config check", "config translate", "config reference", "secret create"),
-    *("backup list", "backup prune", "backup delete", "import position", "completion", "version"),
+    *("backup list", "backup delete", "import position", "completion", "version"),
     *("data inspect", "data recover", "data convert", "data export"),
 }
 

@@ -1,0 +1,58 @@
+"""Tests for the session's handshake and keep-alive, against a scripted server."""
+
+import asyncio
+import struct
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing, suppress
+
+import pytest
+
+from raftkeeper.client.session import SILENT_PINGS_MAX, CannotReach, Server, Session, connected
+from raftkeeper.protocol import wire
+
+HANG_S = 60.0
+GRANTED_MS = 5
+GRANT = wire.buffer(struct.pack(">iiq", 0, GRANTED_MS, 7) + wire.buffer(wire.NO_PASSWORD))
+
+
+@asynccontextmanager
+async def serving(greeting: bytes, operations: asyncio.Queue[int | None]) -> AsyncIterator[Server]:
+    """Run a server that answers the connect request with `greeting`, and after that only auth requests."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        async def read_frame() -> bytes:
+            return await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
+
+        with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
+            await read_frame()
+            writer.write(greeting)
+            while True:
+                xid, operation = struct.unpack_from(">ii", await read_frame())
+                operations.put_nowait(operation)
+                if operation == wire.AUTH:
+                    writer.write(wire.buffer(struct.pack(">iqi", xid, 0, wire.OK)))
+        operations.put_nowait(None)
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as listener:
+        yield Server(f"127.0.0.1:{listener.sockets[0].getsockname()[1]}", (("digest", "a:b"),))
+
+
+async def test_pings_start_after_all_authentication_and_detect_a_silent_server() -> None:
+    async def present_token_late(session: Session) -> None:
+        await asyncio.sleep(10 * GRANTED_MS / 1000)
+        await session.send_batch([wire.auth_request("token", b"secret")])
+
+    operations: asyncio.Queue[int | None] = asyncio.Queue()
+    async with asyncio.timeout(HANG_S), serving(GRANT, operations) as server:
+        async with connected(server, HANG_S, check=present_token_late) as session:
+            await session.lost.wait()
+        expected = [wire.AUTH, wire.AUTH, *[wire.PING] * SILENT_PINGS_MAX, None]
+        assert [await operations.get() for _ in expected] == expected
+
+
+@pytest.mark.parametrize("greeting", [b"HTTP/1.1 400 Bad Request\r\n\r\n", wire.buffer(b"short")])
+async def test_server_with_another_protocol_is_reported(greeting: bytes) -> None:
+    async with serving(greeting, asyncio.Queue()) as server:
+        with pytest.raises(CannotReach, match=r"closed the connection|malformed response"):
+            async with connected(server, -1):
+                pass
