@@ -34,7 +34,8 @@ TO_TARGET = (
 )
 
 # Each row is a command, its arguments, its exit code and a part of its output. The rows are independent, except that
-# an undo follows its command. Membership changes name an unknown member, so that only the leader can reject them.
+# an undo follows its command, and a backup precedes its uses. Most membership changes name an unknown member, which
+# only the leader can reject.
 ROWS = [
     ("shell", "-c whoami", 0, "sasl: ann"),
     ("ls", "/", 0, "app"),
@@ -77,13 +78,10 @@ ROWS = [
     ("usage", "", 0, "/app"),
     ("log-level", "", 0, "info"),
     ("backup create", "{directory}/backups", 0, "Created"),
-    (
-        "backup restore",
-        "{directory}/backups --into {source} --path /scratch --replace",
-        0,
-        "/scratch",
-    ),
+    ("backup create", "{directory}/backups --endpoints 127.0.0.1:{admin_port}", 0, "Created"),
+    ("restore", "/app --from-backup {directory}/backups --yes", 0, "/app"),
     ("backup prune", "{directory}/backups --keep 1 --dry-run", 0, ""),
+    ("restore", "/ --zxid {zxid} --to-backup {directory}/earlier", 0, "earlier"),
     ("history", "/app", 0, "/app/config"),
     ("restore", "/deleted --zxid {zxid} --yes", 0, "/deleted"),
     ("migrate", f"{{source}} {TO_TARGET} --path /app --cut-over", 0, "target matches"),
@@ -104,7 +102,7 @@ ROWS = [
 WITH_OWN_TEST = {"watch", "console"}
 OFFLINE = {
     *("server", "config check", "config translate", "config reference", "secret create"),
-    *("backup list", "backup delete", "import position", "completion", "version"),
+    *("backup list", "backup restore", "backup delete", "import position", "completion", "version"),
     *("data inspect", "data recover", "data convert", "data export"),
 }
 
