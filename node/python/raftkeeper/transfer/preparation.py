@@ -49,36 +49,11 @@ async def _find_existing(source: RequestSender, target: RequestSender, root: str
     return found
 
 
-async def check_target_empty(
-    source: RequestSender, target: RequestSender, root: str, option: str
-) -> None:
-    """Raise ClientError if `root` has children on the target, or has data that differs from the source's.
-
-    `option` is the flag that the error message suggests for overwriting the existing znodes. It is empty if the
-    user has already passed that flag.
-    """
-    found = await _find_existing(source, target, root)
-    if found and option:
-        raise ClientError(
-            f"the target already has {found}; nothing was written. Use an empty target, or "
-            f"select another subtree with --path. To resume an interrupted copy, add {option}, "
-            "which overwrites znodes that differ and deletes those that are not in the source"
-        )
-
-
 async def check_readable(source: TreeReader, root: str) -> None:
     """Raise ClientError unless `root` can be read on the source."""
     (head,) = await source.heads([root])
     if not isinstance(head, ZnodeMetadata):
         raise ClientError(f"cannot read {root} on the source: {wire.describe_error(head)}")
-
-
-async def check_source_and_target(
-    source: TreeReader, target: RequestSender, root: str, option: str
-) -> None:
-    """Raise ClientError unless `root` is readable on the source and passes `check_target_empty`."""
-    await check_readable(source, root)
-    await check_target_empty(source.session, target, root, option)
 
 
 async def check_is_empty(
@@ -102,15 +77,14 @@ async def copy_once(
     backup: SingleSession,
     target: SingleSession,
     root: str,
-    option: str,
     *,
     findings: Findings | None = None,
     guard: Guard | None = None,
 ) -> Findings:
-    """Copy a subtree of a backup into an ensemble that may have running clients."""
+    """Make a subtree of the target equal to that of a tree that no longer changes."""
     check_path(root)
     source, findings = TreeReader(backup, Dialect(reveals_types=True)), findings or Findings()
-    await check_source_and_target(source, target, root, option)
+    await check_readable(source, root)
     importer = await Importer.begin(target, backup.zxid, guard)
     await copy_ancestors(source, importer, root)
     copy = TreeCopy(source, importer, root, ledger=Ledger(), findings=findings, keep_counters=True)

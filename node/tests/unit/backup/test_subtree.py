@@ -23,7 +23,7 @@ from raftkeeper.protocol.wire import OPEN_ACL, Stat, Znode
 from raftkeeper.storage import SnapshotMeta
 from raftkeeper.transfer.import_format import Result
 from raftkeeper.transfer.importer import Importer, Write
-from raftkeeper.transfer.preparation import copy_once
+from raftkeeper.transfer.preparation import check_is_empty, copy_once
 
 
 def create(client: EngineClient, *paths: str, data: bytes = b"1") -> None:
@@ -77,17 +77,19 @@ def test_invalid_or_missing_subtree_is_rejected(
     assert not list(tmp_path.iterdir())
 
 
-async def test_subtree_copy_requires_the_replace_flag_to_overwrite_data(
+async def test_root_with_different_data_is_not_empty(
     populated: Engine,
 ) -> None:
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create(target, "/other", data=b"2")
     create(target, "/app-two", data=b"")
     with pytest.raises(ClientError, match="already has /other with different data"):
-        await copy_once(source, target, "/other", "--replace")
-    assert (await copy_once(source, target, "/other", "")).changed == 1
-    assert (await copy_once(source, target, "/other", "--replace")).changed == 0
-    assert (await copy_once(source, target, "/app-two", "--replace")).changed == 1
+        await check_is_empty(source, target, "/other", "")
+    assert (await copy_once(source, target, "/other")).changed == 1
+    for path in ("/other", "/app-two"):
+        await check_is_empty(source, target, path, "")
+    assert (await copy_once(source, target, "/other")).changed == 0
+    assert (await copy_once(source, target, "/app-two")).changed == 1
 
 
 async def test_subtree_restore_preserves_znode_metadata(
@@ -97,29 +99,29 @@ async def test_subtree_restore_preserves_znode_metadata(
     create_typed(source, "/app/container")
     create_typed(source, "/app/ttl", ttl_ms=5000)
     root = stat(target, "/")
-    await copy_once(source, target, "/app", "--replace")
+    await copy_once(source, target, "/app")
     assert dump(target, "/app") == dump(source, "/app")
     assert stat(target, "/").cversion == root.cversion + 1
     create(target, "/app/queue/5")
-    findings = await copy_once(source, target, "/app", "")
+    findings = await copy_once(source, target, "/app")
     assert (findings.deleted, len(findings.unwritten)) == (1, 0)
     queue = stat(target, "/app/queue")
     assert wire.count_creations(queue.cversion, queue.children) == 6
 
 
-async def test_copy_with_the_replace_flag_changes_only_the_target_subtree(
+async def test_copy_changes_only_the_target_subtree(
     populated: Engine,
 ) -> None:
     source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create(target, "/own", "/app", "/app/other", "/app/other/below", data=b"2")
-    with pytest.raises(ClientError, match=r"To resume .* add --replace"):
-        await copy_once(source, target, "/app", "--replace")
-    findings = await copy_once(source, target, "/app", "")
+    with pytest.raises(ClientError, match="znodes under /app, such as other"):
+        await check_is_empty(source, target, "/app", "")
+    findings = await copy_once(source, target, "/app")
     assert (findings.created, findings.changed, findings.deleted) == (2, 1, 2)
     assert names(target, "/") == ["app", "own", "zookeeper"]
     assert names(target, "/app") == ["queue"]
     assert dump(target, "/app/queue") == dump(source, "/app/queue")
-    assert (await copy_once(source, target, "/app", "")).created == 0
+    assert (await copy_once(source, target, "/app")).created == 0
 
 
 async def test_subtree_copy_keeps_a_concurrently_created_ancestor(
@@ -134,7 +136,7 @@ async def test_subtree_copy_keeps_a_concurrently_created_ancestor(
         return await write(importer, writes)
 
     monkeypatch.setattr(Importer, "write", write_after_client)
-    await copy_once(source, target, "/app/queue", "--replace")
+    await copy_once(source, target, "/app/queue")
     assert read(target, "/app") == b"live"
     assert dump(target, "/app/queue") == dump(source, "/app/queue")
 

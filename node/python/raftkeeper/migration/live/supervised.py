@@ -94,7 +94,7 @@ async def import_tree(
             _reporting(ownership, progress, notify),
             connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target,
         ):
-            await copy_once(tree, target, root, "", findings=findings, guard=ownership.check)
+            await copy_once(tree, target, root, findings=findings, guard=ownership.check)
     except ConnectionLost as error:
         raise ClientError("the connection to the target was lost") from error
     if problem := findings.first_problem():
