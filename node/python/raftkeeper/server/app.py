@@ -22,8 +22,9 @@ from raftkeeper.server.connection_limit import establish_connection_limit
 from raftkeeper.server.ensemble.bootstrap import warn_on_member_config_mismatch
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
+from raftkeeper.server.event_file import EventFile
 from raftkeeper.server.listening import bind
-from raftkeeper.server.logs import get_logger, report_suppressed, set_up_logging
+from raftkeeper.server.logs import get_logger, history, report_suppressed, set_up_logging
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.reloading_files import watch_files
@@ -170,6 +171,10 @@ class Node:
         transport = view.transport = (
             build_transport(config, self._clock, view.scheduler) if peer_sockets else None
         )
+        events = EventFile(config.storage.data_dir, history)
+        events.load()
+        # A directory without an identity must stay empty, so that a restore or a conversion accepts it.
+        saving = asyncio.create_task(events.run(lambda: directory.identity is not None))
         started: list[HttpSurface] = []
         try:
             clients.start_responder()
@@ -205,6 +210,8 @@ class Node:
             if view.superuser_token is not None:
                 view.superuser_token.close()
             remove_token(config.storage.data_dir)
+            saving.cancel()
+            await asyncio.wait([saving])
             directory.close()
 
     def _bind_surfaces(self) -> list[tuple[HttpSurface, list[socket.socket]]]:

@@ -1,13 +1,13 @@
 """A bounded history of the log events that explain an incident, for the admin API.
 
 Events are recorded whatever the log level is. Each event name has its own ring buffer, so that a flapping link or a
-slow disk cannot push out the election that an operator is looking for.
+slow disk cannot push out the election that an operator is looking for. `event_file` preserves them across restarts.
 """
 
 import heapq
 from collections import defaultdict, deque
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, replace
 from itertools import count, islice
 from operator import attrgetter
 
@@ -104,6 +104,8 @@ class EventHistory:
     def __init__(self, wall_ms: Callable[[], int]) -> None:
         self._wall_ms = wall_ms
         self._sequence = count(1)
+        self.unsaved: deque[RecordedEvent] = deque(maxlen=limits.EVENTS_KEPT)
+        """The latest events that `event_file` has not taken yet. If it is full, some may have been dropped."""
         self._rings: dict[str, deque[RecordedEvent]] = {
             name: deque(maxlen=limits.EVENTS_KEPT) for name in _KINDS
         }
@@ -118,12 +120,21 @@ class EventHistory:
             for key, value in fields.items()
             if key not in _PRIVATE_FIELDS
         }
-        self._rings[name].append(
-            RecordedEvent(next(self._sequence), self._wall_ms(), name, level, kept)
-        )
+        event = RecordedEvent(next(self._sequence), self._wall_ms(), name, level, kept)
+        self._rings[name].append(event)
+        self.unsaved.append(event)
+
+    def restore(self, earlier: Iterable[RecordedEvent]) -> None:
+        """Insert the events of earlier runs, oldest first, before those of this run. Unknown names are skipped."""
+        events = [*earlier, *reversed(self.newest())]
+        for ring in self._rings.values():
+            ring.clear()
+        for event in events:
+            if event.name in self._rings:
+                self._rings[event.name].append(replace(event, sequence=next(self._sequence)))
 
     def newest(
-        self, limit: int, *, since_ms: int = 0, kind: str | None = None
+        self, limit: int | None = None, *, since_ms: int = 0, kind: str | None = None
     ) -> list[RecordedEvent]:
         """Return up to `limit` events, newest first.
 

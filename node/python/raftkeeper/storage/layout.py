@@ -5,6 +5,7 @@ superuser-token         authenticates local tools while the node runs (`server/s
 identity                cluster ID, member ID and disk incarnation
 hard_state              two copies of the term and vote, and the log mark
 commit_index            how much of the log is known to be committed, for offline tools (`commit_marker`)
+events                  recent events, for the on-call tools (`server/event_file`)
 corrupt, diverged       fault markers (`data_faults`)
 log/<sequence>.log      log segments, numbered consecutively
 snapshots/              <index>-<term>.snap, or <index>-<term>.installed.snap if received from another member
@@ -23,6 +24,7 @@ SUPERUSER_TOKEN = "superuser-token"  # noqa: S105  a file name, not a secret
 IDENTITY = "identity"
 HARD_STATE = "hard_state"
 COMMIT_MARKER = "commit_index"
+EVENTS = "events"
 CORRUPT_MARKER = "corrupt"
 DIVERGED = "diverged"
 LOG = "log"

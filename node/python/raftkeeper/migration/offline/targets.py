@@ -14,6 +14,7 @@ from raftkeeper.storage import Identity, StorageError
 from raftkeeper.storage.directory_swap import is_swapping
 from raftkeeper.storage.files import RealFiles, sync_to_disk
 from raftkeeper.storage.layout import (
+    EVENTS,
     HARD_STATE,
     LOCK,
     LOG,
@@ -33,7 +34,7 @@ JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
 """Allowance for request and response headers, added to a znode's size to compute the required jute.maxbuffer."""
 
-LEFTOVERS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
+LEFTOVERS = (LOCK, EVENTS, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
 """Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
 
 LOST_FOUND = "lost+found"
