@@ -143,7 +143,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "process_cpu_seconds_total": process_time(),
         "process_start_time_seconds": view.started_ms / 1000,
         "snapshot_error_count": snapshots.failed,
-        "log_stalled": int(bool(parts.driver.storage_health.stalled)),
+        "log_stalled": int(bool(parts.driver.storage_health.reported)),
         "memory_limit_bytes": view.memory.limit.limit_bytes,
         "memory_used_bytes": view.memory.used_bytes,
         "memory_pressure": int(view.memory.under_pressure),

@@ -51,7 +51,7 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         return cause
     if not has_leader:
         return Serving(ServingState.ELECTING, NO_QUORUM.reason)
-    if not driver.peering.may_serve:
+    if not driver.peering.may_serve or (health.stalled and not health.reported):
         return Serving(ServingState.CATCHING_UP, "catching up with the new leader")
     if health.stalled:
         return Serving(ServingState.LOG_STALLED, health.stalled)

@@ -66,7 +66,7 @@ class AdminNode:
             status=self.ensemble.status,
             members=self.ensemble.members,
             serving_gate=SimpleNamespace(why_closed=lambda: None),
-            storage_health=SimpleNamespace(stalled=""),
+            storage_health=SimpleNamespace(stalled="", reported=""),
             peering=SimpleNamespace(may_serve=True),
             draining=False,
             memory_alarm=self.ensemble,

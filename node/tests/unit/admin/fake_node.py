@@ -64,6 +64,15 @@ class FixedEngine:
             "latency_write_sum_us": 9000,
         }
 
+    def longest_child_list(self) -> None:
+        return None
+
+    def state_size(self) -> tuple[int, int]:
+        return 0, 0
+
+    def capacities(self) -> list[tuple[int, int, bool]]:
+        return []
+
     def fullest_counter(self) -> None:
         return None
 
@@ -127,7 +136,7 @@ def build_view(**four_letter: Any) -> NodeView:
     driver = SimpleNamespace(
         metrics=DriverMetrics(),
         draining=False,
-        storage_health=SimpleNamespace(stalled="", behind="", why_restart=""),
+        storage_health=SimpleNamespace(stalled="", reported="", behind="", why_restart=""),
         status=lambda: SimpleNamespace(leader_id=1, member_id=1, role="leader"),
         members=tuple,
         disk_latency=SimpleNamespace(is_slow=False),

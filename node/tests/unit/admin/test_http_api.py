@@ -79,7 +79,7 @@ async def test_health_probes_report_an_expired_lease_and_stalled_storage(
     status, body = await fetch(f"{address}/health/ready")
     assert (status, "lease" in body["reason"]) == (503, True)
     parts.engine.read_only = False
-    parts.driver.storage_health.stalled = "stalled"
+    parts.driver.storage_health.stalled = parts.driver.storage_health.reported = "stalled"
     status, body = await fetch(f"{address}/health/ready")
     assert (status, body["reason"]) == (503, "stalled")
     assert (await fetch(f"{address}/health/live"))[0] == 200

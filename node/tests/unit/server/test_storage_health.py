@@ -53,3 +53,24 @@ def test_slow_disk_is_not_reported_as_hung() -> None:
         for _ in range(8):
             health.sample(Log(done, done, done + bool(done), done + 2), write=done)
             assert not any((health.why_not_lead, health.stalled))
+
+
+def test_lost_quorum_is_not_reported_as_a_storage_stall() -> None:
+    """Sessions are still extended. Nothing is reported either while a new leader commits the pending entry."""
+    health = StorageHealth(EnsembleSettings())
+    for has_leader in [True] * 30:
+        health.sample(Log(1, 1, 1, 1), write=None, has_leader=has_leader)
+    for has_leader in [True] * 4 + [False] * 40 + [True] * 4:
+        health.sample(Log(1, 2, 1, 2), write=None, has_leader=has_leader)
+        assert not health.reported
+    assert health.halted
+    for _ in range(20):
+        health.sample(Log(1, 2, 1, 2), write=None, has_leader=True)
+    assert "check the disks of all voters" in health.reported
+
+
+def test_hung_write_is_reported_even_without_a_leader() -> None:
+    health = StorageHealth(EnsembleSettings())
+    for _ in range(21):
+        health.sample(Log(1, 1, 1, 2), write=7, has_leader=False)
+    assert health.reported

@@ -3,6 +3,7 @@
     condition      meaning                                          effect
     why_not_lead   a write hangs while other members commit         leadership is transferred
     stalled        an entry stays unapplied                         readiness fails
+    reported       stalled, and not merely for lack of a quorum     metric and event
     halted         stalled, and no entry at all is applied          the leader expires no session
     behind         a committed entry stays unapplied                clients are disconnected too
     why_restart    behind, a write hangs, the leader is healthy     liveness fails
@@ -44,6 +45,8 @@ class StorageHealth:
     def __init__(self, settings: EnsembleSettings) -> None:
         self.stalled = ""
         self.behind = ""
+        self.reported = ""
+        self._samples_with_leader = 0
         self._sample_s = max(limits.SLOW_TICK_S, settings.tick_s)
         self._stall_samples = math.ceil(settings.log_stall_s / self._sample_s)
         hung_s = limits.DISK_STALL_ELECTIONS * settings.election_ticks * settings.tick_s
@@ -98,7 +101,7 @@ class StorageHealth:
         self._leader_commit = max(self._leader_commit, grant.commit_index)
         self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
 
-    def sample(self, core: LogPositions, write: int | None) -> None:
+    def sample(self, core: LogPositions, write: int | None, *, has_leader: bool = True) -> None:
         """Update the health conditions from one sample of the log indexes.
 
         `write` is the sequence number of the disk write in progress, or None if the disk is idle.
@@ -112,11 +115,12 @@ class StorageHealth:
             if self._write is not None:
                 self._previous_write_samples = self._write_samples
             self._write, self._write_samples, self._outrun_samples = write, 0, 0
+        self._samples_with_leader = self._samples_with_leader + 1 if has_leader else 0
         self._check_progress(core)
         self._history.append((core.last_index, committed))
 
     def _check_progress(self, core: LogPositions) -> None:
-        applied, was_stalled = core.applied_index, self.stalled
+        applied, was_reported = core.applied_index, self.reported
         self._samples_since_apply = self._samples_since_apply + 1 if applied == self._applied else 0
         self._applied = applied
         # A member is behind if it has not applied the commit index from the oldest sample. To recover, it must
@@ -134,7 +138,12 @@ class StorageHealth:
                 f"the log is stalled at entry {applied} of {appended}: "
                 "check the disks of all voters and the network between them"
             )
-        if self.stalled and not was_stalled:
+        # Without a leader, nothing commits even on perfect disks. Blame storage only if this member's own write is
+        # late, or a leader has had time to commit.
+        is_unexplained = self._samples_with_leader >= self._stall_samples
+        is_late = self._write is not None and core.persisted_index < appended
+        self.reported = self.stalled if was_reported or is_unexplained or is_late else ""
+        if self.reported and not was_reported:
             log.warning("storage.stalled", reason=self.stalled, effect="this member is not ready")
-        elif was_stalled and not self.stalled:
+        elif was_reported and not self.reported:
             log.info("storage.resumed", applied_index=applied)

@@ -110,7 +110,8 @@ class Ticker:
         driver = self._driver
         driver.writer.tick()
         driver.check_disk_full()
-        driver.storage_health.sample(driver.core, driver.writer.in_flight)
+        has_leader = bool(driver.core.leader_id)
+        driver.storage_health.sample(driver.core, driver.writer.in_flight, has_leader=has_leader)
         driver.leases.apply_storage_health(now_us)
         if driver.serving.is_set():
             driver.engine.tick(now_us)
