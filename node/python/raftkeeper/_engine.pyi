@@ -206,6 +206,9 @@ class Engine:
     def state_size(self) -> tuple[int, int]:
         """Return the size of the replicated state, and the memory that this member has allocated for the tree."""
 
+    def longest_child_list(self) -> tuple[str, int] | None:
+        """Return (parent's path, estimated bytes in a response) of the longest child list, if any is long."""
+
     def fullest_counter(self) -> tuple[str, int, int] | None:
         """Return (parent's path, counter, limit) of the sequence counter that is closest to its limit.
 
@@ -692,15 +695,15 @@ class ClosedConnection(TypedDict):
     reason: str
 
 @type_check_only
-class HotPath(TypedDict):
-    """The estimated request totals of one frequently used path during the measurement window."""
+class Hot(TypedDict):
+    """The estimated totals of one path, address, identity or operation during the measurement window."""
 
-    path: str
+    name: str
     reads: int
     writes: int
     bytes: int
     session: int
-    """The session that sent the latest sampled request for this path."""
+    """The session that sent the latest sampled request."""
 
 @type_check_only
 class HotPaths(TypedDict):
@@ -709,8 +712,11 @@ class HotPaths(TypedDict):
 
     It is 10 to 20 seconds, or as little as one second just after startup.
     """
-    paths: list[HotPath]
-    parents: list[HotPath]
+    paths: list[Hot]
+    addresses: list[Hot]
+    identities: list[Hot]
+    operations: list[Hot]
+    parents: list[Hot]
     """Requests grouped by the parent of their path, which reveals load that is spread over many children."""
 
 @type_check_only

@@ -229,6 +229,10 @@ impl Engine {
         self.with(|front| front.state_size())
     }
 
+    fn longest_child_list(&mut self) -> Option<(String, u64)> {
+        self.with(|front| front.machine().store().longest_child_list())
+    }
+
     fn fullest_counter(&mut self) -> Option<(String, u64, u64)> {
         self.with(|front| front.machine().fullest_counter())
     }

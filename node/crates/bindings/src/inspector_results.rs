@@ -4,7 +4,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_engine::front::{
-    ClosedConnection, ConnectionInfo, EndCause, EndedSession, HotPath, HotPaths, SessionDetail,
+    ClosedConnection, ConnectionInfo, EndCause, EndedSession, Hot, HotPaths, SessionDetail,
     SessionInfo, SessionPage, SlowRequest, SlowRequests, ThrottleInfo, ThrottleTarget, WatchInfo,
 };
 use raftkeeper_engine::machine::{
@@ -150,13 +150,16 @@ pub fn closed_connection<'py>(py: Python<'py>, closed: &ClosedConnection) -> Dic
 
 pub fn hot_paths<'py>(py: Python<'py>, hot: &HotPaths) -> Dict<'py> {
     dict!(py, hot => [window_ms],
-        paths = rows(py, &hot.paths, hot_path)?,
-        parents = rows(py, &hot.parents, hot_path)?,
+        paths = rows(py, &hot.paths, hot_row)?,
+        parents = rows(py, &hot.parents, hot_row)?,
+        addresses = rows(py, &hot.addresses, hot_row)?,
+        identities = rows(py, &hot.identities, hot_row)?,
+        operations = rows(py, &hot.operations, hot_row)?,
     )
 }
 
-fn hot_path<'py>(py: Python<'py>, hot: &HotPath) -> Dict<'py> {
-    dict!(py, hot => [path, reads, writes, bytes, session])
+fn hot_row<'py>(py: Python<'py>, hot: &Hot) -> Dict<'py> {
+    dict!(py, hot => [name, reads, writes, bytes, session])
 }
 
 pub fn slow_requests<'py>(py: Python<'py>, slow: &SlowRequests) -> Dict<'py> {

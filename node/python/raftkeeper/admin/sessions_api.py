@@ -140,19 +140,30 @@ class SessionsApi:
         inspector = self._node.inspector()
         access, found = TreeAccess(inspector, call), inspector.hot_paths(limit=call.params.limit)
 
-        async def describe(row: "_engine.HotPath") -> models.HotPath:
+        async def describe(row: "_engine.Hot") -> models.HotPath:
             return models.HotPath(
-                path=await access.visible_path(row["path"]),
+                path=await access.visible_path(row["name"]),
                 reads=row["reads"],
                 writes=row["writes"],
                 bytes=row["bytes"],
                 session=format_hex(row["session"]),
             )
 
+        def sources(rows: "list[_engine.Hot]") -> tuple[models.HotSource, ...]:
+            return tuple(
+                models.HotSource(
+                    name=row["name"], reads=row["reads"], writes=row["writes"], bytes=row["bytes"]
+                )
+                for row in rows
+            )
+
         return models.HotPaths(
             window_ms=found["window_ms"],
             paths=tuple([await describe(row) for row in found["paths"]]),
             parents=tuple([await describe(row) for row in found["parents"]]),
+            addresses=sources(found["addresses"]),
+            identities=sources(found["identities"]),
+            operations=sources(found["operations"]),
         )
 
     async def _slow_requests(self, call: Call[models.ActivityQuery]) -> models.SlowRequests:

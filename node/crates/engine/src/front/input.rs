@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::activity::traffic::Traffic;
+use super::auth::own_ids;
 use super::budget::admission::WaitReason;
 use super::connection::flow::can_resume_input;
 use super::connection::framing::{BadLength, Frame, LENGTH_BYTES};
@@ -255,6 +256,7 @@ impl Front {
         connection.metrics.received += 1;
         connection.last_request_bytes = frame.length;
         if connection.state == State::Handshake {
+            self.activity.hot_paths.add_handshake(&connection.address, frame.length);
             self.on_connect_request(id, frame.payload, now_us);
             self.check_lease(id);
         } else {
@@ -262,7 +264,8 @@ impl Front {
             if self.activity.hot_paths.is_due()
                 && let Some((op, body)) = frame.request()
             {
-                self.activity.hot_paths.sample(&self.machine, connection.session, op, body);
+                let auth = own_ids(self.auth.ids(connection.auth), self.config.skip_acl);
+                self.activity.hot_paths.sample(&self.machine, connection, auth, op, body);
             }
             self.on_request(id, frame, now_us);
         }

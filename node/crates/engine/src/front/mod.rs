@@ -44,7 +44,7 @@ mod throttle;
 mod turn;
 mod watch;
 
-pub use activity::hot_paths::{HotPath, HotPaths};
+pub use activity::hot_paths::{Hot, HotPaths};
 pub use activity::session_history::{ClosedConnection, EndCause, EndedSession};
 pub use activity::slow_requests::{SlowRequest, SlowRequests};
 pub use auth::digest::DigestAlgorithm;

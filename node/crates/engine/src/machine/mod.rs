@@ -90,6 +90,7 @@ pub use inspect::{
     Usage, UsageScan, ZnodeInfo,
 };
 pub use lists::Listing;
+pub(crate) use multi::Operation;
 pub use multi::{put_end, put_error, put_header, read_header};
 pub use path::CONFIG as CONFIG_PATH;
 pub use publish::Published;

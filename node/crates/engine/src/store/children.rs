@@ -3,9 +3,20 @@
 //! Siblings form a doubly linked list through their slots. The parent's block stores the first child and the count, and
 //! the first child's `prev` points to the last. Linking or unlinking a child touches at most three slots.
 
+use core::iter::successors;
+
 use super::block::{self, Links};
 use super::slots::NIL;
 use super::{Change, NodeId, Store};
+
+/// The size from which a child list is monitored: a quarter of what Java clients accept.
+const LONG_LIST_BYTES: u64 = 256 * 1024;
+/// The number of child lists that are monitored. One that is displaced returns when it next grows.
+const LONG_LISTS_MAX: usize = 256;
+/// The number of names at each end of a child list from which its size is estimated.
+const SAMPLED_NAMES: usize = 16;
+/// The size of the length prefix of a name in a response.
+const NAME_PREFIX_BYTES: u64 = 4;
 
 /// An iterator over a znode's children, in creation order.
 #[derive(Clone)]
@@ -61,6 +72,40 @@ impl Store {
         }
     }
 
+    /// Returns the path of the znode with the longest child list, and the estimated size of that list in a response.
+    /// Only lists that have been near `LONG_LIST_BYTES` or above are considered, so that no scan is needed.
+    pub fn longest_child_list(&self) -> Option<(String, u64)> {
+        let sizes = self.long_lists.iter().filter_map(|&id| Some((self.list_bytes(id)?, id)));
+        let (bytes, id) = sizes.max()?;
+        let mut path = Vec::new();
+        self.push_path(NodeId(id), &mut path);
+        let path = String::from_utf8(path).ok()?;
+        // The znode may be in a detached subtree.
+        (self.lookup(&path) == Some(NodeId(id))).then_some((path, bytes))
+    }
+
+    fn list_bytes(&self, id: u32) -> Option<u64> {
+        let links = self.slots.get(id).is_live().then(|| self.links(id))?;
+        let last = (links.count > 0).then(|| self.slots.get(links.first).prev)?;
+        let names = SAMPLED_NAMES.min(links.count as usize);
+        let oldest = self.children(NodeId(id)).take(names);
+        let newest = successors(Some(last), |&id| Some(self.slots.get(id).prev)).take(names);
+        let sampled = oldest.chain(newest.map(NodeId));
+        let bytes: u64 = sampled.map(|id| NAME_PREFIX_BYTES + self.name_len(id.0)).sum();
+        Some(bytes * u64::from(links.count) / (2 * names as u64))
+    }
+
+    /// Starts to monitor a child list if it is long, judging by the length of its newest name.
+    pub(super) fn note_child_list(&mut self, parent: u32, children: u32, name_bytes: usize) {
+        let bytes = u64::from(children) * (NAME_PREFIX_BYTES + name_bytes as u64);
+        if bytes >= LONG_LIST_BYTES && !self.long_lists.contains(&parent) {
+            if self.long_lists.len() == LONG_LISTS_MAX {
+                self.long_lists.pop_first();
+            }
+            self.long_lists.insert(parent);
+        }
+    }
+
     pub(super) fn links(&self, id: u32) -> Links {
         self.meter.charge(1);
         match self.slots.get(id).block {
@@ -69,14 +114,14 @@ impl Store {
         }
     }
 
-    /// Makes `id` the last child of `parent`.
-    pub(super) fn link(&mut self, parent: u32, id: u32) {
+    /// Makes `id` the last child of `parent`, and returns the number of children.
+    pub(super) fn link(&mut self, parent: u32, id: u32) -> u32 {
         self.save_for_readers(parent);
         let links = self.links(parent);
         if links.first == NIL {
             self.slots.edit(id, |slot| (slot.prev, slot.next) = (id, NIL));
             self.set_links(parent, Links { first: id, count: 1 });
-            return;
+            return 1;
         }
         let last = self.slots.get(links.first).prev;
         self.save_for_readers(last);
@@ -84,6 +129,7 @@ impl Store {
         self.slots.edit(last, |slot| slot.next = id);
         self.slots.edit(links.first, |slot| slot.prev = id);
         self.set_links(parent, Links { count: links.count + 1, ..links });
+        links.count + 1
     }
 
     /// Reinserts a child before its sibling `next`, reversing `unlink`. Pass `NIL` as `next` to reinsert it
@@ -93,7 +139,8 @@ impl Store {
     /// znodes.
     pub(super) fn link_before(&mut self, parent: u32, id: u32, next: u32) {
         if next == NIL {
-            return self.link(parent, id);
+            self.link(parent, id);
+            return;
         }
         let (mut links, prev) = (self.links(parent), self.slots.get(next).prev);
         self.slots.edit(id, |slot| (slot.prev, slot.next) = (prev, next));

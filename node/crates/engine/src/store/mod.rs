@@ -37,6 +37,8 @@ pub use history::StoreView;
 pub use subtree::{Detached, Scan, SubtreeSize};
 pub use versions::{Version, Versions};
 
+use std::collections::BTreeSet;
+
 use crate::meter::Meter;
 
 use arena::Arena;
@@ -122,6 +124,8 @@ pub struct Store {
     walk: Option<Walk>,
     restoring: Option<Restore>,
     scratch: Vec<u8>,
+    /// Znodes whose child list was long when it last grew. Used only for monitoring, and never pruned.
+    long_lists: BTreeSet<u32>,
 }
 
 impl Store {
@@ -142,6 +146,7 @@ impl Store {
             walk: None,
             restoring: None,
             scratch: Vec::new(),
+            long_lists: BTreeSet::new(),
         };
         block::encode(&mut store.scratch, Links::NONE, b"", &Meta::default(), Some(b""));
         let block = store.arena.store(NIL, &store.scratch, 0);
@@ -228,7 +233,8 @@ impl Store {
         let block = self.store_scratch(NIL);
         self.slots.edit(id, |slot| slot.block = block);
         self.index.insert(&mut self.slots, id);
-        self.link(parent.0, id);
+        let children = self.link(parent.0, id);
+        self.note_child_list(parent.0, children, name.len());
         self.data_bytes += self.path_len(id) + data.map_or(0, <[u8]>::len) as u64;
         self.content_bytes += (name.len() + data.map_or(0, <[u8]>::len)) as u64;
         Ok(NodeId(id))

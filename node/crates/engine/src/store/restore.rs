@@ -241,6 +241,8 @@ impl Store {
             if id == NIL {
                 self.slots.edit(parent.links.first, |first| first.prev = parent.last);
                 self.set_links(parent.id, parent.links);
+                let name_bytes = self.name_bytes(NodeId(parent.last)).len();
+                self.note_child_list(parent.id, parent.links.count, name_bytes);
                 traversal.ancestors.pop();
                 continue;
             }

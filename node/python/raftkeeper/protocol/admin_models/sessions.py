@@ -219,14 +219,30 @@ class HotPath:
 
 
 @dataclass(frozen=True, kw_only=True)
+class HotSource:
+    """The estimated reads, writes and bytes of one address, identity or operation during the last `window_ms`."""
+
+    name: str
+    reads: int
+    writes: int
+    bytes: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class HotPaths:
-    """The paths that the responding member's clients requested most, estimated from a sample."""
+    """The load of the responding member's clients, estimated from a sample. Each operation of a multi counts."""
 
     window_ms: int
     """The length of the period that the totals cover."""
     paths: tuple[HotPath, ...]
     parents: tuple[HotPath, ...]
     """Requests grouped by the parent of their path, which reveals load that is spread over many children."""
+    addresses: tuple[HotSource, ...]
+    """The load by client IP address, including sessions that have ended."""
+    identities: tuple[HotSource, ...]
+    """The load by `scheme:id`, or `anonymous`. A client with several identities counts toward each."""
+    operations: tuple[HotSource, ...]
+    """The load by ZooKeeper's name of the operation. `connect` counts handshakes."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,4 +1,6 @@
-//! Estimates the most requested paths from a sample of requests.
+//! Estimates the load by path, client address, identity and operation, from a sample of requests.
+//!
+//! The totals outlive connections, so they include short sessions. Each operation of a multi counts separately.
 //!
 //! The sampling interval, or *gap*, is the number of requests between two samples. It grows with the number of
 //! samples taken in the current second. A lightly loaded node samples every request, while a node serving a million
@@ -8,10 +10,13 @@
 use core::cmp::Reverse;
 use core::hash::BuildHasher;
 
-use super::{SECOND_US, request_path};
+use super::{SECOND_US, changes_state, operation_path, operations, truncate};
+use crate::auth::AuthId;
+use crate::front::connection::Connection;
 use crate::front::keyed_hash::KeyedState;
-use crate::front::opcode::{is_write, reads_tree};
+use crate::front::opcode::{name_of, reads_tree};
 use crate::machine::Machine;
+use crate::ops;
 
 /// The length of one measurement window. The reported estimates cover the current window and the previous
 /// one.
@@ -20,18 +25,23 @@ const WINDOW_US: i64 = 10 * SECOND_US;
 /// `SAMPLES_PER_GAP_STEP` samples taken in the current second.
 const SAMPLES_PER_GAP_STEP: u64 = 8;
 const BUCKETS: usize = 128;
-const PATHS_PER_BUCKET: usize = 4;
+const NAMES_PER_BUCKET: usize = 4;
+/// The number of operations of a multi that are all counted. The interval between the later ones that are counted
+/// grows by one after each such number, which bounds the work for a huge multi.
+const OPERATIONS_PER_STEP: u64 = 256;
+/// The number of a client's identities that its load is attributed to.
+const IDENTITIES_MAX: usize = 8;
 
-/// The estimated load on one path.
+/// The estimated load on one path, or of one address, identity or operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HotPath {
-    pub path: String,
+pub struct Hot {
+    pub name: String,
     pub reads: u64,
     pub writes: u64,
-    /// The estimated traffic on this path, in bytes: the size of the requests plus the size of the responses
+    /// The estimated traffic, in bytes: the size of the requests plus the size of the responses
     /// to reads.
     pub bytes: u64,
-    /// The session that sent the most recently sampled request for this path.
+    /// The session that sent the most recently sampled request.
     pub session: i64,
 }
 
@@ -39,9 +49,13 @@ pub struct HotPath {
 pub struct HotPaths {
     /// The length of the period that the estimates cover.
     pub window_ms: i64,
-    pub paths: Vec<HotPath>,
+    pub paths: Vec<Hot>,
     /// The estimated load aggregated by parent path.
-    pub parents: Vec<HotPath>,
+    pub parents: Vec<Hot>,
+    pub addresses: Vec<Hot>,
+    /// The load by `scheme:id`, or `anonymous`. A client with several identities counts toward each.
+    pub identities: Vec<Hot>,
+    pub operations: Vec<Hot>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,6 +66,12 @@ struct Load {
 }
 
 impl Load {
+    /// Returns the load of `count` operations of `bytes` each.
+    fn of(op: i32, count: u64, bytes: usize) -> Self {
+        let writes = if changes_state(op) { count } else { 0 };
+        Self { reads: count - writes, writes, bytes: count * bytes as u64 }
+    }
+
     const fn plus(self, other: Self) -> Self {
         Self {
             reads: self.reads + other.reads,
@@ -63,7 +83,7 @@ impl Load {
 
 #[derive(Clone, Debug, Default)]
 struct Slot {
-    path: String,
+    name: String,
     session: i64,
     current: Load,
     previous: Load,
@@ -76,22 +96,22 @@ impl Slot {
     }
 }
 
-/// A fixed-size hash table of the load per path. When a bucket is full, a new path evicts the bucket's least
-/// requested path, so the hottest paths are retained.
+/// A fixed-size hash table of the load per name. When a bucket is full, a new name evicts the bucket's least
+/// requested name, so the hottest names are retained.
 #[derive(Debug, Default)]
 struct Table {
-    buckets: Vec<[Slot; PATHS_PER_BUCKET]>,
+    buckets: Vec<[Slot; NAMES_PER_BUCKET]>,
 }
 
 impl Table {
-    fn add(&mut self, hash: KeyedState, path: &str, session: i64, load: Load) {
+    fn add(&mut self, hash: KeyedState, name: &str, session: i64, load: Load) {
         self.buckets.resize_with(BUCKETS, Default::default);
-        let bucket = &mut self.buckets[hash.hash_one(path) as usize % BUCKETS];
+        let bucket = &mut self.buckets[hash.hash_one(name) as usize % BUCKETS];
         let same_or_coldest =
-            bucket.iter_mut().min_by_key(|slot| (slot.path != path, slot.requests()));
+            bucket.iter_mut().min_by_key(|slot| (slot.name != name, slot.requests()));
         let Some(slot) = same_or_coldest else { return };
-        if slot.path != path {
-            path.clone_into(&mut slot.path);
+        if slot.name != name {
+            name.clone_into(&mut slot.name);
             (slot.current, slot.previous) = Default::default();
         }
         slot.session = session;
@@ -104,13 +124,13 @@ impl Table {
         }
     }
 
-    fn hottest(&self, limit: usize) -> Vec<HotPath> {
+    fn hottest(&self, limit: usize) -> Vec<Hot> {
         let used = self.buckets.as_flattened().iter().filter(|slot| slot.requests() > 0);
         let mut slots: Vec<&Slot> = used.collect();
-        slots.sort_unstable_by_key(|slot| (Reverse(slot.requests()), &slot.path));
+        slots.sort_unstable_by_key(|slot| (Reverse(slot.requests()), &slot.name));
         let describe = |slot: &Slot| {
             let Load { reads, writes, bytes } = slot.current.plus(slot.previous);
-            HotPath { path: slot.path.clone(), reads, writes, bytes, session: slot.session }
+            Hot { name: slot.name.clone(), reads, writes, bytes, session: slot.session }
         };
         slots.into_iter().take(limit).map(describe).collect()
     }
@@ -130,6 +150,11 @@ pub struct HotPathSampler {
     window_starts_us: Option<(i64, i64)>,
     paths: Table,
     parents: Table,
+    addresses: Table,
+    identities: Table,
+    operations: Table,
+    /// A buffer for formatting an identity without allocating.
+    identity: String,
 }
 
 impl HotPathSampler {
@@ -144,6 +169,10 @@ impl HotPathSampler {
             window_starts_us: None,
             paths: Table::default(),
             parents: Table::default(),
+            addresses: Table::default(),
+            identities: Table::default(),
+            operations: Table::default(),
+            identity: String::new(),
         }
     }
 
@@ -157,7 +186,14 @@ impl HotPathSampler {
     /// Records a sampled request, weighted by the number of requests since the previous sample. Then chooses
     /// how many requests to skip before the next sample.
     #[cold]
-    pub fn sample(&mut self, machine: &Machine, session: i64, op: i32, body: &[u8]) {
+    pub fn sample(
+        &mut self,
+        machine: &Machine,
+        client: &Connection,
+        auth: &[AuthId],
+        op: i32,
+        body: &[u8],
+    ) {
         let weight = self.gap;
         self.samples += 1;
         self.samples_this_second += 1;
@@ -165,17 +201,52 @@ impl HotPathSampler {
         self.gap = 1 + self.hash.hash_one(self.samples) % gap_max;
         self.countdown = self.gap;
 
-        let Some(path) = request_path(op, body) else { return };
-        let load = if is_write(op) {
-            Load { reads: 0, writes: weight, bytes: weight * body.len() as u64 }
-        } else {
+        let (hash, session, mut total) = (self.hash, client.session, Load::default());
+        for (index, (op, body)) in (0..).zip(operations(op, body)) {
+            let step = 1 + index / OPERATIONS_PER_STEP;
+            if step > 1 && !hash.hash_one((self.samples, index)).is_multiple_of(step) {
+                continue;
+            }
             let response_bytes =
                 if reads_tree(op) { machine.estimate_response(session, op, body, 0) } else { 0 };
-            Load { reads: weight, writes: 0, bytes: weight * (body.len() + response_bytes) as u64 }
+            let load = Load::of(op, weight * step, body.len() + response_bytes);
+            total = total.plus(load);
+            self.operations.add(hash, name_of(op), session, load);
+            let Some(path) = operation_path(op, body) else { continue };
+            self.paths.add(hash, path, session, load);
+            if let Some(slash) = path.rfind('/').filter(|_| path != "/") {
+                self.parents.add(hash, &path[..slash.max(1)], session, load);
+            }
+        }
+        self.addresses.add(hash, &client.address, session, total);
+        // A client that is still authenticating is not anonymous.
+        if !matches!(op, ops::AUTH | ops::SASL) {
+            self.add_identities(auth, session, total);
+        }
+    }
+
+    /// Records a handshake. Handshakes are not sampled, because each costs far more than recording it.
+    #[cold]
+    pub fn add_handshake(&mut self, address: &str, bytes: usize) {
+        let load = Load::of(ops::CREATE_SESSION, 1, bytes);
+        self.operations.add(self.hash, "connect", 0, load);
+        self.addresses.add(self.hash, address, 0, load);
+    }
+
+    fn add_identities(&mut self, auth: &[AuthId], session: i64, load: Load) {
+        let is_user = |id: &&AuthId| match &*id.scheme {
+            "ip" => false,
+            "sasl" => !id.id.is_empty(), // see `AuthId::sasl_marker`
+            _ => true,
         };
-        self.paths.add(self.hash, path, session, load);
-        if let Some(slash) = path.rfind('/').filter(|_| path != "/") {
-            self.parents.add(self.hash, &path[..slash.max(1)], session, load);
+        self.identity.clear();
+        for id in auth.iter().filter(is_user).take(IDENTITIES_MAX) {
+            self.identity.clear();
+            self.identity.extend([&*id.scheme, ":", truncate(id.public_id().as_bytes())]);
+            self.identities.add(self.hash, &self.identity, session, load);
+        }
+        if self.identity.is_empty() {
+            self.identities.add(self.hash, "anonymous", session, load);
         }
     }
 
@@ -191,6 +262,9 @@ impl HotPathSampler {
             self.window_starts_us = Some((current_us, now_us));
             self.paths.start_window();
             self.parents.start_window();
+            self.addresses.start_window();
+            self.identities.start_window();
+            self.operations.start_window();
         }
     }
 
@@ -200,6 +274,9 @@ impl HotPathSampler {
             window_ms: window_us.max(SECOND_US) / 1000,
             paths: self.paths.hottest(limit),
             parents: self.parents.hottest(limit),
+            addresses: self.addresses.hottest(limit),
+            identities: self.identities.hottest(limit),
+            operations: self.operations.hottest(limit),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Tests for the statistics of the admin API: hot paths, slow requests and the history of sessions.
 
-use super::super::EndCause;
+use super::super::{EndCause, Hot};
 use super::*;
 use crate::machine::{put_end, put_header};
 
@@ -26,12 +26,91 @@ fn hot_path_counts_are_exact_at_low_request_rates_and_expire_over_time() {
 
     let hot = node.front.hot_paths(10);
     let paths: Vec<_> =
-        hot.paths.iter().map(|p| (&*p.path, p.reads, p.writes, p.bytes / 1000)).collect();
+        hot.paths.iter().map(|p| (&*p.name, p.reads, p.writes, p.bytes / 1000)).collect();
     assert_eq!(paths, [("/a", 1, 1, 2), ("/b/c", 0, 1, 0)]);
-    assert_eq!(hot.parents.iter().map(|parent| &*parent.path).collect::<Vec<_>>(), ["/", "/b"]);
+    assert_eq!(hot.parents.iter().map(|parent| &*parent.name).collect::<Vec<_>>(), ["/", "/b"]);
     assert_eq!(hot.paths[0].session, client.session);
     node.tick(210);
     assert_eq!(node.front.hot_paths(10).paths, []);
+}
+
+fn multi_of(op: i32, frames: &[Vec<u8>]) -> Vec<u8> {
+    let mut body = Vec::new();
+    for frame in frames {
+        body.extend(&frame[8..12]);
+        body.extend([0, 255, 255, 255, 255]);
+        body.extend(&frame[12..]);
+    }
+    put_end(&mut body);
+    request(1, op, &body)
+}
+
+fn check(path: &str) -> Vec<u8> {
+    request(0, ops::CHECK, &delete(0, path)[12..])
+}
+
+fn counts(rows: &[Hot]) -> Vec<(&str, u64, u64)> {
+    rows.iter().map(|row| (&*row.name, row.reads, row.writes)).collect()
+}
+
+#[test]
+fn every_operation_of_a_multi_counts_and_a_check_is_not_a_write() {
+    let mut node = Node::new();
+    let client = node.client();
+    let writes = multi_of(ops::MULTI, &[check("/epoch"), set(0, "/a", b""), set(0, "/a", b"")]);
+    write_slowly(&mut node, client, &writes, 150_000);
+    node.feed(client.conn, &multi_of(ops::MULTI_READ, &[get(0, "/a"), get(0, "/b")]));
+
+    let hot = node.front.hot_paths(10);
+    assert_eq!(counts(&hot.paths), [("/a", 1, 2), ("/b", 1, 0), ("/epoch", 1, 0)]);
+    let operations = [("getData", 2, 0), ("setData", 0, 2), ("check", 1, 0), ("connect", 0, 1)];
+    assert_eq!(counts(&hot.operations), operations);
+    assert_eq!(counts(&hot.identities), [("anonymous", 3, 2)]);
+    assert_eq!(node.front.slow_requests(1).requests[0].path, "/a");
+}
+
+#[test]
+fn end_of_a_huge_multi_is_sampled() {
+    let mut node = Node::new();
+    let client = node.client();
+    let frames = [vec![get(0, "/first"); 3000], vec![get(0, "/last"); 3000]].concat();
+    node.feed(client.conn, &multi_of(ops::MULTI_READ, &frames));
+    let paths = node.front.hot_paths(10).paths;
+    assert_eq!(paths.len(), 2);
+    assert!(paths.iter().all(|path| (2000..4000).contains(&path.reads)), "{paths:?}");
+}
+
+#[test]
+fn load_of_an_address_includes_its_ended_sessions() {
+    let mut node = Node::new();
+    for _ in 0..3 {
+        let client = node.client();
+        node.call(client, &get(1, "/a"));
+        node.call(client, &request(1, ops::CLOSE_SESSION, &[]));
+        node.front.disconnect(client.conn);
+    }
+    assert_eq!(counts(&node.front.hot_paths(10).addresses), [("127.0.0.1", 3, 6)]);
+}
+
+#[test]
+fn longest_child_list_follows_creates_and_deletes() {
+    let mut node = Node::new();
+    let client = node.client();
+    let child = |number: usize| format!("/queue/{number:0996}");
+    node.call(client, &create(1, "/queue", b""));
+    assert_eq!(node.front.machine().store().longest_child_list(), None);
+    for number in 0..300 {
+        node.call(client, &create(1, &child(number), b""));
+    }
+    let longest = |node: &Node| node.front.machine().store().longest_child_list();
+    assert_eq!(longest(&node), Some(("/queue".into(), 300_000)));
+    for number in 1..300 {
+        node.call(client, &delete(1, &child(number)));
+    }
+    assert_eq!(longest(&node), Some(("/queue".into(), 1000)));
+    node.call(client, &delete(1, &child(0)));
+    node.call(client, &delete(1, "/queue"));
+    assert_eq!(longest(&node), None);
 }
 
 #[test]
@@ -42,10 +121,10 @@ fn sampling_finds_a_hot_path_among_many_cold_ones() {
         node.feed(client.conn, &[get(1, "/hot"), get(1, &format!("/cold/{number}"))].concat());
     }
     let hot = node.front.hot_paths(1);
-    assert_eq!(hot.paths[0].path, "/hot");
+    assert_eq!(hot.paths[0].name, "/hot");
     assert!((16_000..24_000).contains(&hot.paths[0].reads), "{hot:?}");
     let parents = node.front.hot_paths(2).parents;
-    let cold = parents.iter().find(|parent| parent.path == "/cold");
+    let cold = parents.iter().find(|parent| parent.name == "/cold");
     assert!(cold.is_some_and(|cold| (16_000..24_000).contains(&cold.reads)), "{parents:?}");
 }
 
@@ -70,7 +149,7 @@ fn recorded_paths_are_truncated_at_a_character_boundary() {
     let mut node = Node::new();
     let client = node.client();
     node.call(client, &get(1, &format!("/{}", "é".repeat(1000))));
-    assert_eq!(node.front.hot_paths(1).paths[0].path, format!("/{}", "é".repeat(127)));
+    assert_eq!(node.front.hot_paths(1).paths[0].name, format!("/{}", "é".repeat(127)));
 }
 
 #[test]

@@ -367,3 +367,13 @@ fn descendants(store: &Store, top: NodeId) -> u64 {
     }
     scan.size.znodes.saturating_sub(1)
 }
+
+#[test]
+fn long_child_list_is_still_monitored_after_a_restore() {
+    let mut store = Store::new(1);
+    for n in 0..300 {
+        assert!(store.insert(ROOT, &format!("{n:0996}"), None, &Meta::default()).is_ok());
+    }
+    let Ok(copy) = restored(&records(&walk_all(&mut store))) else { unreachable!() };
+    assert_eq!(copy.longest_child_list(), Some(("/".into(), 300_000)));
+}
