@@ -150,6 +150,93 @@ def test_diagnostic_commands_work_while_a_majority_of_members_is_hung(
         staged.wait_until_healthy()
 
 
+@pytest.mark.slow
+def test_last_member_that_accepts_clients_cannot_be_stopped(staged: Incidents, cli: Cli) -> None:
+    ambiguous = cli.run("member", "drain", "--endpoints", ",".join(staged.endpoints))
+    assert (ambiguous.exit_code, "pass a member ID" in ambiguous.stderr) == (2, True)
+    try:
+        for member in (2, 3):
+            cli.text("member", "drain", member)
+        wait_until(
+            lambda: (
+                "member 3 is drained" in " ".join(cli.run("member", "can-stop", 1).stdout.split())
+            )
+        )
+        for text in (
+            cli.text("top"),
+            cli.text("status", "--server", staged.ensemble.nodes[3].address),
+        ):
+            assert text.startswith("Degraded: member 2 is drained")
+            assert "member 3 is drained" in text
+    finally:
+        for member in (2, 3):
+            cli.text("member", "undrain", member)
+        staged.wait_until_healthy()
+
+
+@pytest.mark.slow
+def test_samples_outlive_their_member_and_events_survive_a_restart(staged: Incidents) -> None:
+    def first_samples() -> dict[int, int]:
+        series = staged.diagnostics.series().members
+        return {one.member_id: one.samples[0].time_ms for one in series if one.samples}
+
+    def starts(member: int) -> int:
+        entries = staged.diagnostics.events(kind="restart").entries
+        return sum(one.name == "node.serving" and member in one.member_ids for one in entries)
+
+    wait_until(lambda: len(first_samples()) == 3)
+    before, started = first_samples(), {member: starts(member) for member in (1, 2, 3)}
+    with staged.member_down() as down:
+        wait_until(lambda: staged.diagnostics.series().failures)
+        assert first_samples() == before
+    wait_until(lambda: starts(down) == started[down] + 1)
+    assert first_samples() == before
+
+
+def test_lock_show_lists_the_holders_and_waiters_of_a_semaphore(
+    staged: Incidents, cli: Cli
+) -> None:
+    with staged.client(1, "a") as first, staged.client(1, "b") as second:
+        for client in (first, second):
+            assert client.Semaphore("/pool", max_leases=2).acquire(timeout=60)
+        assert second.Lock("/pool-__lock__").acquire(timeout=60)  # as the first waiter does
+        prefix = "_c_7f1c2d9e-0b1a-4c3d-8e5f-a6b7c8d9e0f1-"
+        for client, name in (
+            (first, "leases/{}lease-"),
+            (second, "locks/{}lock-"),
+            (second, "leases/{}lease-"),
+        ):
+            client.create(
+                f"/curator/{name.format(prefix)}", ephemeral=True, sequence=True, makepath=True
+            )
+        wait_until(
+            lambda: (
+                "a semaphore with 1 holder and 1 waiter"
+                in cli.run("lock", "show", "/curator").stdout
+            )
+        )
+        assert "/pool is a semaphore with 2 holders and 1 waiter" in cli.text(
+            "lock", "show", "/pool"
+        )
+
+
+def test_load_adds_up_over_members_and_short_sessions(staged: Incidents, cli: Cli) -> None:
+    for member in (1, 2, 3):
+        with staged.client(member, "fleet") as client:
+            multi = client.transaction()
+            for _ in range(200):
+                multi.check("/", -1)
+            multi.commit()
+    report = cli.json("activity", "--limit", 100)
+    reads = {
+        row["name"]: row["reads_per_second"]
+        for table in ("addresses", "identities", "operations")
+        for row in report[table]
+    }
+    assert reads["127.0.0.1"] >= reads["digest:fleet"] >= reads["check"] > 0
+    assert "digest:fleet" in cli.run("top", "--view", "load").stdout
+
+
 def test_lock_show_lists_holder_and_waiters_connected_to_different_members(
     staged: Incidents, cli: Cli
 ) -> None:
@@ -278,6 +365,11 @@ def test_usage_reports_the_largest_subtree_and_warns_of_long_child_lists(
     with staged.full_tree() as tree:
         report = cli.json("usage")
         text = cli.text("usage", "--depth", 1)
+        assert f"81% of the size that Java clients accept: {tree.long_child_list}" in cli.text(
+            "top"
+        )
+        status = cli.text("status", "--server", staged.ensemble.nodes[1].address)
+        assert status.startswith("Degraded: a child list is at about 81%")
     assert report["subtrees"][0]["path"] == tree.large_subtree
     assert [one["path"] for one in report["child_lists"] if one["level"] != "ok"] == [
         tree.long_child_list

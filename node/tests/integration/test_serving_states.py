@@ -18,7 +18,7 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from harness.sync_delay import SyncDelay
 from raftkeeper.client.admin import Access, AdminClient, AdminError
-from raftkeeper.client.health import Health, assess_health, probe_ensemble
+from raftkeeper.client.health import Health, assess_reports, probe_ensemble
 from raftkeeper.diagnostics.service import Diagnostics
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
@@ -233,7 +233,7 @@ def observe(node: Node, reason: str, *, patient: bool) -> dict[str, object]:
         "/metrics": (node.metric("raftkeeper_serving"), states),
         "/v1/status": (status["ready"], status["state"], reason in status["reason"]),
         "/v1/summary": (summary["serving"], summary["state"], reason in summary["reason"]),
-        "raftkeeper status": assess_health([reports[0].condition()])[0] is not Health.UNAVAILABLE,
+        "raftkeeper status": assess_reports(reports[:1]).health is not Health.UNAVAILABLE,
         "client": opens_session(node, read_only=False, patient=patient),
         "read-only client": opens_session(node, read_only=True, patient=patient),
     }

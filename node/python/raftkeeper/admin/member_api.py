@@ -1,15 +1,19 @@
 """HTTP handlers for a member's summary, time series, events and log level. None of them needs a quorum."""
 
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import cast
 
 from aiohttp import web
 
+from raftkeeper.admin.errors import AdminApiError
 from raftkeeper.admin.node_access import MemberView, NodeAccess
 from raftkeeper.admin.node_api import role_without_data
+from raftkeeper.admin.problems import find_problems
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.time_series import TimeSeries
+from raftkeeper.admin.tree_access import TreeAccess
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.member import (
     Event,
@@ -25,6 +29,7 @@ from raftkeeper.protocol.admin_models.member import (
     Summary,
 )
 from raftkeeper.protocol.admin_models.route import NoParameters
+from raftkeeper.protocol.problems import Problem
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.server import logs
 from raftkeeper.server.memory.alarm import read_alarm
@@ -57,6 +62,7 @@ class MemberApi:
 
     async def _summary(self, call: Call[NoParameters]) -> Summary:
         view = self._node.view
+        problems = tuple([await self._disclose(one, call) for one in find_problems(view)])
         identity, serving = view.identity, assess_serving(view)
         summary = Summary(
             member_id=identity.member_id if identity else 0,
@@ -74,8 +80,17 @@ class MemberApi:
             log_level=cast("LogLevelName", view.log_level.current),
             memory_used_bytes=view.memory.used_bytes,
             memory_limit_bytes=view.memory.limit.limit_bytes,
+            problems=problems,
         )
         return summary if view.parts is None else self._add_ensemble_state(summary, view.parts)
+
+    async def _disclose(self, problem: Problem, call: Call[NoParameters]) -> Problem:
+        """Hide the parts of a problem's path that the caller may not see."""
+        path = ""
+        if problem.path:
+            with suppress(AdminApiError):  # the summary must not fail while the tree is busy
+                path = await TreeAccess(self._node.inspector(), call).visible_path(problem.path)
+        return replace(problem, path=path)
 
     def _add_ensemble_state(self, summary: Summary, parts: NodeParts) -> Summary:
         status, metrics, alarm = (

@@ -3,6 +3,7 @@
 The values use ZooKeeper's terms, which monitoring tools expect: a learner is an `observer`.
 """
 
+import json
 import os
 import platform
 import sys
@@ -10,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from raftkeeper.admin.problems import find_problems
 from raftkeeper.protocol.serving_state import Service
 from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.view import NodeParts, NodeView, engine_built_on
@@ -116,14 +118,23 @@ def configuration(view: NodeView) -> dict[str, Value]:
 def environment(view: NodeView) -> dict[str, str]:
     """Return the runtime environment, in the order that `envi` prints it.
 
-    It includes the member's state, because ZooKeeper's "not currently serving" response has no room for a reason.
+    It includes what `raftkeeper status` needs in every state, because ZooKeeper's "not currently serving" response
+    has no room for it. Callers are not authenticated, so the problems have no paths.
     """
+    members = ""
+    if view.parts is not None:
+        port = view.config.client.port if view.config.client.plaintext else -1
+        servers = view.parts.driver.reconfigs.config.decode().split()
+        members = " ".join([f"serverId={view.member_id}", f"clientPort={port}", *servers])
+    problems = [[one.runbook, one.message, one.member_id] for one in find_problems(view)]
     serving = assess_serving(view)
     return {
         "zookeeper.version": describe_version(view),
         "raftkeeper.version": view.version,
         "raftkeeper.state": serving.state,
         "raftkeeper.reason": " ".join(serving.reason.split()),
+        "raftkeeper.members": members,
+        "raftkeeper.problems": json.dumps(problems),
         "host.name": view.host_name,
         "python.version": platform.python_version(),
         "python.executable": sys.executable,

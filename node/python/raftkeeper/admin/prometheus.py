@@ -7,20 +7,18 @@ ZooKeeper's, and as histograms, which can be aggregated across nodes.
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import accumulate
 
 from prometheus_client import Metric, generate_latest
 from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, SummaryMetricFamily
 from prometheus_client.registry import Collector
 
-from raftkeeper._engine import certificate_dates
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.admin.node_metrics import ensemble_metrics, member_progress
+from raftkeeper.admin.problems import validity
 from raftkeeper.protocol.serving_state import ServingState
-from raftkeeper.server import limits
 from raftkeeper.server.reloading_files import watched
 from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.state.sequence_counters import read_counter_usage
@@ -189,19 +187,12 @@ def _credential_files(view: NodeView) -> list[Metric]:
     )
     for setting, files in watched.items():
         if isinstance(loaded := files.value, LoadedTls):
-            for position, since, until in _validity(loaded.chain):
+            for position, since, until in validity(loaded.chain):
                 start.add_metric([setting, position], since)
                 expiry.add_metric([setting, position], until)
-            for position, _, until in _validity(loaded.trusted):
+            for position, _, until in validity(loaded.trusted):
                 ca_expiry.add_metric([setting, position], until)
     return [_labeled("reload_failed", "setting", failed), start, expiry, ca_expiry]
-
-
-def _validity(certificates: Sequence[bytes]) -> Iterator[tuple[str, int, int]]:
-    """Yield each certificate's position in its file, from 1, and the Unix times between which it is valid."""
-    for position, certificate in enumerate(certificates[: limits.CERTIFICATES_EXPORTED_MAX], 1):
-        with suppress(ValueError):  # OpenSSL accepts some certificates that the engine cannot parse
-            yield str(position), *certificate_dates(certificate)
 
 
 def _quotas(parts: NodeParts) -> Iterator[Metric]:

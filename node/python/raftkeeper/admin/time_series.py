@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import accumulate
 
-from raftkeeper.protocol.admin_models.member import Sample, Series
+from raftkeeper.protocol.admin_models.member import SERIES_MS, Sample, Series
 from raftkeeper.server.view import NodeParts, NodeView
 
 INTERVAL_MS = 2_000
-SAMPLES_KEPT = 600_000 // INTERVAL_MS
+SAMPLES_KEPT = SERIES_MS // INTERVAL_MS
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,18 +32,19 @@ class Durations:
         return Durations(self.bounds_us, counts, self.total_us - earlier.total_us)
 
     @property
-    def mean_ms(self) -> float:
-        return round(self.total_us / max(1, sum(self.counts)) / 1000, 3)
+    def mean_ms(self) -> float | None:
+        count = sum(self.counts)
+        return round(self.total_us / count / 1000, 3) if count else None
 
     @property
-    def p99_ms(self) -> float:
+    def p99_ms(self) -> float | None:
         """The upper bound of the bucket that contains the 99th percentile.
 
         If the percentile is above all bounds, this is the highest bound.
         """
         wanted = 0.99 * sum(self.counts)
         if not wanted:
-            return 0.0
+            return None
         buckets = zip(self.bounds_us, accumulate(self.counts), strict=False)
         return next((bound for bound, seen in buckets if seen >= wanted), self.bounds_us[-1]) / 1000
 

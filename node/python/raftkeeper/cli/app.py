@@ -45,7 +45,7 @@ SECTIONS = {
         "quota": Entry("Show, set and remove quotas.", "znodes.quotas"),
     },
     "Operate an ensemble": {
-        "status": Entry("Show the health and the members of an ensemble.", "status"),
+        "status": Entry("Show the health, problems and members of an ensemble.", "status"),
         "member": Entry("List, add, remove and drain members.", "ensemble on_call.members"),
         "leader": Entry("Transfer leadership.", "ensemble"),
         "snapshot": Entry("Create and download snapshots.", "ensemble"),
@@ -59,9 +59,7 @@ SECTIONS = {
         "events": Entry(
             "Show elections, disk stalls and expired sessions on one timeline.", "on_call.members"
         ),
-        "activity": Entry(
-            "Show the busiest clients, hottest paths and slow requests.", "on_call.sessions"
-        ),
+        "activity": Entry("Show the sources of the load, and slow requests.", "on_call.sessions"),
         "usage": Entry("Show the largest subtrees and the longest child lists.", "on_call.tree"),
         "log-level": Entry("Show or change the log level of running members.", "on_call.members"),
     },

@@ -32,6 +32,7 @@ from raftkeeper.client.admin import (
     read_token,
     split_endpoint,
 )
+from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 
@@ -72,6 +73,8 @@ def admin_options(default_timeout_s: float) -> OptionGroup:
 
 Admin = Annotated[AdminClient, admin_options(10.0)]
 MemberArgument = Annotated[int, typer.Argument(help="ID of the member.", min=1)]
+TARGET_HELP = "ID of the member. Required unless --endpoints has only that member's address."
+TargetArgument = Annotated[int | None, typer.Argument(help=TARGET_HELP, min=1)]
 ForceOption = Annotated[
     bool,
     typer.Option(
@@ -200,8 +203,9 @@ def update(
     _print(client.change(routes.UPDATE_MEMBER, request, config_index), as_json=as_json)
 
 
-@commands.add("member drain", "--endpoints zk-2:8081")
+@commands.add("member drain", "2")
 def drain(
+    member: TargetArgument = None,
     *,
     leadership: Annotated[
         bool, typer.Option(help="Transfer leadership first if the member is the leader.")
@@ -209,36 +213,30 @@ def drain(
     as_json: JsonOption = False,
     client: Admin,
 ) -> None:
-    """Move clients off a member before stopping it.
-
-    Acts on the first address in --endpoints.
-    """
-    endpoint = client.access.endpoints[0]
+    """Move clients off a member before stopping it."""
+    endpoint = _endpoint_of(client, member)
     _print(client.drain(endpoint, leadership=leadership, undo=False), as_json=as_json)
 
 
-@commands.add("member undrain", "--endpoints zk-2:8081")
-def undrain(*, as_json: JsonOption = False, client: Admin) -> None:
-    """Let a drained member accept clients again.
-
-    Acts on the first address in --endpoints.
-    """
-    _print(client.drain(client.access.endpoints[0], leadership=False, undo=True), as_json=as_json)
+@commands.add("member undrain", "2")
+def undrain(member: TargetArgument = None, *, as_json: JsonOption = False, client: Admin) -> None:
+    """Let a drained member accept clients again."""
+    _print(client.drain(_endpoint_of(client, member), leadership=False, undo=True), as_json=as_json)
 
 
-@commands.add("member shed", "20 --endpoints zk-2:8081")
+@commands.add("member shed", "20 --member 2")
 def shed(
     count: Annotated[int, typer.Argument(help="Maximum number of clients to disconnect.")],
     *,
+    member: Annotated[int | None, typer.Option(help=TARGET_HELP, min=1)] = None,
     as_json: JsonOption = False,
     client: Admin,
 ) -> None:
     """Disconnect some clients from an overloaded member. They keep their sessions.
 
-    Acts on the first address in --endpoints. ClickHouse clients stay connected, because they
-    cannot resume their sessions on another member.
+    ClickHouse clients stay connected, because they cannot resume their sessions on another member.
     """
-    _print(client.shed(client.access.endpoints[0], count), as_json=as_json)
+    _print(client.shed(_endpoint_of(client, member), count), as_json=as_json)
 
 
 @commands.add("leader transfer", "3")
@@ -288,6 +286,17 @@ def download_snapshot(
             snapshot_id = str(client.take_snapshot(endpoint)["id"])
         result = client.download(endpoint, snapshot_id, file, partial(progress, "Downloading"))
     _print(result, as_json=as_json)
+
+
+def _endpoint_of(client: AdminClient, member: int | None) -> str:
+    """Return the admin address of the member that a command disconnects clients from. Never guess among several."""
+    if member is not None:
+        return Diagnostics(client.access).endpoint_of(member)
+    if len(endpoints := client.access.endpoints) > 1:
+        raise typer.BadParameter(
+            f"pass a member ID, because --endpoints has {len(endpoints)} addresses"
+        )
+    return endpoints[0]
 
 
 def _print(response: dict[str, Any], *, as_json: bool) -> None:

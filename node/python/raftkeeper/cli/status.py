@@ -1,6 +1,7 @@
 """The `status` command."""
 
 from collections.abc import Sequence
+from dataclasses import asdict
 from datetime import timedelta
 from typing import Annotated
 
@@ -14,9 +15,11 @@ from raftkeeper.cli.connection import (
     TimeoutOption,
     parse_servers,
 )
+from raftkeeper.cli.on_call.text import format_health, paragraph
 from raftkeeper.cli.output import fail, format_table, print_json
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.health import Health, MemberReport, assess_health, probe_ensemble
+from raftkeeper.client.health import Health, MemberReport, assess_reports, probe_ensemble
+from raftkeeper.protocol.problems import Problem
 from raftkeeper.server.node_error import EXIT_FAILED
 from raftkeeper.wording import format_size
 
@@ -56,7 +59,7 @@ def status(
     tls: ClientTls,
     timeout_s: TimeoutOption = 3.0,
 ) -> None:
-    """Show the health and the members of an ensemble.
+    """Show the health, problems and members of an ensemble.
 
     One address is enough; the other members are discovered from it. This command uses the client
     port and needs no admin token. It exits with 0 if the ensemble is healthy or degraded,
@@ -67,15 +70,17 @@ def status(
     )
     if not any(report.responded for report in reports):
         fail("; ".join(report.error for report in reports), hint=UNREACHABLE_HINT)
-    health, reason = assess_health([report.condition() for report in reports])
+    health, reason, problems = assess_reports(reports)
     if as_json:
         fields = ("id", "address", "role", "state", "error", "metrics")
         members = [{name: getattr(report, name) for name in fields} for report in reports]
-        print_json({"health": health, "reason": reason, "members": members})
+        found = list(map(asdict, problems))
+        print_json({"health": health, "reason": reason, "problems": found, "members": members})
     else:
         color = {Health.HEALTHY: "green", Health.DEGRADED: "yellow"}.get(health, "red")
-        typer.echo(f"{typer.style(health.capitalize(), fg=color, bold=True)}: {reason}\n")
-        print(_format_members(reports))
+        word, _, rest = "\n".join(format_health(health, reason, problems)).partition(":")
+        typer.echo(f"{typer.style(word, fg=color, bold=True)}:{rest}\n")
+        print(_format_members(reports, problems))
         if verbose and any(report.metrics for report in reports):
             print(f"\n{_format_metrics([report for report in reports if report.metrics])}")
     if health is Health.UNAVAILABLE:
@@ -94,12 +99,13 @@ def format_metric(name: str, value: str) -> str:
     return f"{number:,}"
 
 
-def _format_members(reports: Sequence[MemberReport]) -> str:
+def _format_members(reports: Sequence[MemberReport], problems: Sequence[Problem]) -> str:
     rows: list[Sequence[object]] = [("ID", "ROLE", *COLUMNS, "ADDRESS")]
     for report in reports:
         values = [format_metric(name, report.metrics.get(name, "")) for name in COLUMNS.values()]
         rows.append((report.id, report.role, *values, report.address))
-    errors = [report.error for report in reports if report.error]
+    shown = " ".join(problem.message for problem in problems)
+    errors = [paragraph(report.error) for report in reports if report.error not in shown]
     return "\n".join([format_table(rows), *([""] if errors else []), *errors])
 
 

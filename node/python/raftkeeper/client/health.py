@@ -1,9 +1,10 @@
-"""Ensemble health checks over the client port.
+"""The rule for an ensemble's health, and the probes that collect its inputs over the client port.
 
-The checks use only the four-letter commands `mntr`, `conf` and `envi`. They need no admin token and also work against
+The probes use only the four-letter commands `mntr`, `conf` and `envi`. They need no admin token and also work against
 ZooKeeper.
 """
 
+import json
 import re
 import ssl
 from collections.abc import Sequence
@@ -11,10 +12,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import NamedTuple
 
 from raftkeeper.client.dial import dial
 from raftkeeper.protocol.addresses import CLIENT_PORT, split_address
+from raftkeeper.protocol.problems import Problem, Runbook
 from raftkeeper.protocol.serving_state import NO_LEADER, ServingState
+from raftkeeper.wording import count
 
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 """Upper bound on the response to a four-letter command."""
@@ -22,8 +26,26 @@ RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 NOT_SERVING = "not currently serving requests"
 """Part of the response of a server that accepts no sessions."""
 
-_SERVER_ID = re.compile(r"^serverId=(\d+)$", re.MULTILINE)
-_MEMBER = re.compile(r"^server\.(\d+)=[^;\n]*(?:;(.*))?$", re.MULTILINE)
+DRAINED = "is drained, so it accepts no clients"
+
+_URGENCY: dict[str, int] = {runbook: rank for rank, runbook in enumerate(Runbook)}
+_STATE_RUNBOOKS = {
+    ServingState.READ_ONLY: Runbook.QUORUM_LOST,
+    ServingState.DRAINING: Runbook.MEMBER_DRAINED,
+    ServingState.ELECTING: Runbook.NO_LEADER,
+    ServingState.NO_QUORUM: Runbook.NO_LEADER,
+    ServingState.DISK_FULL: Runbook.WRITES_REJECTED,
+    ServingState.LOG_STALLED: Runbook.STORAGE_STALL,
+    ServingState.DISK_STALLED: Runbook.STORAGE_STALL,
+    ServingState.CATCHING_UP: Runbook.MEMBER_LAGGING,
+    ServingState.OUT_OF_MEMORY: Runbook.OUT_OF_MEMORY,
+    ServingState.DIVERGED: Runbook.STATE_DIVERGED,
+    ServingState.CORRUPT: Runbook.DATA_CORRUPTION,
+}
+
+_SERVER_ID = re.compile(r"\bserverId=(\d+)")
+_MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;(\S*))?")
+_PROBLEMS = re.compile(r"^raftkeeper\.problems=(.*)$", re.MULTILINE)
 _STATE = re.compile(r"^raftkeeper\.state=(.*)\nraftkeeper\.reason=(.*)$", re.MULTILINE)
 _WILDCARD_HOSTS = ("0.0.0.0:", "[::]:", "[0:0:0:0:0:0:0:0]:")
 
@@ -41,26 +63,40 @@ class Health(StrEnum):
 
     HEALTHY = "healthy"
     DEGRADED = "degraded"
-    """Serving, but a member is down or lagging, or some writes are rejected."""
+    """Serving, but with at least one problem."""
     UNAVAILABLE = "unavailable"
     """No reachable member accepts sessions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberCondition:
-    """The state of one member, used as input to `assess_health`. It is read from `mntr` or the admin API."""
+    """The state of one member, used as input to `assess_health`. It is read from the client port or the admin API."""
 
+    id: int | None
     name: str
+    voter: bool
     responded: bool
-    unreachable: bool
-    """Whether a request to the member failed. False if no request was sent because its address is unknown."""
-    serving: bool = False
+    error: str = ""
+    """Why the member did not respond. Empty if no request was sent, because its address is unknown."""
+    state: ServingState | None = None
+    """None if the member did not respond, or is not serving and does not say why."""
+    in_sync: bool | None = None
+    """Whether the leader reports the member in sync, or None if that is unknown."""
     standalone: bool = False
-    memory_alarm: bool = False
-    fault: str = ""
-    """The `fault` of the member's state, which is printed after its name."""
+    problems: tuple[Problem, ...] = ()
+    """The problems that the member reports."""
     replication: tuple[int, int] | None = None
     """The number of voters in sync and the total number of voters. Only the leader reports these."""
+
+
+class Assessment(NamedTuple):
+    """The health of an ensemble."""
+
+    health: Health
+    reason: str
+    """The message of the first problem, or a summary if there are none."""
+    problems: tuple[Problem, ...]
+    """The current problems, most urgent first."""
 
 
 @dataclass(slots=True)
@@ -84,22 +120,9 @@ class MemberReport:
     """
     has_plaintext_port: bool = False
     """Whether the server has a plaintext port, in which case it advertises that one."""
-
-    def condition(self) -> MemberCondition:
-        """Extract the inputs to `assess_health` from the metrics."""
-        metrics, replication = self.metrics, None
-        if self.role == "leader" and {"quorum_size", "synced_followers"} <= metrics.keys():
-            replication = int(metrics["synced_followers"]) + 1, int(metrics["quorum_size"])
-        return MemberCondition(
-            name=f"member {self.id}" if self.id else self.address,
-            responded=self.responded,
-            unreachable=bool(self.error) and not self.responded,
-            serving=self.state is not None and self.state.is_serving,
-            standalone=self.role == "standalone",
-            memory_alarm=metrics.get("memory_alarm") == "1",
-            fault=self.state.fault if self.state else "is not serving clients",
-            replication=replication,
-        )
+    observers: frozenset[int] = frozenset()
+    """The members in `peers` that do not vote."""
+    problems: tuple[Problem, ...] = ()
 
 
 def send_command(
@@ -172,55 +195,150 @@ def _probe(
         )
     except NotServing as error:
         report.role, report.error = "not serving", str(error)
-        # ZooKeeper reports no state, and a later release may report one that is unknown here.
-        with suppress(ProbeError, ValueError):
-            if match := _STATE.search(send_command(address, "envi", timeout_s, tls)):
-                report.error += f": {match[2]}" if match[2] else ""
-                report.role = report.state = ServingState(match[1])
     except ProbeError as error:
         report.role, report.error = "unreachable", str(error)
         return report
     report.responded = True
-    # `conf` only provides this member's ID and the addresses of its peers. The health report is still useful
-    # without them, so ignore a failure.
-    with suppress(ProbeError):
-        conf = send_command(address, "conf", timeout_s, tls)
-        if match := _SERVER_ID.search(conf):
-            report.id = int(match[1])
-        report.has_plaintext_port = bool(re.search(r"^clientPort=[1-9]", conf, re.MULTILINE))
-        report.peers = {
-            int(peer): "" if client.startswith(_WILDCARD_HOSTS) else client
-            for peer, client in _MEMBER.findall(conf)
-        }
+    # The health report is still useful without these commands, which the server may not allow.
+    details = ""
+    for command in ("conf", "envi"):
+        with suppress(ProbeError):
+            details += send_command(address, command, timeout_s, tls) + "\n"
+    _read_details(report, details)
     return report
 
 
-def assess_health(members: Sequence[MemberCondition]) -> tuple[Health, str]:
-    """Return the ensemble's health and the reason for it."""
-    faulty = [member for member in members if member.responded and member.fault]
-    problems = [f"{member.name} {member.fault}" for member in faulty]
-    if not any(member.serving for member in members):
-        if {member.fault for member in members if member.responded} <= {NO_LEADER}:
-            return Health.UNAVAILABLE, "no reachable member has a leader"
-        return Health.UNAVAILABLE, "; ".join(["no reachable member is serving clients", *problems])
-    if any(member.memory_alarm for member in members):
-        problems.insert(0, "the memory alarm is active, so writes that add data are rejected")
-    summary = _replication_summary(members, problems)
-    return (Health.DEGRADED, "; ".join(problems)) if problems else (Health.HEALTHY, summary)
+def _read_details(report: MemberReport, details: str) -> None:
+    """Complete a report from the output of `conf` and `envi`. ZooKeeper's has no state or problems."""
+    if match := _SERVER_ID.search(details):
+        report.id = int(match[1])
+    report.has_plaintext_port = bool(re.search(r"\bclientPort=[1-9]", details))
+    members = _MEMBER.findall(details)
+    report.peers = {
+        int(peer): "" if client.startswith(_WILDCARD_HOSTS) else client
+        for peer, _, client in members
+    }
+    report.observers = frozenset(
+        int(peer) for peer, spec, _ in members if spec.endswith(":observer")
+    )
+    with suppress(ValueError):  # a later release may report a state that is unknown here
+        if report.state is None and (match := _STATE.search(details)):
+            report.error += f": {match[2]}" if match[2] else ""
+            report.role = report.state = ServingState(match[1])
+    with suppress(ValueError, TypeError):
+        if match := _PROBLEMS.search(details):
+            report.problems = tuple(
+                Problem(
+                    runbook=str(runbook),
+                    message=str(message),
+                    member_id=member_id and int(member_id),
+                )
+                for runbook, message, member_id in json.loads(match[1])
+            )
+            return
+    if "raftkeeper" in report.metrics.get("version", ""):
+        report.error = (
+            f"{report.address} did not answer envi, so its disk and files were not checked"
+        )
+    if report.metrics.get("memory_alarm") == "1":
+        message = "writes that add data are rejected, because of the memory alarm"
+        report.problems = (Problem(runbook=Runbook.MEMORY_ALARM, message=message),)
 
 
-def _replication_summary(members: Sequence[MemberCondition], problems: list[str]) -> str:
-    """Return a summary of how many voters are in sync, and append any replication problems to `problems`."""
-    replication = next((member.replication for member in members if member.replication), None)
-    if replication is None:
-        if unreachable := sum(member.unreachable for member in members):
-            problems.append(f"{unreachable} of {len(members)} servers unreachable")
-        is_standalone = all(member.standalone for member in members)
-        return "standalone node" if is_standalone else "the ensemble has a leader"
-    # Use the leader's count of synced followers, because a member can be healthy but unreachable
-    # from this host.
-    in_sync, voters = replication
-    summary = f"{in_sync} of {voters} voters in sync"
-    if in_sync < voters:
-        problems.append(summary)
-    return summary
+def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
+    """Return the health of an ensemble from the result of `probe_ensemble`."""
+    peers = {member for report in reports for member in report.peers}
+    observers = {member for report in reports for member in report.observers}
+    leader = next((one.metrics for one in reports if "synced_followers" in one.metrics), {})
+    voters_in_sync = int(leader.get("synced_followers", 0)) + 1
+    voters = int(leader.get("quorum_size", len(reports) - len(observers)))
+    # The leader reports only totals, so a member is known to be in sync only if all of its kind are.
+    in_sync = {
+        True: voters_in_sync >= voters,
+        False: int(leader.get("synced_observers", 0)) >= len(observers),
+    }
+    return assess_health(
+        [
+            MemberCondition(
+                id=report.id,
+                name=f"member {report.id}" if report.id else report.address,
+                voter=report.id in peers - observers or not peers,
+                responded=report.responded,
+                error="" if report.responded else report.error,
+                state=report.state,
+                in_sync=True if leader and in_sync[report.id not in observers] else None,
+                standalone=report.role == "standalone",
+                problems=report.problems,
+                replication=(voters_in_sync, voters)
+                if leader and report.metrics is leader
+                else None,
+            )
+            for report in reports
+        ]
+    )
+
+
+def assess_health(members: Sequence[MemberCondition]) -> Assessment:
+    """Return the ensemble's health and problems. Every tool that reports health uses this rule."""
+    is_serving = any(member.state and member.state.is_serving for member in members)
+    problems = [problem for member in members if (problem := _find_member_problem(member))]
+    # Members report a problem of the shared state separately, with slightly different figures.
+    shared = {one.runbook: one for m in members for one in m.problems if one.member_id is None}
+    problems += [one for m in members for one in m.problems if one.member_id is not None]
+    problems = list(dict.fromkeys([*problems, *shared.values()]))
+    problems.sort(key=lambda problem: _URGENCY.get(problem.runbook, len(_URGENCY)))
+    summary = (
+        "standalone node" if all(m.standalone for m in members) else "the ensemble has a leader"
+    )
+    # Use the leader's count of synced followers, because a member can be healthy but unreachable from this host.
+    in_sync, voters = next((m.replication for m in members if m.replication), (0, 0))
+    if voters:
+        summary = f"{in_sync} of {voters} voters in sync"
+    if not is_serving:
+        others = [one for one in problems if one.runbook != Runbook.NO_LEADER]
+        problems = [_explain_outage(members, problems), *others]
+    elif in_sync < voters:
+        is_down = any(member.voter and not member.responded for member in members)
+        runbook = Runbook.MEMBER_DOWN if is_down else Runbook.MEMBER_LAGGING
+        problems.insert(0, Problem(runbook=runbook, message=f"{summary}, {voters // 2 + 1} needed"))
+    if not problems:
+        return Assessment(Health.HEALTHY, summary, ())
+    health = Health.DEGRADED if is_serving else Health.UNAVAILABLE
+    return Assessment(health, problems[0].message, tuple(problems))
+
+
+def _find_member_problem(member: MemberCondition) -> Problem | None:
+    """Return why a member does not serve clients or follow the leader, or None if it does."""
+    state, runbook = member.state, Runbook.MEMBER_DOWN
+    if not member.responded:
+        if member.in_sync or not member.error:
+            return None
+        phrase = f"is unreachable ({member.error})"
+    elif state is None:
+        phrase = "is not serving clients"
+    elif not state.is_serving:
+        phrase, runbook = state.fault or DRAINED, _STATE_RUNBOOKS.get(state, runbook)
+    elif member.in_sync is False:
+        phrase, runbook = "is not in sync with the leader", Runbook.MEMBER_LAGGING
+    else:
+        return None
+    return Problem(runbook=runbook, message=f"{member.name} {phrase}", member_id=member.id)
+
+
+def _explain_outage(members: Sequence[MemberCondition], problems: Sequence[Problem]) -> Problem:
+    """Return why no member serves clients, given the members' own problems in order of urgency."""
+    voters = {member.name: member for member in members if member.voter}.values()
+    reached, quorum = sum(voter.responded for voter in voters), len(voters) // 2 + 1
+    votes = f"{reached} of {count(len(voters), 'voter')}, {quorum} needed"
+    # Only a member that has a leader reports that it is drained.
+    has_leader = any(member.state is ServingState.DRAINING for member in members)
+    if not any(member.responded for member in members):
+        return Problem(runbook=Runbook.QUORUM_LOST, message="no member responded")
+    if reached < quorum and not has_leader:
+        return Problem(runbook=Runbook.QUORUM_LOST, message=f"no quorum: reached {votes}")
+    if all(
+        member.state and member.state.fault == NO_LEADER for member in members if member.responded
+    ):
+        return Problem(runbook=Runbook.NO_LEADER, message="no reachable member has a leader")
+    runbook = Runbook.MEMBER_DRAINED if has_leader else problems[0].runbook
+    return Problem(runbook=runbook, message="no reachable member is serving clients")

@@ -16,7 +16,16 @@ from yarl import URL
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.console.context import CONSOLE, Console
 from raftkeeper.console.options import ConsoleError, ConsoleOptions
-from raftkeeper.console.pages import account, activity, edits, history, overview, sessions, tree
+from raftkeeper.console.pages import (
+    account,
+    activity,
+    edits,
+    history,
+    overview,
+    runbook,
+    sessions,
+    tree,
+)
 from raftkeeper.console.rendering import show_errors
 from raftkeeper.console.security import add_headers, check_request
 from raftkeeper.protocol.addresses import format_address, is_loopback
@@ -24,7 +33,7 @@ from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import set_up_logging
 from raftkeeper.server.node_error import NodeError
 
-SECTIONS: Final = (account, overview, tree, edits, history, sessions, activity)
+SECTIONS: Final = (account, overview, tree, edits, history, sessions, activity, runbook)
 
 BODY_BYTES_MAX: Final = 5 << 20
 """Maximum size of a request body. It leaves room for a 1 MiB value after base64 and URL encoding."""
@@ -108,6 +117,7 @@ async def serving(options: ConsoleOptions, announce: Callable[[str], None]) -> A
 def _build_app(console: Console) -> web.Application:
     app = web.Application(middlewares=[show_errors, check_request], client_max_size=BODY_BYTES_MAX)
     app[CONSOLE] = console
+    app.cleanup_ctx.append(overview.keep_samples)
     app.on_response_prepare.append(add_headers)
     public_url = console.options.public_url
     prefix = "" if public_url is None else public_url.path.rstrip("/")

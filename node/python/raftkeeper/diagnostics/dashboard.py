@@ -48,8 +48,9 @@ def collect_dashboard(diagnostics: Diagnostics, limit: int) -> Dashboard:
     # Members timestamp their own samples, and the local clock may be skewed. Compute the cutoff time from a
     # member's clock.
     since_ms = overview.summary.now_ms - SAMPLE_AGE_MS_MAX if overview.summary else 0
-    series = attempt(lambda: diagnostics.series(since_ms=since_ms))
-    members = series.members if series else ()
+    series = diagnostics.series(since_ms=since_ms)
+    failed = {failure.member_id for failure in series.failures}
+    members = [one for one in series.members if one.member_id not in failed]
     return Dashboard(
         overview=overview,
         load={one.member_id: one.samples[-1] for one in members if one.samples},

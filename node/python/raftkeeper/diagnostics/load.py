@@ -1,29 +1,42 @@
 """Merges the members' load statistics. Each member measures only its own clients."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from dataclasses import asdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import asdict, replace
+from typing import TypeVar
 
-from raftkeeper.diagnostics.fanout import Members, Responses, merge_failures
+from raftkeeper.client.admin import AdminError
+from raftkeeper.diagnostics.fanout import (
+    Members,
+    Responses,
+    describe_failure,
+    merge_failures,
+    now_ms,
+)
 from raftkeeper.diagnostics.reports import (
     ActiveThrottle,
     ActivityReport,
     MemberSeries,
     MemberSlowRequest,
     PathLoad,
+    Rates,
     SeriesReport,
+    SourceLoad,
     ThrottlesReport,
 )
 from raftkeeper.diagnostics.sessions import collect_sessions
 from raftkeeper.protocol import admin_routes as routes
-from raftkeeper.protocol.admin_models.member import SeriesQuery
+from raftkeeper.protocol.admin_models.member import SERIES_MS, SeriesQuery
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.admin_models.sessions import (
     ActivityQuery,
     HotPath,
+    HotSource,
     SessionsQuery,
     Throttles,
 )
+
+RowT = TypeVar("RowT", HotPath, HotSource)
 
 PATHS_PER_MEMBER_MIN = 50
 """Minimum number of busiest paths to request from each member, even if fewer are shown.
@@ -32,21 +45,45 @@ A path can be the busiest in the ensemble without being the busiest on any singl
 """
 
 
-def collect_series(members: Members, since_ms: int) -> SeriesReport:
-    """Return each member's load samples since the Unix time `since_ms`."""
-    responses = members.ask_all(routes.SERIES, SeriesQuery(since_ms=since_ms))
-    return SeriesReport(
-        collected_ms=responses.collected_ms,
-        failures=responses.failures,
-        members=tuple(
-            MemberSeries(member_id=member, interval_ms=series.interval_ms, samples=series.samples)
-            for member, series in sorted(responses.by_member.items())
-        ),
-    )
+class SeriesHistory:
+    """Keeps each member's samples, so that they remain available when the member stops or restarts."""
+
+    def __init__(self) -> None:
+        self._kept: dict[int, MemberSeries] = {}
+
+    def collect(self, members: Members, since_ms: int) -> SeriesReport:
+        """Return each member's load samples since the Unix time `since_ms`. Never raises."""
+        kept = {member: one for member, one in self._kept.items() if member in members.endpoints}
+        try:
+            responses = members.ask_all(routes.SERIES, SeriesQuery(since_ms=since_ms))
+        except AdminError as error:
+            failures = tuple(describe_failure(*pair, error) for pair in members.endpoints.items())
+        else:
+            failures = responses.failures
+            for member, series in responses.by_member.items():
+                old = kept[member].samples if member in kept else ()
+                by_time = {sample.time_ms: sample for sample in (*old, *series.samples)}
+                samples = tuple(by_time[time_ms] for time_ms in sorted(by_time))
+                kept[member] = MemberSeries(
+                    member_id=member, interval_ms=series.interval_ms, samples=samples
+                )
+        # Use the members' clocks, which stamped the samples.
+        newest_ms = max(
+            (one.samples[-1].time_ms for one in kept.values() if one.samples), default=0
+        )
+        self._kept = kept = {
+            member: _since(one, newest_ms - SERIES_MS) for member, one in kept.items()
+        }
+        recent = tuple(_since(kept[member], since_ms) for member in sorted(kept))
+        return SeriesReport(collected_ms=now_ms(), failures=failures, members=recent)
+
+
+def _since(series: MemberSeries, since_ms: int) -> MemberSeries:
+    return replace(series, samples=tuple(one for one in series.samples if one.time_ms > since_ms))
 
 
 def collect_activity(members: Members, limit: int) -> ActivityReport:
-    """Return the busiest clients, the hottest paths and the latest slow requests, at most `limit` of each."""
+    """Return the busiest sources of load, the hottest paths and the latest slow requests, at most `limit` of each."""
     clients = collect_sessions(members, SessionsQuery(order="requests", limit=limit))
     hot = members.ask_all(routes.HOT_PATHS, ActivityQuery(limit=max(limit, PATHS_PER_MEMBER_MIN)))
     slow = members.ask_all(routes.SLOW_REQUESTS, ActivityQuery(limit=limit))
@@ -61,6 +98,9 @@ def collect_activity(members: Members, limit: int) -> ActivityReport:
     return ActivityReport(
         collected_ms=clients.collected_ms,
         failures=merge_failures(clients.failures, hot.failures, slow.failures, throttles.failures),
+        addresses=merge_sources((table.window_ms, table.addresses) for table in tables)[:limit],
+        identities=merge_sources((table.window_ms, table.identities) for table in tables)[:limit],
+        operations=merge_sources((table.window_ms, table.operations) for table in tables)[:limit],
         clients=clients.sessions,
         paths=merge_paths((table.window_ms, table.paths) for table in tables)[:limit],
         parents=merge_paths((table.window_ms, table.parents) for table in tables)[:limit],
@@ -71,27 +111,42 @@ def collect_activity(members: Members, limit: int) -> ActivityReport:
 
 
 def merge_paths(tables: Iterable[tuple[int, Sequence[HotPath]]]) -> tuple[PathLoad, ...]:
-    """Sum each path's request rates over all members, and return the busiest paths first.
+    """Sum each path's rates over all members, and return the busiest paths first.
 
-    `tables` holds one (window length in milliseconds, request counts per path) pair for each member.
+    `tables` holds one (window length in milliseconds, request counts) pair for each member.
     """
-    by_path: defaultdict[str, list[tuple[float, HotPath]]] = defaultdict(list)
+    return tuple(
+        PathLoad(path=row.path, session_id=row.session, **asdict(load))
+        for row, load in _merge(tables, lambda row: row.path)
+    )
+
+
+def merge_sources(tables: Iterable[tuple[int, Sequence[HotSource]]]) -> tuple[SourceLoad, ...]:
+    """Like `merge_paths`, but for addresses, identities or operations."""
+    merged = _merge(tables, lambda row: row.name)
+    return tuple(SourceLoad(name=row.name, **asdict(load)) for row, load in merged)
+
+
+def _merge(
+    tables: Iterable[tuple[int, Sequence[RowT]]], key: Callable[[RowT], str]
+) -> list[tuple[RowT, Rates]]:
+    """Return each key's row from its busiest member, with its total load, busiest first."""
+    by_key: defaultdict[str, list[tuple[float, RowT]]] = defaultdict(list)
     for window_ms, table in tables:
         for row in table:
-            by_path[row.path].append((max(window_ms, 1) / 1000, row))
-    loads = [
-        PathLoad(
-            path=path,
-            reads_per_second=round(sum(row.reads / window_s for window_s, row in rows), 1),
-            writes_per_second=round(sum(row.writes / window_s for window_s, row in rows), 1),
-            bytes_per_second=round(sum(row.bytes / window_s for window_s, row in rows), 1),
-            session_id=max(
-                (row for _, row in rows), key=lambda row: row.reads + row.writes
-            ).session,
+            by_key[key(row)].append((max(window_ms, 1) / 1000, row))
+    merged = [
+        (
+            max((row for _, row in rows), key=lambda row: row.reads + row.writes),
+            Rates(
+                reads_per_second=round(sum(row.reads / window_s for window_s, row in rows), 1),
+                writes_per_second=round(sum(row.writes / window_s for window_s, row in rows), 1),
+                bytes_per_second=round(sum(row.bytes / window_s for window_s, row in rows), 1),
+            ),
         )
-        for path, rows in by_path.items()
+        for rows in by_key.values()
     ]
-    return tuple(sorted(loads, key=lambda load: -load.reads_per_second - load.writes_per_second))
+    return sorted(merged, key=lambda pair: -pair[1].reads_per_second - pair[1].writes_per_second)
 
 
 def report_throttles(responses: Responses[Throttles]) -> ThrottlesReport:

@@ -5,6 +5,8 @@
     kazoo        <ID>__lock__N and <ID>__rlock__N                            the lowest N
     sequential   other ephemeral sequential children                         the lowest N
     ephemeral    one ephemeral znode, which the waiters watch                its owner
+    semaphore    kazoo: <ID>, with the waiters in <path>-__lock__            every lease
+                 Curator: leases/_c_<UUID>-lease-N, with the waiters in locks
 
 In a read-write lock, all readers ahead of the first writer in the queue hold the lock together.
 """
@@ -14,11 +16,10 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile
-from typing import Literal
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import Members, merge_failures
-from raftkeeper.diagnostics.reports import Contender, LockReport
+from raftkeeper.diagnostics.reports import Contender, LockReport, Recipe
 from raftkeeper.diagnostics.sessions import find_sessions
 from raftkeeper.diagnostics.znodes import collect_children, collect_znode
 from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
@@ -40,9 +41,8 @@ Each lookup costs one request per member.
 _SEQUENTIAL = re.compile(r"(?P<prefix>.*)(?P<sequence>[0-9]{10})", re.DOTALL)
 _CURATOR = re.compile(r"(_c_[0-9a-f-]{37})(lock-|latch-|lease-|__READ__|__WRIT__)")
 _KAZOO = re.compile(r"[0-9a-f]{32}__r?lock__")
+_KAZOO_LEASE = re.compile(r"[0-9a-f]{32}")
 _SHARED_SUFFIXES = ("__READ__", "__rlock__", "read-", "lease-")
-
-Recipe = Literal["curator", "kazoo", "sequential", "ephemeral", "none"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
         queue = queue_of_ephemeral(root.znode)
     else:
         children, total = _list_children(members, path)
-        queue = queue_of_children(path, children, total)
+        queue = _find_semaphore(members, path, children) or queue_of_children(path, children, total)
         for contender in (*queue.holders, *queue.waiters)[:WATCH_CHECKS_MAX]:
             watches += _find_watches(members, contender.path or path)
     holders, waiters = queue.holders[:limit], queue.waiters[:limit]
@@ -145,7 +145,7 @@ def queue_of_children(path: str, children: Sequence[Child], total: int) -> Queue
                 f"The children include {count(ephemerals, 'ephemeral znode')} without a sequence "
                 "number. If one of them is the lock, use its path."
             )
-        return Queue("none", (), (), tuple(notes))
+        return Queue("unknown" if ephemerals else "none", (), (), tuple(notes))
     entries.sort(key=lambda entry: entry[0])
     queue = tuple(contender for _, _, contender in entries)
     holders = tuple(takewhile(lambda one: one.mode == "shared", queue)) or queue[:1]
@@ -155,6 +155,35 @@ def queue_of_children(path: str, children: Sequence[Child], total: int) -> Queue
     if any("lease-" in posixpath.basename(holder.path or "") for holder in holders):
         notes.append("These are semaphore leases. The newest may still be waiting for a free one.")
     return Queue(entries[0][1], holders, queue[len(holders) :], tuple(notes))
+
+
+def _find_semaphore(members: Members, path: str, children: Sequence[Child]) -> Queue | None:
+    """Return the holders and waiters of the semaphore at `path`, or None if its children are not a semaphore's."""
+
+    def queue_at(parent: str) -> tuple[Contender, ...]:
+        try:
+            queue = queue_of_children(parent, *_list_children(members, parent))
+        except AdminError as error:
+            if (
+                error.code != "NO_NODE"
+            ):  # Curator's parents are containers, which are deleted when empty
+                raise
+            return ()
+        return queue.holders + queue.waiters
+
+    if children and all(_KAZOO_LEASE.fullmatch(child.name) for child in children):
+        owned = [child for child in children if child.kind == "ephemeral"]
+        leases = tuple(_contender(posixpath.join(path, child.name), child.stat) for child in owned)
+        waiters = queue_at(f"{path}-__lock__")
+    elif {child.name for child in children} in ({"leases"}, {"leases", "locks"}):
+        leases, waiters = (queue_at(posixpath.join(path, name)) for name in ("leases", "locks"))
+        # Curator's first waiter creates its lease, and then waits until it is within the limit.
+        if leases and waiters and leases[-1].session_id == waiters[0].session_id:
+            leases = leases[:-1]
+    else:
+        return None
+    holders = tuple(replace(lease, mode="shared") for lease in leases)
+    return Queue("semaphore", holders, waiters) if holders else None
 
 
 def _recipe_of(prefix: str) -> Recipe:

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from raftkeeper.client.admin import AdminError
-from raftkeeper.client.health import Health, MemberCondition, assess_health
+from raftkeeper.client.health import MemberCondition, assess_health
 from raftkeeper.diagnostics.fanout import Fanout, describe_failure, now_ms, unknown_address
 from raftkeeper.diagnostics.quorum import check_stop
 from raftkeeper.diagnostics.reports import Failure, MemberState, Overview
@@ -77,21 +77,24 @@ def build_overview(
             for peer in sorted(newest.members, key=lambda peer: peer.id)
         ]
     else:
-        members = [_as_unreachable(member) for member in known]
+        # No member has loaded the membership yet.
+        peers = {one: MemberState(id=one, endpoint=endpoints[one]) for one in summaries} | previous
+        members = [_as_unreachable(peers[one]) for one in sorted(peers)]
     members = [
         _with_summary(member, summaries[member.id], collected_ms)
         if member.id in summaries
         else member
         for member in members
     ]
-    health, reason = assess_health([_condition(member, members, leader) for member in members])
-    if newest is None:
-        health, reason = Health.UNAVAILABLE, "no member responded"
+    health, reason, problems = assess_health(
+        [_condition(member, members, leader, errors) for member in members]
+    )
     return Overview(
         collected_ms=collected_ms,
         failures=_failures(members, errors),
         health=health,
         reason=reason,
+        problems=problems,
         leader_id=(newest.leader_id or None) if newest else None,
         access=newest.access if newest else None,
         summary=newest,
@@ -154,14 +157,13 @@ def _describe_peer(
     return MemberState(
         id=peer.id,
         zone=peer.zone,
-        role="unreachable",
         voter=peer.role != "learner",
         endpoint=endpoint,
         client_address=peer.client_address,
-        reachable=False,
         in_sync=in_sync,
         lag_entries=peer.lag_entries if leader else None,
         problems=("is not in sync with the leader",) if in_sync is False else (),
+        ineligible=peer.ineligible or "",
         summary=previous.summary if previous else None,
         observed_ms=previous.observed_ms if previous else None,
     )
@@ -185,24 +187,27 @@ def _with_summary(member: MemberState, summary: Summary, observed_ms: int) -> Me
 
 
 def _condition(
-    member: MemberState, members: Sequence[MemberState], leader: Summary | None
+    member: MemberState,
+    members: Sequence[MemberState],
+    leader: Summary | None,
+    errors: Mapping[str, AdminError],
 ) -> MemberCondition:
-    name, summary = f"member {member.id}", member.summary
-    if summary is None or not member.reachable:
-        return MemberCondition(name=name, responded=False, unreachable=True)
+    summary = member.summary if member.reachable else None
     voters = [one for one in members if one.voter]
     standalone = len(members) == 1
     replication = None
-    if summary is leader and not standalone:
+    if leader and summary is leader and not standalone:
         replication = sum(bool(voter.in_sync) for voter in voters), len(voters)
     return MemberCondition(
-        name=name,
-        responded=True,
-        unreachable=False,
-        serving=summary.serving,
+        id=member.id,
+        name=f"member {member.id}",
+        voter=member.voter,
+        responded=member.reachable,
+        error="" if summary else str(errors.get(member.endpoint) or unknown_address(member.id)),
+        state=summary.state if summary else None,
+        in_sync=member.in_sync,
         standalone=standalone,
-        memory_alarm=summary.memory_level == "alarm",
-        fault=summary.state.fault,
+        problems=summary.problems if summary else (),
         replication=replication,
     )
 

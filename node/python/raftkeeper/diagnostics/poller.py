@@ -1,7 +1,6 @@
 """A cache of query results, shared by all viewers so that the load on the members does not grow with their number.
 
-There is no background polling: a query runs only when a viewer requests it. Each member records its own history, so
-no data is lost while nobody is watching.
+A query runs only when a caller requests it.
 """
 
 import threading

@@ -1,4 +1,4 @@
-"""Checks whether a member can be stopped without losing quorum. When in doubt, the stop is reported as unsafe."""
+"""Checks whether a member can be stopped without an outage. When in doubt, the stop is reported as unsafe."""
 
 from collections.abc import Sequence
 
@@ -10,13 +10,20 @@ from raftkeeper.wording import count
 def check_stop(
     member: MemberState, members: Sequence[MemberState], leader: Summary | None
 ) -> StopCheck:
-    """Return the effect on the quorum of stopping `member`, which is one of `members`.
+    """Return the effect of stopping `member`, which is one of `members`.
 
     `leader` is None if the leader did not respond.
     """
     voters = [one for one in members if one.voter]
     quorum = len(voters) // 2 + 1
-    healthy = [voter for voter in voters if voter.in_sync and not voter.problems]
+    # A drained voter still votes. One that did not respond may have a fault that only the leader has heard of.
+    healthy = [
+        voter
+        for voter in voters
+        if voter.in_sync and not voter.problems and (voter.reachable or not voter.ineligible)
+    ]
+    others = [one for one in members if one.id != member.id]
+    serving = [one for one in others if one.state and one.state.is_serving]
     remaining = [voter for voter in healthy if voter.id != member.id]
     safe = False
     if leader is None:
@@ -39,7 +46,11 @@ def check_stop(
         for voter in voters:
             if voter.problems and voter.id != member.id:
                 reason += f"; member {voter.id} {' and '.join(voter.problems)}"
-    effects = _effects(member, remaining, quorum) if safe else []
+    if safe and not serving:
+        safe = False
+        reasons = (f"member {one.id} {_why_not_serving(one)}" for one in others)
+        reason = "; ".join(["no other member is known to accept clients", *reasons])
+    effects = _effects(member, remaining, serving, quorum) if safe else []
     return StopCheck(
         member_id=member.id,
         safe=safe,
@@ -52,8 +63,23 @@ def check_stop(
     )
 
 
-def _effects(member: MemberState, remaining: Sequence[MemberState], quorum: int) -> list[str]:
+def _why_not_serving(member: MemberState) -> str:
+    return "did not respond" if member.state is None else member.state.fault or "is drained"
+
+
+def _effects(
+    member: MemberState,
+    remaining: Sequence[MemberState],
+    serving: Sequence[MemberState],
+    quorum: int,
+) -> list[str]:
     effects = []
+    if not any(one.voter for one in serving):
+        effects.append(
+            "Only observers will accept clients. Check that the clients know their addresses."
+        )
+    elif len(serving) == 1:
+        effects.append(f"Only member {serving[0].id} will accept clients.")
     if member.voter and len(remaining) == quorum:
         effects.append("The ensemble cannot tolerate another failure until this member is back.")
     if member.role == "leader":

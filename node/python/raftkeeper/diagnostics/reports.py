@@ -12,8 +12,11 @@ from raftkeeper.client.health import Health
 from raftkeeper.protocol.admin_models.member import EventKind, LogLevel, Sample, Summary
 from raftkeeper.protocol.admin_models.sessions import EndedSession, Session, SlowRequest
 from raftkeeper.protocol.admin_models.tree import Child, SubtreeUsage, Watch, Znode
+from raftkeeper.protocol.problems import Problem
+from raftkeeper.protocol.serving_state import ServingState
 
 SessionOrder = Literal["requests", "bytes", "watches", "ephemerals", "id"]
+Recipe = Literal["curator", "kazoo", "semaphore", "sequential", "ephemeral", "unknown", "none"]
 TimelineKind = Literal[EventKind, "session"]
 
 
@@ -41,11 +44,11 @@ class Report:
 
 @dataclass(frozen=True, kw_only=True)
 class StopCheck:
-    """The effect of stopping one member on the quorum."""
+    """The effect of stopping one member on the quorum and on clients."""
 
     member_id: int
     safe: bool
-    """Whether the ensemble is certain to keep its quorum without this member."""
+    """Whether the ensemble is certain to keep its quorum, and a member that accepts clients, without this member."""
     reason: str
     voters: int
     quorum: int
@@ -61,22 +64,30 @@ class MemberState:
     """One member, as seen by itself and by the leader."""
 
     id: int
-    zone: str
-    role: str
+    zone: str = ""
+    role: str = "unreachable"
     """The member's own `Summary.role`, or "unreachable" if it did not respond."""
-    voter: bool
+    voter: bool = True
     endpoint: str
     """The admin address, or empty if it is unknown."""
-    client_address: str
-    reachable: bool
-    in_sync: bool | None
+    client_address: str = ""
+    reachable: bool = False
+    in_sync: bool | None = None
     """Whether the leader is replicating to this member without a backlog. None if the leader did not respond."""
-    lag_entries: int | None
-    problems: tuple[str, ...]
-    summary: Summary | None
+    lag_entries: int | None = None
+    problems: tuple[str, ...] = ()
+    """Why the member cannot be relied on for a quorum, as phrases that follow its name."""
+    ineligible: str = ""
+    """Why the member has told the leader that it should not lead."""
+    summary: Summary | None = None
     """The member's latest summary. For an unreachable member, this is the last one that it returned."""
-    observed_ms: int | None
+    observed_ms: int | None = None
     """The Unix time at which `summary` was received."""
+
+    @property
+    def state(self) -> ServingState | None:
+        """The member's current state, or None if it did not respond."""
+        return self.summary.state if self.summary and self.reachable else None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,6 +96,8 @@ class Overview(Report):
 
     health: Health
     reason: str
+    problems: tuple[Problem, ...]
+    """The current problems, most urgent first. `reason` is the message of the first."""
     leader_id: int | None
     access: Literal["reader", "admin"] | None
     """The role of the admin token or certificate. None if no member responded."""
@@ -153,7 +166,8 @@ class LockReport(Report):
     """The holders of a lock and its queue."""
 
     path: str
-    recipe: Literal["curator", "kazoo", "sequential", "ephemeral", "none"]
+    recipe: Recipe
+    """The kind of lock. It is "unknown" if the znode has ephemeral children that fit no known recipe."""
     holders: tuple[Contender, ...]
     waiters: tuple[Contender, ...]
     """The first waiters in the queue, in the order in which they will acquire the lock."""
@@ -240,13 +254,26 @@ class ClosePreview(Report):
 
 
 @dataclass(frozen=True, kw_only=True)
-class PathLoad:
-    """The estimated request rates of one path, summed over all members."""
+class Rates:
+    """Estimated rates, summed over all members. Each operation of a multi counts, and a check is a read."""
 
-    path: str
     reads_per_second: float
     writes_per_second: float
     bytes_per_second: float
+
+
+@dataclass(frozen=True, kw_only=True)
+class SourceLoad(Rates):
+    """The load of one client address, identity or operation, including sessions that have ended."""
+
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class PathLoad(Rates):
+    """The load on one path."""
+
+    path: str
     session_id: str
     """An example of a session that recently requested the path, taken from the member with the most such requests."""
 
@@ -272,6 +299,9 @@ class ActiveThrottle:
 class ActivityReport(Report):
     """The sources of the current load, busiest first, and the latest slow requests, newest first."""
 
+    addresses: tuple[SourceLoad, ...]
+    identities: tuple[SourceLoad, ...]
+    operations: tuple[SourceLoad, ...]
     clients: tuple[Session, ...]
     paths: tuple[PathLoad, ...]
     parents: tuple[PathLoad, ...]

@@ -28,7 +28,7 @@ class Diagnostics:
     Methods are thread-safe, and block for at most a small multiple of `Access.timeout_s`. Queries work without a
     quorum. Members that do not respond are listed in the report's `failures`.
 
-    Every method except `overview` raises AdminError if no member responds or the request is
+    Every method except `overview` and `series` raises AdminError if no member responds or the request is
     rejected. Its `code` is UNREACHABLE or an admin API error code, such as NO_NODE or NO_AUTH.
     """
 
@@ -44,6 +44,7 @@ class Diagnostics:
         self._fanout = Fanout(access)
         self._tracker = MemberTracker(self._fanout, access.endpoints)
         self._poller = Poller()
+        self._series = load.SeriesHistory()
         self._refresh_s = refresh_s
         self._headers: dict[str, str] = {}
 
@@ -62,16 +63,31 @@ class Diagnostics:
         return self._poller.get("overview", self._tracker.observe, self._refresh_s)
 
     def can_stop(self, member_id: int) -> reports.StopCheck:
-        """Check whether the ensemble keeps its quorum without a member. The result is never cached."""
+        """Check whether a member can be stopped without an outage. The result is never cached."""
         overview = self._tracker.observe()
         self._members(overview).only(member_id)
         return next(check for check in overview.stop_checks if check.member_id == member_id)
 
+    def endpoint_of(self, member_id: int) -> str:
+        """Return the admin address at which a member has just responded under its ID."""
+        overview = self._tracker.observe()
+        endpoint = self._members(overview).only(member_id).endpoints[member_id]
+        if failures := [one for one in overview.failures if one.member_id == member_id]:
+            raise no_response(failures)
+        return endpoint
+
     def series(self, *, since_ms: int = 0) -> reports.SeriesReport:
-        """Return up to ten minutes of throughput, latency and memory samples of each member."""
-        return self._shared(
-            ("series", since_ms), lambda members: load.collect_series(members, since_ms)
-        )
+        """Return up to ten minutes of throughput, latency and memory samples of each member. Never raises.
+
+        Samples that an earlier call fetched are included even if their member has since stopped or restarted.
+        """
+
+        def collect() -> reports.SeriesReport:
+            overview = self._poller.get("overview", self._tracker.observe, MEMBERSHIP_AGE_S)
+            members = Members(self._fanout, query_order(overview), {})
+            return self._series.collect(members, since_ms)
+
+        return self._poller.get(("series", since_ms), collect, self._refresh_s)
 
     def znode(self, path: str) -> reports.ZnodeReport:
         """Return a znode's Stat and ACL, and its watches on all members."""
@@ -151,7 +167,7 @@ class Diagnostics:
         )
 
     def activity(self, *, limit: int = 20) -> reports.ActivityReport:
-        """Return the busiest clients, the hottest paths, the latest slow requests and the throttles."""
+        """Return the sources of the load, the hottest paths, the latest slow requests and the throttles."""
         return self._shared(
             ("activity", limit), lambda members: load.collect_activity(members, limit)
         )

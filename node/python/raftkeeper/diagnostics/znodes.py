@@ -21,11 +21,7 @@ from raftkeeper.protocol.admin_models.tree import (
     UsageQuery,
     ZnodeQuery,
 )
-
-CHILD_LIST_LIMIT_BYTES = 0xFFFFF
-"""The default of `jute.maxbuffer`. A Java client drops its connection on a larger response."""
-
-CHILD_LIST_WARNING_FRACTION = 0.75
+from raftkeeper.protocol.problems import CHILD_LIST_LIMIT_BYTES, CHILD_LIST_WARNING_FRACTION
 
 SCAN_TIMEOUT_MS = 60_000
 

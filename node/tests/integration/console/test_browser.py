@@ -83,6 +83,7 @@ def test_activity_page_identifies_the_noisy_client_and_can_throttle_it(
     with staged.noisy_client() as noisy:
         tab.click("Activity")
         expect(tab.rows("Busiest clients").first).to_contain_text(noisy.session_id)
+        expect(tab.rows("Busiest identities").first).to_contain_text(noisy.user)
         expect(tab.rows("Hottest paths").first).to_contain_text(noisy.path)
         expect(tab.rows("Slow requests").filter(has_text=noisy.slow_path).first).to_be_visible()
         tab.click("Throttle…", "button")
@@ -104,6 +105,11 @@ def test_usage_page_shows_large_subtrees_and_long_child_lists(tab: Tab, staged: 
         expect(tab.rows("Longest child lists").first).to_contain_text(tree.long_child_list)
         expect(tab.page.get_by_text("1 child list is near or above")).to_be_visible()
         tab.review("usage")
+        tab.open()
+        expect(tab.page.locator("#live .banner")).to_contain_text(tree.long_child_list)
+        tab.click("Runbook")
+        expect(tab.page.get_by_role("heading", name="Child list near its limit")).to_be_visible()
+        tab.review("runbook")
 
 
 def test_deleted_subtree_is_restored_with_versions_and_acls(tab: Tab, staged: Incidents) -> None:
@@ -187,7 +193,12 @@ def test_overview_tracks_which_members_can_be_stopped(tab: Tab, staged: Incident
         leader = staged.ensemble.nodes[staged.ensemble.leader()]
         leader.kill()
         try:
-            expect(page.locator("#live .banner")).to_contain_text("Unavailable.")
+            expect(page.locator("#live .banner")).to_contain_text("1 of 3 voters, 2 needed")
+            expect(page.get_by_role("list", name="Other problems")).to_contain_text(
+                "Connection refused"
+            )
+            expect(page.locator(".u-legend").first).to_contain_text(f"Member {member_id}")
+            tab.review("overview-no-quorum")
             tab.click("Tree")
             expect(tab.rows("Children").filter(has_text="zookeeper")).to_be_visible()
             expect(page.get_by_text("This page is incomplete.")).to_be_visible()

@@ -41,7 +41,8 @@ def test_sample_covers_only_its_own_interval(monkeypatch: pytest.MonkeyPatch) ->
     node.take([1_090, 10, 500], 9_010_000)
     (sample,) = node.series.read(0).samples
     assert (sample.reads_per_second, sample.read_latency_ms, sample.read_p99_ms) == (50, 0.1, 1)
-    assert (sample.writes_per_second, sample.write_p99_ms) == (0, 0)
+    assert (sample.writes_per_second, sample.write_p99_ms) == (0, None)
+    assert (sample.write_latency_ms, sample.fsync_ms) == (None, None)
 
 
 def test_resetting_the_counters_does_not_cause_a_negative_rate(

@@ -27,6 +27,7 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
             raise health.ProbeError(f"cannot reach {address}")
         if "state" in servers[address]:
             state = f"raftkeeper.state={servers[address]['state']}\nraftkeeper.reason=why\n"
+            state += f"raftkeeper.members=serverId={address[3]} {' '.join(members.split())}\n"
             return state if command == "envi" else NOT_SERVING
         if command == "conf":
             return f"serverId={address[3]}\nmembership: \n{members}version=1"
@@ -38,7 +39,9 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
 
 def status(capsys: pytest.CaptureFixture[str], *flags: str, exit_code: int = 0) -> list[str]:
     assert main(["status", "--server", "zk-1:2181", *flags]) == exit_code
-    return capsys.readouterr().out.splitlines()
+    lines = capsys.readouterr().out.splitlines()
+    assert "--json" in flags or max(map(len, lines)) <= 80
+    return lines
 
 
 @pytest.mark.usefixtures("servers")
@@ -57,7 +60,8 @@ def test_status_is_degraded_when_a_follower_is_down(
     del servers["zk-3:2181"]
     servers["zk-2:2181"]["synced_followers"] = 1
     lines = status(capsys)
-    assert (lines[0], lines[-1]) == ("Degraded: 2 of 3 voters in sync", "cannot reach zk-3:2181")
+    assert lines[0] == "Degraded: 2 of 3 voters in sync, 2 needed; see docs/runbook/member-down.md"
+    assert lines[1].startswith("- member 3 is unreachable (cannot reach zk-3:2181)")
 
 
 def test_status_is_healthy_if_only_the_cli_cannot_reach_a_member(
@@ -71,7 +75,7 @@ def test_status_is_degraded_when_the_leader_is_unreachable(
     servers: Servers, capsys: pytest.CaptureFixture[str]
 ) -> None:
     del servers["zk-2:2181"]
-    assert status(capsys)[0] == "Degraded: 1 of 3 servers unreachable"
+    assert status(capsys)[0].startswith("Degraded: member 2 is unreachable")
 
 
 def test_status_is_degraded_during_the_memory_alarm(
@@ -85,14 +89,18 @@ def test_status_is_degraded_during_the_memory_alarm(
 
 @pytest.mark.parametrize(
     ("state", "fault"),
-    [("disk_full", "cannot write to its log"), ("of_a_later_release", "is not serving clients")],
+    [
+        ("disk_full", "cannot write to its log"),
+        ("draining", health.DRAINED),
+        ("of_a_later_release", "is not serving clients"),
+    ],
 )
 def test_status_says_why_a_member_is_not_serving(
     servers: Servers, capsys: pytest.CaptureFixture[str], state: str, fault: str
 ) -> None:
     servers["zk-3:2181"] = {"state": state}
     lines = status(capsys)
-    assert lines[0] == f"Degraded: member 3 {fault}"
+    assert lines[0].startswith(f"Degraded: member 3 {fault}; see")
     assert lines[-1] == "zk-3:2181 is not serving clients: why"
 
 
@@ -101,9 +109,10 @@ def test_status_is_unavailable_when_quorum_is_lost(
 ) -> None:
     servers.clear()
     servers["zk-1:2181"] = {"state": "no_quorum"}
-    assert status(capsys, "-v", exit_code=1)[0] == "Unavailable: no reachable member has a leader"
+    lines = status(capsys, "-v", exit_code=1)
+    assert lines[0].startswith("Unavailable: no quorum: reached 1 of 3 voters, 2 needed")
     report = json.loads("".join(status(capsys, "--json", exit_code=1)))
-    assert [member["state"] for member in report["members"]] == ["no_quorum"]
+    assert [member["state"] for member in report["members"]] == ["no_quorum", None, None]
 
 
 def test_status_exits_with_code_1_when_the_server_is_unreachable(

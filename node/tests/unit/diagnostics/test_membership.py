@@ -10,6 +10,7 @@ from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.membership import build_overview, query_order
 from raftkeeper.diagnostics.reports import MemberState, Overview
 from raftkeeper.protocol.admin_models.member import Peer, Summary
+from raftkeeper.protocol.problems import Problem, Runbook
 from raftkeeper.protocol.serving_state import ServingState
 
 DOWN = AdminError("connection refused", code="UNREACHABLE")
@@ -122,3 +123,72 @@ def test_endpoint_of_another_ensemble_is_reported_and_ignored() -> None:
     overview = observe(results)
     assert overview.leader_id == 1
     assert [failure.code for failure in overview.failures] == ["WRONG_CLUSTER"]
+
+
+def drain(results: dict[int, Any], *members: int) -> dict[int, Any]:
+    changes: dict[str, Any] = {"serving": False, "state": ServingState.DRAINING, "draining": True}
+    return results | {member: replace(results[member], **changes) for member in members}
+
+
+def test_drained_voter_still_votes_but_the_last_serving_member_cannot_be_stopped() -> None:
+    assert stoppable(observe(drain(ensemble(), 3))) == [1, 2, 3]
+    overview = observe(drain(ensemble(), 2, 3))
+    assert (overview.health, stoppable(overview)) == (Health.DEGRADED, [2, 3])
+    assert overview.stop_checks[0].reason.endswith("member 2 is drained; member 3 is drained")
+    assert [(one.runbook, one.member_id) for one in overview.problems] == [
+        ("member-drained", 2),
+        ("member-drained", 3),
+    ]
+    overview = observe(drain(ensemble(), 1, 2, 3))
+    assert (overview.health, stoppable(overview)) == (Health.UNAVAILABLE, [])
+
+
+@pytest.mark.parametrize("state", sorted({*ServingState} - {"serving"}))
+def test_last_serving_member_cannot_be_stopped_even_if_it_is_an_observer(
+    state: ServingState,
+) -> None:
+    results = drain(
+        ensemble(*map(peer, (1, 2, 3)), peer(4, role="learner"), peer(5, role="learner")), 1, 2, 3
+    )
+    results[5] = replace(results[5], serving=False, state=state)
+    overview = observe(results)
+    assert (overview.health, stoppable(overview)) == (Health.DEGRADED, [1, 2, 3, 5])
+    assert any("Only observers" in effect for effect in overview.stop_checks[0].effects)
+
+
+def test_member_that_did_not_respond_is_not_assumed_to_serve_or_to_be_free_of_faults() -> None:
+    assert 1 not in stoppable(observe(drain(ensemble(), 2) | {3: DOWN}))
+    assert stoppable(
+        observe(ensemble(peer(1), peer(2), peer(3, ineligible="disk full")) | {3: DOWN})
+    ) == [3]
+
+
+def test_quorum_loss_names_the_votes_and_why_each_member_is_unreachable() -> None:
+    results = ensemble() | {1: DOWN, 3: AdminError("did not respond", code="UNREACHABLE")}
+    results[2] = replace(results[2], state=ServingState.NO_QUORUM, leader_id=0)
+    assert [(one.runbook, one.message) for one in observe(results).problems] == [
+        ("quorum-lost", "no quorum: reached 1 of 3 voters, 2 needed"),
+        ("member-down", "member 1 is unreachable (connection refused)"),
+        ("member-down", "member 3 is unreachable (did not respond)"),
+    ]
+
+
+def test_observer_that_is_down_is_a_problem() -> None:
+    results = ensemble(*map(peer, (1, 2, 3)), peer(4, role="learner", active=False)) | {4: DOWN}
+    assert observe(results).reason == "member 4 is unreachable (connection refused)"
+
+
+def test_problem_of_the_shared_state_is_listed_once_and_the_most_urgent_first() -> None:
+    results = ensemble()
+    for member, summary in results.items():
+        own = Problem(runbook=Runbook.RELOAD_FAILED, message="m", member_id=member)
+        shared = Problem(runbook=Runbook.MEMORY_ALARM, message=f"{member}%")
+        results[member] = replace(summary, problems=(own, shared))
+    overview = observe(results)
+    assert [one.member_id for one in overview.problems] == [None, 1, 2, 3]
+    assert (overview.health, stoppable(overview)) == (Health.DEGRADED, [1, 2, 3])
+
+
+def test_member_that_is_loading_its_data_is_listed() -> None:
+    starting = replace(ensemble()[2], state=ServingState.STARTING, role="starting", members=())
+    assert observe({2: starting}).problems[-1].message == "member 2 is starting"

@@ -29,8 +29,9 @@ commands = Commands(errors=(AdminError,))
 
 @commands.add("member can-stop", "2 --endpoints zk-1:8081")
 def can_stop(member: MemberArgument, *, as_json: JsonOption = False, client: Admin) -> None:
-    """Check whether the ensemble keeps its quorum without a member.
+    """Check whether a member can be stopped without an outage.
 
+    A quorum must remain, and another member must accept clients.
     Exits with 0 if the member can be stopped now, and with 1 if it cannot or if that is uncertain.
     The result assumes that no other member stops, so stop only one member at a time.
     """

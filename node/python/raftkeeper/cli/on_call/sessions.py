@@ -197,9 +197,11 @@ def activity(
     auth: AclAuthOption = None,
     client: Admin,
 ) -> None:
-    """Show the busiest clients, hottest paths and slow requests.
+    """Show the sources of the load, and slow requests.
 
-    Rates cover the last 5 to 20 seconds on all members. Path rates are estimated from a sample.
+    Load is added up by address, identity, operation, session and path, over the last 5 to 20 seconds
+    on all members. Except for sessions, the rates are estimated from a sample, include sessions that
+    have ended, and count each operation of a multi.
     """
     report = connect(client, auth).activity(limit=limit)
     print_report(report, format_activity(report), as_json=as_json)
@@ -208,7 +210,12 @@ def activity(
 def format_activity(report: ActivityReport) -> Iterator[str]:
     """Yield the text sections of the `activity` command's output."""
     threshold = duration(report.slow_threshold_ms)
-    yield section("Busiest clients", text.session_rows(report.clients), "No clients are connected.")
+    yield section("Busiest addresses", text.source_rows(report.addresses, "ADDRESS"))
+    yield section("Busiest identities", text.source_rows(report.identities, "IDENTITY"))
+    yield section("Most frequent operations", text.source_rows(report.operations, "OPERATION"))
+    yield section(
+        "Busiest connected sessions", text.session_rows(report.clients), "No clients are connected."
+    )
     yield section("Hottest paths", text.path_rows(report.paths), "No recent requests were sampled.")
     yield section(
         "Hottest parents, by requests to their children", text.path_rows(report.parents, "PARENT")

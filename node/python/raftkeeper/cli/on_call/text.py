@@ -7,14 +7,18 @@ from datetime import UTC, datetime
 from itertools import groupby
 
 from raftkeeper.cli.output import format_table, terminal_safe
+from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.reports import (
     ActiveThrottle,
     MemberSlowRequest,
     PathLoad,
+    Rates,
+    SourceLoad,
     TimelineEntry,
 )
 from raftkeeper.protocol.admin_models.sessions import Session
 from raftkeeper.protocol.admin_models.tree import Watch
+from raftkeeper.protocol.problems import Problem
 from raftkeeper.wording import duration, format_size
 
 WIDTH_MAX = 100
@@ -38,6 +42,16 @@ def paragraph(text: str, prefix: str = "") -> str:
 
 def bullets(items: Iterable[str]) -> str:
     return "\n".join(paragraph(item, "- ") for item in items)
+
+
+def format_health(health: Health, reason: str, problems: Sequence[Problem]) -> list[str]:
+    """Return the health with its reason, followed by one paragraph for each further problem."""
+    texts = [
+        f"{one.message}{one.path and ': '}{one.path}; see docs/runbook/{one.runbook}.md"
+        for one in problems
+    ]
+    first, *others = texts or [reason]
+    return [paragraph(f"{health.capitalize()}: {first}"), *(paragraph(one, "- ") for one in others)]
 
 
 def section(title: str, rows: Rows, empty: str = "") -> str:
@@ -80,10 +94,17 @@ def session_rows(sessions: Iterable[Session]) -> Rows:
 
 def path_rows(paths: Iterable[PathLoad], heading: str = "PATH") -> Rows:
     rows: Rows = [("READS/S", "WRITES/S", "KIB/S", "SAMPLED SESSION", heading)]
-    for load in paths:
-        rates = load.reads_per_second, load.writes_per_second, load.bytes_per_second / 1024
-        rows.append((*map(format_rate, rates), load.session_id, load.path))
-    return rows
+    return rows + [(*_format_load(load), load.session_id, load.path) for load in paths]
+
+
+def source_rows(sources: Iterable[SourceLoad], heading: str) -> Rows:
+    rows: Rows = [("READS/S", "WRITES/S", "KIB/S", heading)]
+    return rows + [(*_format_load(load), load.name) for load in sources]
+
+
+def _format_load(load: Rates) -> Iterable[str]:
+    rates = load.reads_per_second, load.writes_per_second, load.bytes_per_second / 1024
+    return map(format_rate, rates)
 
 
 def slow_request_rows(requests: Iterable[MemberSlowRequest]) -> Rows:

@@ -32,7 +32,7 @@ def top(
         View,
         typer.Option(
             metavar="NAME",
-            help="The view to show at startup: overview, clients, paths, slow or events.",
+            help="The view to show at startup: overview, clients, paths, slow, events or load.",
         ),
     ] = "overview",
     interval_s: Annotated[
@@ -51,7 +51,7 @@ def top(
 ) -> None:
     """Show members, load and events live in the terminal.
 
-    The keys 1 to 5 select a view, p pauses and q quits. The screen keeps updating while members are
+    The keys 1 to 6 select a view, p pauses and q quits. The screen keeps updating while members are
     down, and shows how old the displayed data is. With --once or --json, the exit code is 1 if the ensemble
     is unavailable. Set NO_COLOR to disable colors.
     """

@@ -4,6 +4,7 @@ The text is never parsed as markup, so strings from clients cannot inject format
 """
 
 from collections.abc import Mapping, Sequence
+from math import ceil
 from typing import Literal, NamedTuple, get_args
 
 from rich.cells import cell_len, set_cell_size
@@ -17,7 +18,7 @@ from raftkeeper.diagnostics.reports import MemberState, Overview
 from raftkeeper.protocol.admin_models.member import Sample
 from raftkeeper.wording import count, duration, format_size
 
-View = Literal["overview", "clients", "paths", "slow", "events"]
+View = Literal["overview", "clients", "paths", "slow", "events", "load"]
 VIEWS: tuple[View, ...] = get_args(View)
 
 Style = Literal["", "heading", "good", "warning", "bad"]
@@ -38,17 +39,18 @@ class Line(NamedTuple):
 
 def draw(dashboard: Dashboard, view: View, width: int, height: int, now_ms: int) -> list[Line]:
     """Render one screen of the dashboard, cropped to `height` lines and `width` columns."""
-    lines = _draw_header(dashboard.overview, now_ms)
+    lines = _draw_header(dashboard.overview, view, height, now_ms)
     if view == "overview":
         lines += [Line(""), *_draw_members(dashboard.overview, dashboard.load, now_ms)]
     lines += [Line(error, "bad") for error in dashboard.errors]
     tables = _select_tables(dashboard, view)
     # Reserve a blank line and a header for each table, and divide the remaining height among the tables. Process
     # the shortest table first, so that its unused rows go to the longer tables.
+    tables = tables[: max(1, (height - len(lines)) // 3)]
     free = height - len(lines) - 2 * len(tables)
     shares = {}
     for done, position in enumerate(sorted(range(len(tables)), key=lambda at: len(tables[at]))):
-        shares[position] = max(0, min(len(tables[position]) - 1, free // (len(tables) - done)))
+        shares[position] = max(0, min(len(tables[position]) - 1, ceil(free / (len(tables) - done))))
         free -= shares[position]
     for position, rows in enumerate(tables):
         header, *body = format_table(rows[: shares[position] + 1]).split("\n")
@@ -56,16 +58,21 @@ def draw(dashboard: Dashboard, view: View, width: int, height: int, now_ms: int)
     return [Line(_crop(terminal_safe(line.text), width), line.style) for line in lines[:height]]
 
 
-def _draw_header(overview: Overview, now_ms: int) -> list[Line]:
-    lines = [
-        Line(f"{overview.health.capitalize()}: {overview.reason}", _HEALTH_STYLES[overview.health])
-    ]
+def _draw_header(overview: Overview, view: View, height: int, now_ms: int) -> list[Line]:
+    first, *others = text.format_health(overview.health, overview.reason, overview.problems)
+    lines = [Line(line, _HEALTH_STYLES[overview.health]) for line in first.split("\n")]
+    # Leave at least half of the screen to the tables.
+    shown = others[: height // 6 if view == "overview" else 0]
+    lines += [Line(line, "warning") for problem in shown for line in problem.split("\n")]
+    if hidden := len(others) - len(shown):
+        lines.append(Line(f"- {count(hidden, 'more problem')}; see `raftkeeper status`", "warning"))
     parts = []
-    if summary := overview.summary:
+    if (summary := overview.summary) and summary.members:
+        limit = f" of {format_size(summary.state_limit_bytes)}" if summary.state_limit_bytes else ""
         parts = [
             count(summary.znodes, "znode"),
             count(summary.sessions, "session"),
-            f"state {format_size(summary.state_bytes)} of {format_size(summary.state_limit_bytes)}",
+            f"state {format_size(summary.state_bytes)}{limit}",
         ]
     age_s = max(0, now_ms - overview.collected_ms) // 1000
     parts.append(f"updated {duration(age_s * 1000)} ago" if age_s else "updated now")
@@ -84,12 +91,15 @@ def _draw_members(overview: Overview, load: Mapping[int, Sample], now_ms: int) -
         lines.append(Line(row, style if member.reachable else "bad"))
     seen = {member.id: member.observed_ms for member in overview.members}
     for failure in overview.failures:
-        label = ""
-        if failure.member_id is not None:
-            seen_ms = seen[failure.member_id]
-            last_seen = f", last seen {duration(now_ms - seen_ms)} ago" if seen_ms else ""
-            label = f"member {failure.member_id}{last_seen}: "
-        lines.append(Line(label + failure.message, "bad"))
+        if not any(failure.message in problem.message for problem in overview.problems):
+            lines += [Line(line, "bad") for line in text.paragraph(failure.message).split("\n")]
+        if seen_ms := seen.get(failure.member_id or 0):
+            lines.append(
+                Line(
+                    f"member {failure.member_id} was last seen {duration(now_ms - seen_ms)} ago",
+                    "bad",
+                )
+            )
     return lines
 
 
@@ -97,13 +107,13 @@ def _member_row(member: MemberState, sample: Sample | None) -> Sequence[object]:
     summary = member.summary if member.reachable else None
     rates: Sequence[object] = (None, None, None)
     if sample is not None:
-        latency = duration(sample.write_p99_ms) if sample.write_p99_ms else None
+        latency = duration(sample.write_p99_ms) if sample.write_p99_ms is not None else None
         rates = format_rate(sample.reads_per_second), format_rate(sample.writes_per_second), latency
     return (
         member.id,
         "draining" if summary and summary.draining and member.role != "leader" else member.role,
         None if member.lag_entries is None else f"{member.lag_entries:,}",
-        f"{summary.connections:,}" if summary else None,
+        f"{summary.connections:,}" if summary and summary.members else None,
         *rates,
         format_size(summary.memory_used_bytes) if summary else None,
         member.zone,
@@ -121,9 +131,12 @@ def _select_tables(dashboard: Dashboard, view: View) -> list[Rows]:
         return [events] if dashboard.events else []
     clients, paths = text.session_rows(activity.clients), text.path_rows(activity.paths)
     throttles = [text.throttle_rows(activity.throttles)] if activity.throttles else []
+    addresses = text.source_rows(activity.addresses, "ADDRESS")
+    identities = text.source_rows(activity.identities, "IDENTITY")
     return {
-        "overview": [clients, paths, events],
-        "clients": [clients, *throttles],
+        "overview": [addresses, clients, paths, events],
+        "clients": [addresses, clients, *throttles],
+        "load": [addresses, identities, text.source_rows(activity.operations, "OPERATION")],
         "paths": [paths, text.path_rows(activity.parents, "PARENT")],
         "slow": [text.slow_request_rows(activity.slow_requests)],
     }[view]

@@ -17,6 +17,7 @@ from raftkeeper.wording import count, duration, format_size
 _RECIPES = {
     "curator": "a Curator lock",
     "kazoo": "a kazoo lock",
+    "semaphore": "a semaphore",
     "sequential": "a queue of sequential znodes",
     "ephemeral": "an ephemeral znode",
 }
@@ -40,7 +41,7 @@ def show_lock(
 ) -> None:
     """Show who holds a lock and who waits for it.
 
-    Recognizes the locks, read-write locks and leader elections of Curator and kazoo, other queues of
+    Recognizes the locks, read-write locks, semaphores and leader elections of Curator and kazoo, other queues of
     ephemeral sequential znodes, and locks that consist of one ephemeral znode.
     """
     report = connect(client, auth).lock(path, limit=limit)
@@ -73,7 +74,9 @@ def usage(
 
 def format_lock(report: LockReport) -> Iterator[str]:
     """Yield the text sections of the `lock show` command's output."""
-    if not report.holders:
+    if report.recipe == "unknown":
+        yield paragraph(f"{report.path} is not a known kind of lock, so its holder is unknown.")
+    elif not report.holders:
         yield paragraph(f"No client holds {report.path}.")
     else:
         holders, waiters = (

@@ -3,14 +3,14 @@
 import asyncio
 import json
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from statistics import fmean
 from typing import Final, NamedTuple
 
 from aiohttp import web
 
-from raftkeeper.client.admin import AdminError
 from raftkeeper.console.context import CONSOLE
+from raftkeeper.console.pages.runbook import PAGES
 from raftkeeper.console.rendering import render
 from raftkeeper.diagnostics.reports import MemberSeries
 from raftkeeper.protocol.admin_models.member import Sample
@@ -22,7 +22,7 @@ class Chart(NamedTuple):
     title: str
     note: str
     unit: str
-    measure: Callable[[Sample], float]
+    measure: Callable[[Sample], float | None]
 
 
 CHARTS: Final = {
@@ -37,20 +37,33 @@ CHARTS: Final = {
     "disk-latency": Chart("Disk latency", "Mean fsync", "ms", lambda s: s.fsync_ms),
 }
 
+POLL_INTERVAL_S: Final = 15.0
+"""How often samples are fetched while no page is open. Each member logs every request, so this is kept rare."""
+
 routes = web.RouteTableDef()
 
 
 @routes.get("/")
 async def show_overview(request: web.Request) -> web.Response:
-    console = request.app[CONSOLE]
-    try:
-        series = (await asyncio.to_thread(console.diagnostics.series)).members
-    except AdminError:
-        series = ()  # render without chart data, so that the page can show the error
+    series = (await asyncio.to_thread(request.app[CONSOLE].diagnostics.series)).members
     data = {name: tabulate(chart, series) for name, chart in CHARTS.items()}
+    chart_data = json.dumps(data, separators=(",", ":"))
     return render(
-        request, "overview.html", charts=CHARTS, chart_data=json.dumps(data, separators=(",", ":"))
+        request, "overview.html", charts=CHARTS, chart_data=chart_data, runbook_pages=PAGES
     )
+
+
+async def keep_samples(app: web.Application) -> AsyncIterator[None]:
+    """Fetch samples while no page is open, so that the charts can show the minutes before a member failed."""
+
+    async def poll() -> None:
+        while True:
+            await asyncio.to_thread(app[CONSOLE].diagnostics.series)
+            await asyncio.sleep(POLL_INTERVAL_S)
+
+    polling = asyncio.create_task(poll())
+    yield
+    polling.cancel()
 
 
 def tabulate(chart: Chart, series: Sequence[MemberSeries]) -> dict[str, object]:
@@ -60,13 +73,17 @@ def tabulate(chart: Chart, series: Sequence[MemberSeries]) -> dict[str, object]:
     bucket_ms = 2 * max((member.interval_ms for member in series), default=1)
     lines = []
     for member in series:
-        line = defaultdict(list)
+        line: defaultdict[int, list[float]] = defaultdict(list)
         for sample in member.samples:
-            line[sample.time_ms // bucket_ms].append(chart.measure(sample))
+            measured = line[sample.time_ms // bucket_ms]
+            if (value := chart.measure(sample)) is not None:
+                measured.append(value)
         lines.append(line)
-    buckets = sorted(set().union(*lines))
+    # Add an empty bucket after each run of buckets but the last, so that no line is drawn across a gap.
+    sampled = set().union(*lines)
+    buckets = sorted(sampled | {at + 1 for at in sampled})[:-1]
     values = [
-        [round(fmean(line[at]), 3) if at in line else None for at in buckets] for line in lines
+        [round(fmean(line[at]), 3) if line.get(at) else None for at in buckets] for line in lines
     ]
     return {
         "unit": chart.unit,

@@ -29,6 +29,12 @@ function showLatestValues(plot) {
   queueMicrotask(() => plot.setLegend({ idx: plot.data[0].length - 2 }));
 }
 
+// A value between two gaps has no line, so it needs a point.
+function isolatedPoints(plot, column) {
+  const values = plot.data[column];
+  return [...values.keys()].filter((at) => values[at] != null && values[at - 1] == null && values[at + 1] == null);
+}
+
 function createPlot(element, chart) {
   const format = formats[chart.unit];
   const axis = {
@@ -37,11 +43,12 @@ function createPlot(element, chart) {
     ticks: { show: false },
     grid: { stroke: resolveColor(element, "--line"), width: 1 },
   };
+  const color = (id) => resolveColor(element, `--series-${((id - 1) % 5) + 1}`);
   const series = chart.members.map((id) => ({
     label: `Member ${id}`,
-    stroke: resolveColor(element, `--series-${((id - 1) % 5) + 1}`),
+    stroke: color(id),
     width: 1.5,
-    points: { show: false },
+    points: { show: false, size: 4, width: 0, fill: color(id), filter: isolatedPoints },
     value: (_plot, value) => (value == null ? "–" : format(value)),
   }));
   const options = {

@@ -4,7 +4,11 @@ from dataclasses import dataclass
 from typing import Annotated, Literal
 
 from raftkeeper.protocol.admin_models.fields import DURATION_MS_MAX, Count, Limit, Range
+from raftkeeper.protocol.problems import Problem
 from raftkeeper.protocol.serving_state import ServingState
+
+SERIES_MS = 600_000
+"""The period that a member's load samples cover."""
 
 LogLevelName = Literal["debug", "info", "warning", "error"]
 
@@ -88,7 +92,9 @@ class Summary:
     watches: int = 0
     """The number of watches on this member."""
     members: tuple[Peer, ...] = ()
-    """All members, including the responding one."""
+    """All members, including the responding one. Empty until the member has loaded its data."""
+    problems: tuple[Problem, ...] = ()
+    """What needs attention, apart from `state`: disk space, certificates, memory and limits."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -101,18 +107,21 @@ class SeriesQuery:
 
 @dataclass(frozen=True, kw_only=True)
 class Sample:
-    """The load of one member. Rates and latencies cover the interval that ends at `time_ms`."""
+    """The load of one member. Rates and latencies cover the interval that ends at `time_ms`.
+
+    A latency is null if no such operation completed in the interval.
+    """
 
     time_ms: int
     reads_per_second: float
     writes_per_second: float
-    read_latency_ms: float
-    """The mean latency of reads. It is 0 if there were no reads."""
-    write_latency_ms: float
-    read_p99_ms: float
+    read_latency_ms: float | None
+    """The mean latency of reads."""
+    write_latency_ms: float | None
+    read_p99_ms: float | None
     """The upper bound of the histogram bucket that holds the 99th percentile of read latency."""
-    write_p99_ms: float
-    fsync_ms: float
+    write_p99_ms: float | None
+    fsync_ms: float | None
     """The mean duration of an fsync of the log."""
     outstanding_requests: int
     connections: int
@@ -148,7 +157,7 @@ class Event:
     """Something that one member observed or did."""
 
     sequence: int
-    """The event's sequence number. Numbering starts again when the member restarts."""
+    """The event's sequence number. Events are renumbered when the member restarts."""
     time_ms: int
     kind: EventKind
     name: str
@@ -163,7 +172,7 @@ class Event:
 
 @dataclass(frozen=True, kw_only=True)
 class Events:
-    """Recent events since the member started, newest first."""
+    """Recent events, including those from before a restart, newest first."""
 
     events: tuple[Event, ...]
 

@@ -1,0 +1,101 @@
+"""Finds the problems that only a member itself can see. The thresholds are those of the shipped alerts."""
+
+import shutil
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from raftkeeper._engine import Engine, certificate_dates
+from raftkeeper.protocol.problems import (
+    CHILD_LIST_LIMIT_BYTES,
+    CHILD_LIST_WARNING_FRACTION,
+    Problem,
+    Runbook,
+)
+from raftkeeper.server import limits
+from raftkeeper.server.memory import budget
+from raftkeeper.server.memory.alarm import read_alarm
+from raftkeeper.server.reloading_files import watched
+from raftkeeper.server.state import sequence_counters
+from raftkeeper.server.tls import LoadedTls
+from raftkeeper.server.view import NodeView
+from raftkeeper.storage.layout import LOG
+from raftkeeper.wording import duration, format_size
+
+DISK_FREE_FRACTION_MIN: Final = 0.15
+EXPIRY_WARNING_S: Final = 7 * 86_400
+LIFETIME_DIVISOR: Final = 5
+"""A certificate must also be in the last fifth of its lifetime, because a short-lived one is always near expiry."""
+
+
+def find_problems(view: NodeView) -> list[Problem]:
+    """Return the current problems of this member and of its copy of the state."""
+    member_id = view.identity.member_id if view.identity else view.member_id
+    own = [
+        Problem(runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id)
+        for runbook, phrase in (*_resources(view), *_files(view))
+    ]
+    return [*own, *(_state(view.parts.engine) if view.parts else ())]
+
+
+def validity(certificates: Sequence[bytes]) -> Iterator[tuple[str, int, int]]:
+    """Yield each certificate's position in its file, from 1, and the Unix times between which it is valid."""
+    for position, certificate in enumerate(certificates[: limits.CERTIFICATES_EXPORTED_MAX], 1):
+        with suppress(ValueError):  # OpenSSL accepts some certificates that the engine cannot parse
+            yield str(position), *certificate_dates(certificate)
+
+
+def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+    data, devices = view.config.storage.data_dir, set()
+    for volume, path in (("data", data), ("log", data / LOG)):
+        with suppress(OSError):  # the directory may not exist yet
+            device, (_, used, free) = path.stat().st_dev, shutil.disk_usage(path)
+            # Like df, leave out the blocks that are reserved for other users.
+            if device not in devices and free < DISK_FREE_FRACTION_MIN * (used + free):
+                left = f"{format_size(free)} ({free * 100 // (used + free)}%)"
+                yield Runbook.VOLUME_NEARLY_FULL, f"has only {left} free on its {volume} disk"
+            devices.add(device)
+    used, limit = view.memory.used_bytes, view.memory.limit.limit_bytes
+    if limit and used * 100 > limit * budget.WARNING_PERCENT:
+        yield Runbook.MEMORY_NEARLY_FULL, f"uses {used / limit:.0%} of its memory limit"
+
+
+def _files(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+    if view.config_reload_failed():
+        yield Runbook.RELOAD_FAILED, "cannot reload its configuration"
+    now_s = view.clock.wall_ms() // 1000
+    for setting, files in watched.items():
+        if files.error:
+            yield Runbook.RELOAD_FAILED, f"cannot reload {setting}"
+        if not isinstance(files.value, LoadedTls):
+            continue
+        due = [
+            (until, "a certificate")
+            for _, since, until in validity(files.value.chain)
+            if until - now_s < (until - since) / LIFETIME_DIVISOR
+        ]
+        # Only the last CA to expire matters, because a rotation leaves the old one in the file.
+        due += sorted((until, "a CA") for _, _, until in validity(files.value.trusted))[-1:]
+        for until, kind in due:
+            phrase, left = f"has {kind} in {setting} that", duration(abs(until - now_s) * 1000)
+            if until < now_s:
+                yield Runbook.CERTIFICATE_EXPIRED, f"{phrase} expired {left} ago"
+            elif until - now_s < EXPIRY_WARNING_S:
+                yield Runbook.RENEWAL_DUE, f"{phrase} expires in {left}"
+
+
+def _state(engine: Engine) -> Iterator[Problem]:
+    alarm = read_alarm(engine)
+    if alarm.level == "alarm":
+        message = f"writes that add data are rejected, because {alarm.reason}"
+        yield Problem(runbook=Runbook.MEMORY_ALARM, message=message)
+    elif alarm.level == "warning":
+        yield Problem(runbook=Runbook.MEMORY_NEARLY_FULL, message=alarm.reason)
+    path, size = engine.longest_child_list() or ("", 0)
+    if (share := size / CHILD_LIST_LIMIT_BYTES) >= CHILD_LIST_WARNING_FRACTION:
+        message = f"a child list is at about {share:.0%} of the size that Java clients accept"
+        yield Problem(runbook=Runbook.CHILD_LIST_NEAR_LIMIT, message=message, path=path)
+    path, counter, limit = engine.fullest_counter() or ("", 0, 1)
+    if counter * 100 >= limit * sequence_counters.WARNING_PERCENT:
+        message = f"a sequence counter has used {counter * 100 // limit}% of its range"
+        yield Problem(runbook=Runbook.SEQUENCE_COUNTER_NEAR_LIMIT, message=message, path=path)

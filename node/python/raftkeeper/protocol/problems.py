@@ -1,0 +1,50 @@
+"""The problems that `status`, `top` and the console report. An ensemble is healthy only if it has none (ADR 29).
+
+Each member finds its own (`admin/problems.py`), and `client.health` adds those that follow from the members' states.
+"""
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+CHILD_LIST_LIMIT_BYTES: Final = 0xFFFFF
+"""The default of `jute.maxbuffer`. A Java client drops its connection on a larger response."""
+
+CHILD_LIST_WARNING_FRACTION: Final = 0.75
+
+
+class Runbook(StrEnum):
+    """The pages in docs/runbook that problems link to, most urgent first."""
+
+    QUORUM_LOST = "quorum-lost"
+    NO_LEADER = "no-leader"
+    DATA_CORRUPTION = "data-corruption"
+    STATE_DIVERGED = "state-diverged"
+    WRITES_REJECTED = "writes-rejected"
+    MEMORY_ALARM = "memory-alarm"
+    STORAGE_STALL = "storage-stall"
+    OUT_OF_MEMORY = "out-of-memory"
+    MEMBER_DOWN = "member-down"
+    MEMBER_LAGGING = "member-lagging"
+    CERTIFICATE_EXPIRED = "certificate-expired"
+    MEMBER_DRAINED = "member-drained"
+    VOLUME_NEARLY_FULL = "volume-nearly-full"
+    MEMORY_NEARLY_FULL = "memory-nearly-full"
+    RELOAD_FAILED = "reload-failed"
+    RENEWAL_DUE = "renewal-due"
+    CHILD_LIST_NEAR_LIMIT = "child-list-near-limit"
+    SEQUENCE_COUNTER_NEAR_LIMIT = "sequence-counter-near-limit"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Problem:
+    """Something that needs an operator's attention."""
+
+    runbook: str
+    """The name of the page in docs/runbook that says what to do, without its extension."""
+    message: str
+    """A sentence without capitalization or a period. It contains no znode paths, file names or secrets."""
+    member_id: int | None = None
+    """The affected member, or null if the problem concerns the whole ensemble."""
+    path: str = ""
+    """The affected znode, as far as the caller may see it."""

@@ -1,0 +1,106 @@
+"""Tests of the problems that a member finds, their thresholds and their runbook pages."""
+
+import shutil
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from tests.unit.admin.fake_node import build_view
+
+from raftkeeper.admin import monitoring, problems
+from raftkeeper.console.pages.runbook import PAGES
+from raftkeeper.protocol.problems import Runbook
+from raftkeeper.server.memory import budget
+from raftkeeper.server.state import sequence_counters
+from raftkeeper.server.tls import LoadedTls
+from raftkeeper.server.view import NodeView
+
+ROOT = Path(__file__).parents[4]
+DAY_S = 86_400
+
+
+def found(view: NodeView) -> list[str]:
+    return [problem.runbook for problem in problems.find_problems(view)]
+
+
+def test_every_problem_links_to_a_page_that_the_console_has() -> None:
+    for page in Runbook:
+        assert PAGES[page].samefile(ROOT / f"docs/runbook/{page}.md")
+
+
+def test_thresholds_are_those_of_the_alerts() -> None:
+    alerts = (ROOT / "operator/src/raftkeeper_operator/manifests/monitoring.py").read_text()
+    for expression in (
+        f"capacity_bytes{{CLAIMS}} < {problems.DISK_FREE_FRACTION_MIN}",
+        f"memory_limit_bytes{{SERIES}}) > {budget.WARNING_PERCENT / 100}",
+        f"usage_ratio{{SERIES}}) >= {sequence_counters.WARNING_PERCENT / 100}",
+        f"time() < {problems.EXPIRY_WARNING_S // DAY_S} * {DAY_S}",
+        f"start_timestamp_seconds{{SERIES}}) / {problems.LIFETIME_DIVISOR}",
+    ):
+        assert expression in alerts
+
+
+@pytest.mark.parametrize(("free", "expected"), [(15, []), (14, ["volume-nearly-full"])])
+def test_nearly_full_disk_is_reported_once(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, free: int, expected: list[str]
+) -> None:
+    view = build_view()
+    monkeypatch.chdir(tmp_path)
+    (view.config.storage.data_dir / "log").mkdir(parents=True)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _path: (100, 100 - free, free))
+    assert found(view) == expected
+
+
+class Files:
+    """The files of one TLS setting. Each certificate is its start and end, in days from now."""
+
+    error = ""
+
+    def __init__(self, chain: list[tuple[int, int]], trusted: list[tuple[int, int]]) -> None:
+        self.value = LoadedTls.__new__(LoadedTls)
+        object.__setattr__(self.value, "chain", chain)
+        object.__setattr__(self.value, "trusted", trusted)
+
+
+@pytest.mark.parametrize(
+    ("chain", "trusted", "expected"),
+    [
+        ([(-80, 8)], [], []),
+        ([(-80, 6)], [], ["renewal-due"]),
+        ([(-1, 1)], [], []),
+        ([(-80, 90), (-80, -1)], [], ["certificate-expired"]),
+        ([], [(-80, -1), (-1, 90)], []),
+        ([], [(-80, -1), (-1, 6)], ["renewal-due"]),
+    ],
+)
+def test_certificate_expiry(
+    monkeypatch: pytest.MonkeyPatch,
+    chain: list[tuple[int, int]],
+    trusted: list[tuple[int, int]],
+    expected: list[str],
+) -> None:
+    view, files = build_view(), Files(chain, trusted)
+    now_s = view.clock.wall_ms() // 1000
+    monkeypatch.setattr(
+        problems, "certificate_dates", lambda days: [now_s + day * DAY_S for day in days]
+    )
+    monkeypatch.setattr(problems, "watched", {"client.tls": files})
+    assert found(view) == expected
+
+
+def test_envi_has_the_problems_without_their_paths_or_errors(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    view = build_view()
+    assert view.parts is not None
+    view.config_reload_failed = lambda: True
+    monkeypatch.setattr(problems, "watched", {"token": SimpleNamespace(error="secret", value=None)})
+    monkeypatch.setattr(view.parts.engine, "fullest_counter", lambda: ("/secret", 75, 100))
+    monkeypatch.setattr(view.parts.engine, "longest_child_list", lambda: ("/secret", 800_000))
+    assert found(view) == ["reload-failed"] * 2 + [
+        "child-list-near-limit",
+        "sequence-counter-near-limit",
+    ]
+    line = monitoring.environment(view)["raftkeeper.problems"]
+    assert "76%" in line
+    assert "secret" not in line
