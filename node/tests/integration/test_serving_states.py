@@ -261,7 +261,8 @@ def run_zk_server_status(node: Node) -> int:
 def test_tools_diagnose_a_member_without_a_quorum(tmp_path: Path) -> None:
     with last_of_three(tmp_path) as node:
         wait_until(lambda: node.readiness()[1].get("state") == "no_quorum")
-        (report,) = probe_ensemble([node.address], 60)
+        _, report, _ = reports = probe_ensemble([node.address], 60)
+        assert assess_reports(reports).reason == "no quorum: reached 1 of 3 voters, 2 needed"
         assert (report.role, "a majority of the voters" in report.error) == ("no_quorum", True)
         assert "last_log_idx" in node.four_letter("lgif")
         assert node.metric("raftkeeper_raft_has_leader") == 0
