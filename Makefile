@@ -386,11 +386,7 @@ bench-availability: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Measure the do
 	cd bench && $(CURDIR)/$(BIN)/python -m failover.availability --docs ../docs/internals $(ARGS)
 
 .PHONY: bench
-bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper (30 minutes)
-	$(BIN)/python bench/run.py $(BENCH)
-
-.PHONY: bench-latency
-bench-latency: $(NEEDS) need-java $(ENGINE_READY) ## Compare latency under load with ZooKeeper (14 minutes)
+bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare throughput and latency with ZooKeeper (20 minutes)
 	cd bench && $(CURDIR)/$(BIN)/python -m latency $(BENCH)
 
 .PHONY: bench-trees

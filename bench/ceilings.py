@@ -17,8 +17,9 @@ from pathlib import Path
 
 import load
 import processes
-from plan import Cell
 from servers import REPOSITORY, Ensemble, RaftKeeper, Server, ServerProfile
+
+from raftkeeper.bench.options import Load, Workload
 
 PAGE = REPOSITORY / "docs" / "internals" / "performance.md"
 TABLE = re.compile(r"(?<=<!-- ceilings:begin -->\n).*?(?=<!-- ceilings:end -->)", re.DOTALL)
@@ -110,10 +111,10 @@ def measure(ensemble: Ensemble, operation: str, locked_us: float) -> Cost:
             (applied(ensemble.members[0]), [*map(processes.thread_seconds, ensemble.pids)])
         )
 
-    cell = Cell(operation, CONNECTIONS, 1, VALUE_BYTES)
-    sample = load.measure(
-        ensemble, cell, warm_up_s=WARM_UP_S, measured_s=MEASURED_S, at_edge=take_reading
+    applied_load = Load(
+        Workload(operation), CONNECTIONS, warm_up_s=WARM_UP_S, measured_s=MEASURED_S
     )
+    sample = load.run(ensemble, applied_load, value_bytes=VALUE_BYTES, at_edge=take_reading).result
     (entries_before, before), (entries_after, after) = readings
     requests = sample.per_second * MEASURED_S
     io_s, loops_s = 0.0, []

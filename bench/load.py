@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from typing import Protocol
 
 import processes
-from plan import Cell
 
 from raftkeeper.bench import datasets, runs
 from raftkeeper.bench.options import Dataset, Load, Servers, Tls, Workload
@@ -48,26 +47,8 @@ class Measurement:
         return self.server_cpu_s * 1e6 / max(self.result.completed, 1)
 
 
-@dataclass(frozen=True, slots=True)
-class Sample:
-    """The summary of one measurement of one workload on one server."""
-
-    per_second: float
-    p50_us: float
-    p99_us: float
-    p99_9_us: float
-    max_us: float
-    silence_ms: float
-    cpu_us_per_request: float
-    """Server CPU time (user and system) per request, summed over all threads and server processes."""
-    server_cpus: float
-    load_cpus: float
-    """The number of CPUs that the load generator used. A value near 1 means that the generator was the bottleneck."""
-    errors: int
-
-
 def prepare(peer: Target, value_bytes: int = 100, *, tls: Tls | None = None) -> None:
-    """Create the znodes that `run` and `measure` operate on, each with `value_bytes` of data."""
+    """Create the znodes that `run` operates on, each with `value_bytes` of data."""
     datasets.preload(_servers(peer, tls), _dataset(value_bytes))
 
 
@@ -111,38 +92,6 @@ def run(
 
     result = runs.run(_servers(peer, tls), _dataset(value_bytes), load, at_edge=read_cpu)
     return Measurement(result, cpu_s[1] - cpu_s[0])
-
-
-def measure(
-    peer: Target,
-    cell: Cell,
-    *,
-    warm_up_s: float,
-    measured_s: float,
-    at_edge: Callable[[], None] = lambda: None,
-) -> Sample:
-    """Run a closed-loop workload like `run`, and summarize the measurement."""
-    load = Load(
-        Workload(cell.op),
-        cell.connections,
-        depth=cell.depth,
-        warm_up_s=warm_up_s,
-        measured_s=measured_s,
-    )
-    measured = run(peer, load, value_bytes=cell.value_bytes, at_edge=at_edge)
-    result = measured.result
-    return Sample(
-        per_second=result.per_second,
-        p50_us=result.latency.percentile_us(50),
-        p99_us=result.latency.percentile_us(99),
-        p99_9_us=result.latency.percentile_us(99.9),
-        max_us=result.latency.max_us,
-        silence_ms=result.longest_silence_ms,
-        cpu_us_per_request=measured.cpu_us_per_operation,
-        server_cpus=measured.server_cpu_s / measured_s,
-        load_cpus=result.generator_cpus,
-        errors=result.failures,
-    )
 
 
 def idle_sessions(

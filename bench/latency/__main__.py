@@ -1,4 +1,4 @@
-"""Compare latency and CPU time under load with ZooKeeper (`make bench-latency`).
+"""Compare throughput, latency and CPU time with ZooKeeper (`make bench`).
 
 The benchmark has several parts. Each part updates its section of docs/internals/latency.md when it finishes.
 """
@@ -13,8 +13,8 @@ from pathlib import Path
 import machine
 from servers import REPOSITORY
 
-from . import measure, page, systems
-from .parts import PARTS, Part
+from . import catch_up, idle, measure, page, systems
+from .parts import PARTS, SCENARIOS, Part
 
 
 def main() -> None:
@@ -44,12 +44,22 @@ def main() -> None:
                 results = measure.measure(part, running, log)
                 run = _describe_run(part, len(running), quick=arguments.quick)
                 log(f"updated {page.publish(part, results, f'{run} {environment}', output)}")
+    for name, run_scenario in (("behind", catch_up.measure), ("idle", idle.measure)):
+        if not arguments.only or name in arguments.only:
+            log(SCENARIOS[name])
+            text = run_scenario(directory, quick=arguments.quick)
+            text += f"\n{_describe_time(quick=arguments.quick)} {environment}"
+            log(f"updated {page.publish_scenario(name, text, output)}")
+
+
+def _describe_time(*, quick: bool) -> str:
+    warning = f"{page.SMOKE_TEST} " if quick else ""
+    return f"{warning}Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}."
 
 
 def _describe_run(part: Part, system_count: int, *, quick: bool) -> str:
-    warning = f"{page.SMOKE_TEST} " if quick else ""
     return (
-        f"{warning}Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}."
+        f"{_describe_time(quick=quick)}"
         f" Samples per system: {measure.samples_per_system(part, system_count)},"
         f" of {part.timing.measured_s:g} s each. JVM warm-up: {part.setup.jvm_warm_up_s:g} s."
     )
@@ -86,7 +96,10 @@ def _arguments() -> argparse.Namespace:
         epilog="Relative paths start at the root of the repository.",
     )
     parser.add_argument(
-        "--only", nargs="+", choices=[part.name for part in PARTS], help="run only these parts"
+        "--only",
+        nargs="+",
+        choices=[*(part.name for part in PARTS), *SCENARIOS],
+        help="run only these parts",
     )
     parser.add_argument(
         "--quick", action="store_true", help="run a smoke test, and write to build/bench-report"

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Callable, Sequence
+from pathlib import Path
 
-from chart import SERVERS
+import matplotlib as mpl
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
@@ -13,11 +15,7 @@ from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 from .parts import Case, Part
 from .results import BASELINE, RAFTKEEPER, ZOOKEEPER, Results, Summary
 
-COLORS = {
-    RAFTKEEPER: SERVERS["raftkeeper"][1],
-    BASELINE: "#e0a040",
-    ZOOKEEPER: SERVERS["zookeeper"][1],
-}
+COLORS = {RAFTKEEPER: "#3f51b5", BASELINE: "#e0a040", ZOOKEEPER: "#a9adb8"}
 WIDTH_INCHES = 9
 
 Metric = tuple[str, Callable[[Case, Summary], float]]
@@ -105,3 +103,11 @@ def _add_legend(figure: Figure, *extra: Line2D) -> None:
 
 def _systems(results: Results) -> list[str]:
     return list(next(iter(results.values())))
+
+
+def save(figure: Figure, path: Path) -> None:
+    """Write a chart as SVG on one line, so that it does not dominate diffs."""
+    # Omit the date and use a constant salt for the element IDs, so that the same results produce an identical file.
+    with mpl.rc_context({"svg.hashsalt": "raftkeeper"}), io.StringIO() as svg:
+        figure.savefig(svg, format="svg", metadata={"Date": None})
+        path.write_text(" ".join(svg.getvalue().split()).replace("> <", "><") + "\n", "utf-8")

@@ -9,21 +9,23 @@ from __future__ import annotations
 
 import statistics
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import load
 import servers
-from load import Sample
-from plan import Cell, Plan
+from pages import table
 
 from harness.polling import wait_until
+from raftkeeper.bench.options import Load, Workload
+from raftkeeper.bench.results import Result
+
+from .parts import CONNECTIONS
 
 ROOT = "/million"
 VALUE_BYTES = 100
-CELL = Cell("mixed", 30, 1, VALUE_BYTES)
 WINDOW_S = 0.5
 WINDOW_WARM_UP_S = 0.1
 WINDOWS_BEFORE = 8
@@ -83,12 +85,11 @@ class CatchUpResult:
     Each sample covers half a second of client load on the two members that stayed up.
     """
 
-    znodes: int
     catch_up_s: float
     """Time from the member's restart until it has applied every write that was committed before the restart."""
-    before: list[Sample]
-    during: list[Sample]
-    after: list[Sample]
+    before: list[Result]
+    during: list[Result]
+    after: list[Result]
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,35 +107,28 @@ class Others:
         return tuple(member.pid for member in self.members)
 
 
-def median(samples: Sequence[Sample], field: str) -> float:
-    """Return the median of one field of the samples."""
-    return float(statistics.median(getattr(sample, field) for sample in samples))
-
-
-def p99_times(result: CatchUpResult) -> float:
-    """Return the ratio of the p99 latency during catch-up to the p99 latency before it."""
-    return median(result.during, "p99_us") / median(result.before, "p99_us")
-
-
-def measure(directory: Path, plan: Plan, log: Callable[[str], None]) -> dict[str, CatchUpResult]:
-    """Measure each catch-up method on a new ensemble."""
-    results = {}
+def measure(directory: Path, *, quick: bool) -> str:
+    """Measure each catch-up method on a new ensemble, and return the results as Markdown."""
+    znodes = 100_000 if quick else 1_000_000
+    rows = []
     for method in METHODS:
-        result = results[method.title] = _measure_one(directory, method, plan.million_znodes)
-        log(
-            f"{result.znodes:,} znodes behind, {method.title}: caught up in {result.catch_up_s:.1f} s; "
-            + ", ".join(
-                f"p99 {name} {median(samples, 'p99_us') / 1000:.2f} ms "
-                f"at {median(samples, 'per_second'):,.0f}/s"
-                for name, samples in (
-                    ("before", result.before),
-                    ("during", result.during),
-                    ("after", result.after),
-                )
-            )
-            + f"; {p99_times(result):.2f} times"
+        result = _measure_one(directory, method, znodes)
+        phases = (result.before, result.during, result.after)
+        errors = sum(window.failures for phase in phases for window in phase)
+        rows.append(
+            [method.title, f"{result.catch_up_s:.1f} s", *map(_describe, phases), str(errors)]
         )
-    return results
+    header = ("system", "caught up in", "p99 before", "p99 during", "p99 after", "errors")
+    return (
+        f"One member is stopped while {znodes:,} znodes are created, then restarted. The closed-loop mixed workload "
+        f"runs against the other two. Each p99 is the median of {WINDOW_S:g} s windows.\n\n{table(header, rows)}"
+    )
+
+
+def _describe(windows: Sequence[Result]) -> str:
+    p99_us = statistics.median(window.latency.percentile_us(99) for window in windows)
+    per_second = statistics.median(window.per_second for window in windows)
+    return f"{p99_us / 1000:.2f} ms at {per_second:,.0f}/s"
 
 
 def _measure_one(directory: Path, method: Method, znodes: int) -> CatchUpResult:
@@ -149,7 +143,7 @@ def _measure_one(directory: Path, method: Method, znodes: int) -> CatchUpResult:
         value_bytes = max(VALUE_BYTES, written_bytes_min // znodes)
         load.preload(others, znodes=znodes, value_bytes=value_bytes, root=ROOT)
         load.prepare(others, VALUE_BYTES)
-        load.measure(others, CELL, warm_up_s=0.1, measured_s=WARM_UP_S[method.kind])
+        _window(others, WARM_UP_S[method.kind])
         before = [_window(others) for _ in range(WINDOWS_BEFORE)]
         target = max(map(servers.applied_zxid, others.members))
         started = time.monotonic()
@@ -161,7 +155,7 @@ def _measure_one(directory: Path, method: Method, znodes: int) -> CatchUpResult:
                 during.append(_window(others))
         _check_method(method, lagging.directory)
         after = [_window(others) for _ in range(WINDOWS_BEFORE)]
-        return CatchUpResult(znodes, caught_up.result(), before, during, after)
+        return CatchUpResult(caught_up.result(), before, during, after)
 
 
 def _check_method(method: Method, directory: Path) -> None:
@@ -175,8 +169,9 @@ def _check_method(method: Method, directory: Path) -> None:
         )
 
 
-def _window(others: Others) -> Sample:
-    return load.measure(others, CELL, warm_up_s=WINDOW_WARM_UP_S, measured_s=WINDOW_S)
+def _window(others: Others, seconds: float = WINDOW_S) -> Result:
+    applied = Load(Workload.MIXED, CONNECTIONS, warm_up_s=WINDOW_WARM_UP_S, measured_s=seconds)
+    return load.run(others, applied).result
 
 
 def _wait_for_zxid(member: servers.Server, zxid: int, started: float) -> float:
