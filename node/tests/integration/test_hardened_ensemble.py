@@ -77,6 +77,7 @@ ROWS = [
     ("activity", "", 0, ""),
     ("usage", "", 0, "/app"),
     ("log-level", "", 0, "info"),
+    ("support-bundle", "{directory}/bundle.zip", 0, "3 nodes"),
     ("backup create", "{directory}/backups", 0, "Created"),
     ("backup create", "{directory}/backups --endpoints 127.0.0.1:{admin_port}", 0, "Created"),
     ("restore", "/app --from-backup {directory}/backups --yes", 0, "/app"),

@@ -1,5 +1,6 @@
 """HTTP handlers for a member's summary, time series, events and log level. None of them needs a quorum."""
 
+import json
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +12,7 @@ from raftkeeper.admin.errors import AdminApiError
 from raftkeeper.admin.node_access import MemberView, NodeAccess
 from raftkeeper.admin.node_api import role_without_data
 from raftkeeper.admin.problems import find_problems
+from raftkeeper.admin.prometheus import render_metrics
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.admin.tree_access import TreeAccess
@@ -22,10 +24,12 @@ from raftkeeper.protocol.admin_models.member import (
     EventsQuery,
     LogLevel,
     LogLevelName,
+    Metrics,
     Peer,
     Series,
     SeriesQuery,
     SetLogLevel,
+    Settings,
     Summary,
 )
 from raftkeeper.protocol.admin_models.route import NoParameters
@@ -34,6 +38,7 @@ from raftkeeper.protocol.wire import format_hex
 from raftkeeper.server import logs
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.serving import assess_serving
+from raftkeeper.server.settings.section import is_secret
 from raftkeeper.server.view import NodeParts
 
 OPENAPI_FILE = Path(__file__).with_name("openapi.json")
@@ -53,6 +58,8 @@ class MemberApi:
             routes.SUMMARY: self._summary,
             routes.SERIES: self._series,
             routes.EVENTS: self._events,
+            routes.SETTINGS: self._settings,
+            routes.METRICS: self._metrics,
             routes.LOG_LEVEL: self._log_level,
             routes.SET_LOG_LEVEL: self._set_log_level,
         }
@@ -167,6 +174,17 @@ class MemberApi:
             for event in logs.history.newest(query.limit, since_ms=query.since_ms, kind=query.kind)
         )
         return Events(events=events)
+
+    async def _settings(self, _call: Call[NoParameters]) -> Settings:
+        values = {}
+        for name, section in self._node.view.config:
+            for key, value in section.model_dump(mode="json").items():
+                is_hidden = value and is_secret(type(section), key)
+                values[f"{name}.{key}"] = json.dumps("<redacted>" if is_hidden else value)
+        return Settings(values=values)
+
+    async def _metrics(self, _call: Call[NoParameters]) -> Metrics:
+        return Metrics(text=(await render_metrics(self._node.view)).decode())
 
     async def _log_level(self, _call: Call[object]) -> LogLevel:
         level = self._node.view.log_level

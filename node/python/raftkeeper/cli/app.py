@@ -62,6 +62,9 @@ SECTIONS = {
         "activity": Entry("Show the sources of the load, and slow requests.", "on_call.sessions"),
         "usage": Entry("Show the largest subtrees and the longest child lists.", "on_call.tree"),
         "log-level": Entry("Show or change the log level of running members.", "on_call.members"),
+        "support-bundle": Entry(
+            "Collect settings, status, metrics and events from every member.", "on_call.bundle"
+        ),
     },
     "Back up, recover and migrate": {
         "backup": Entry("Create, list and delete backups.", "backup"),

@@ -6,7 +6,7 @@ from dataclasses import asdict
 from typing import Self, TypeVar
 
 from raftkeeper.client.admin import Access, znode_auth
-from raftkeeper.diagnostics import load, locks, reports, sessions, timeline, znodes
+from raftkeeper.diagnostics import bundle, load, locks, reports, sessions, timeline, znodes
 from raftkeeper.diagnostics.fanout import Fanout, Members, no_response
 from raftkeeper.diagnostics.membership import MemberTracker, query_order
 from raftkeeper.diagnostics.poller import Poller
@@ -43,6 +43,7 @@ class Diagnostics:
         """
         self._fanout = Fanout(access)
         self._tracker = MemberTracker(self._fanout, access.endpoints)
+        self._endpoints = access.endpoints
         self._poller = Poller()
         self._series = load.SeriesHistory()
         self._refresh_s = refresh_s
@@ -75,6 +76,10 @@ class Diagnostics:
         if failures := [one for one in overview.failures if one.member_id == member_id]:
             raise no_response(failures)
         return endpoint
+
+    def support_bundle(self) -> tuple[dict[str, str], list[reports.Failure]]:
+        """Return the files of a support bundle by relative path, and the members that are missing from it."""
+        return bundle.collect_bundle(self._fanout, self._tracker.observe(), self._endpoints)
 
     def series(self, *, since_ms: int = 0) -> reports.SeriesReport:
         """Return up to ten minutes of throughput, latency and memory samples of each member. Never raises.

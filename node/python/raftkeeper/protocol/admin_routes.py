@@ -44,6 +44,8 @@ SERIES = Route(
     "Get this member's load samples from the last ten minutes.",
 )
 EVENTS = Route("GET", "/v1/events", member.EventsQuery, member.Events, _READER, "List this member's recent events.")
+SETTINGS = Route("GET", "/v1/settings", NoParameters, member.Settings, _READER, "Get the settings, without secrets.")
+METRICS = Route("GET", "/v1/metrics", NoParameters, member.Metrics, _READER, "Get this member's metrics.")
 LOG_LEVEL = Route("GET", "/v1/log-level", NoParameters, member.LogLevel, _READER, "Get this member's log level.")
 SET_LOG_LEVEL = Route(
     "PUT", "/v1/log-level", member.SetLogLevel, member.LogLevel, _ADMIN, "Set this member's log level.",

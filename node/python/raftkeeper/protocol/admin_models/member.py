@@ -187,6 +187,22 @@ class SetLogLevel:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Settings:
+    """The settings that a member is using."""
+
+    values: dict[str, str]
+    """Each value as JSON text, by `section.key`. A secret that is set has the value `"<redacted>"`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Metrics:
+    """The metrics of one member."""
+
+    text: str
+    """The same text as /metrics on the HTTP port."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class LogLevel:
     """The log level of one member."""
 

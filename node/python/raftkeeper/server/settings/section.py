@@ -68,7 +68,7 @@ def describe_value(model: type[Section], section: str, key: str, item: Mapping[s
     problem, allowed = _describe_problem(model, key, item), allowed_range(model, key)
     hint = f" (allowed: {allowed})" if allowed and allowed not in problem else ""
     shown = f" = {_format_value(item['input'])}"
-    if _is_secret(model, key):
+    if is_secret(model, key):
         shown = ""
     elif len(item["loc"]) > 2:  # the error refers to one item of a list
         shown += f" at position {int(item['loc'][2]) + 1}"
@@ -133,6 +133,7 @@ def _as_json(value: object) -> str:
     return text.lower() if isinstance(value, float) else text
 
 
-def _is_secret(model: type[Section], key: str) -> bool:
+def is_secret(model: type[Section], key: str) -> bool:
+    """Return whether a setting's value must never be shown."""
     extra = model.model_fields[key].json_schema_extra
     return isinstance(extra, dict) and bool(extra.get("secret"))
