@@ -434,3 +434,40 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
         assert len(list((node.data_directory / "snapshots").glob("*.snap"))) == 1
         assert node.metric("raftkeeper_history_early_releases_total") == 1
         assert read_windows(source)[0].member_id == 2
+
+
+def test_get_and_history_show_earlier_values(ensemble: AdminEnsemble) -> None:
+    node = ensemble.nodes[1]
+    admin = ("--endpoints", ensemble.endpoint(ensemble.leader()), "--token-file", node.token_file)
+    long = "".join(f"line {number}\n" for number in range(2_000))
+    values = [b"a=1\nb=2", b"a=1\nb=\x1b3", b"\xff\0", long.encode(), long.encode() + b"end"]
+    with RawClient(node.port) as client:
+        client.handshake().create("/valued", values[0])
+        for value in values[1:]:  # pipelined, so that they share a log entry
+            client.send(wire.SET_DATA, wire.set_body("/valued", value))
+        zxids = [client.read_response().zxid for _ in values[1:]]
+        gone = client.call(wire.DELETE, wire.delete_body("/valued")).zxid
+
+    def get(*arguments: object, code: int = 0) -> str:
+        return run("get", *arguments, *admin, code=code)
+
+    assert json.loads(get("/valued", "--zxid", zxids[0] - 1, "--json"))["data"] == "a=1\nb=2"
+    assert json.loads(get("/valued", "--zxid", zxids[1], "--json"))["data_base64"] == "/wA="
+    assert get("/", "--zxid", zxids[3], "--server", "127.0.0.1:1/valued") == f"{long}end"
+    assert "did not exist" in get("/valued", "--zxid", gone, code=1)
+    assert "outside the retained history" in get(
+        "/valued", "--time", "2001-01-01T00:00:00Z", code=1
+    )
+    assert "either --zxid or --time" in get("/valued", "--zxid", 1, "--time", "1s", code=2)
+
+    changes = json.loads(run("history", "/valued", "--diff", "--json", *admin))["changes"]
+    assert [change["diff"] for change in changes[:2]] == [
+        ["+a=1", "+b=2"],
+        [" a=1", "-b=2", "+b=\x1b3"],
+    ]
+    assert changes[2]["diff"][0].startswith("Binary data")
+    assert changes[4]["diff"][-2:] == ["-", "+end"]
+    assert changes[5]["diff"][-1] == "… only 500 lines were compared"
+    text = run("history", "/valued", "--diff", *admin)
+    assert f"/valued at zxid {zxids[0]:#x}:\n a=1\n-b=2\n+b=\\x1b3\n" in text
+    assert "a=1" not in run("history", "/valued", *admin)

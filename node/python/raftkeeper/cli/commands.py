@@ -93,14 +93,15 @@ class Commands:
         return callback
 
 
-def _group_of(parameter: inspect.Parameter) -> OptionGroup | None:
+def group_of(parameter: inspect.Parameter) -> OptionGroup | None:
+    """Return the group of options from which a parameter is built, if it has one."""
     marker = getattr(parameter.annotation, "__metadata__", (None,))[0]
     return marker if isinstance(marker, OptionGroup) else None
 
 
 def _flatten(function: Callable[..., object]) -> Iterator[inspect.Parameter]:
     for parameter in inspect.signature(function).parameters.values():
-        if group := _group_of(parameter):
+        if group := group_of(parameter):
             yield from _flatten(group.factory)
         else:
             yield parameter.replace(kind=parameter.KEYWORD_ONLY)
@@ -108,7 +109,7 @@ def _flatten(function: Callable[..., object]) -> Iterator[inspect.Parameter]:
 
 def _call(function: Callable[..., object], values: dict[str, Any]) -> object:
     arguments = {
-        name: _call(group.factory, values) if (group := _group_of(parameter)) else values[name]
+        name: _call(group.factory, values) if (group := group_of(parameter)) else values[name]
         for name, parameter in inspect.signature(function).parameters.items()
     }
     return function(**arguments)

@@ -24,7 +24,6 @@ from raftkeeper.cli.connection import (
 from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.cli.output import format_fields, print_result, progress_bar
 from raftkeeper.client.admin import (
-    DEFAULT_ENDPOINT,
     Access,
     AdminClient,
     AdminError,
@@ -34,6 +33,7 @@ from raftkeeper.client.admin import (
 )
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
 from raftkeeper.protocol.admin_models import ensemble as models
 
 

@@ -1,6 +1,7 @@
 """The `history` command, and the options that select the source of the history."""
 
 import shlex
+import sys
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,16 +20,20 @@ from raftkeeper.cli.connection import (
     TokenFileOption,
 )
 from raftkeeper.cli.ensemble import open_admin_client
+from raftkeeper.cli.history_options import TIME_FORMATS, FromDataDirOption, WorkDirOption
 from raftkeeper.cli.history_text import (
+    describe_difference,
     format_history,
     format_windows,
 )
-from raftkeeper.cli.output import print_result, progress_bar
+from raftkeeper.cli.on_call.text import paragraph
+from raftkeeper.cli.output import fail, print_result, progress_bar
 from raftkeeper.client.admin import (
-    DEFAULT_ENDPOINT,
     AdminError,
 )
 from raftkeeper.history import Deletion, HistoryError, Point
+from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
+from raftkeeper.protocol.wire import Stat
 
 commands = Commands(errors=(HistoryError, AdminError))
 
@@ -44,20 +49,10 @@ class Sources:
     """The command-line arguments that selected these sources, for use in a suggested `restore` command."""
 
 
-def _sources(
+def open_sources(
     *,
-    from_data_dir: Annotated[
-        Path | None,
-        typer.Option(
-            help="Read the history from a stopped member's data directory instead of the admin API."
-        ),
-    ] = None,
-    work_dir: Annotated[
-        Path | None,
-        typer.Option(
-            envvar="RAFTKEEPER_WORK_DIR", help="Directory for temporary copies of snapshots."
-        ),
-    ] = None,
+    from_data_dir: FromDataDirOption = None,
+    work_dir: WorkDirOption = None,
     endpoints: EndpointsOption = DEFAULT_ENDPOINT,
     token_file: TokenFileOption = None,
     ca: AdminCaOption = None,
@@ -81,14 +76,10 @@ def _sources(
     return Sources(source, ensemble, work_dir, arguments)
 
 
-SourcesGroup = Annotated[Sources, OptionGroup(_sources)]
-
-TIME_FORMATS = "a time such as 2026-12-01T09:30:00Z, or an age such as 15m or 2h"
+SourcesGroup = Annotated[Sources, OptionGroup(open_sources)]
 
 
-@commands.add(
-    "history", "/app", "/app/config --no-recursive --since 2h", "--endpoints zk-1:8081,zk-2:8081"
-)
+@commands.add("history", "/app", "/app/config --diff --since 2h", "--endpoints zk-1:8081,zk-2:8081")
 def show_history(
     path: Annotated[
         str | None,
@@ -111,6 +102,9 @@ def show_history(
             help="List at most this many of the most recent changes.", min=0, max=1_000_000
         ),
     ] = 20,
+    diff: Annotated[
+        bool, typer.Option("--diff", help="Show how each listed change altered the data.")
+    ] = False,
     as_json: JsonOption = False,
     sources: SourcesGroup,
 ) -> None:
@@ -136,11 +130,16 @@ def show_history(
             work_dir=sources.work_dir,
             progress=progress,
         )
+        changed = found.changes if diff else ()
+        values = history.read_changed_values(sources.source, changed, sources.work_dir, progress)
+    diffs = {key: describe_difference(*pair) for key, pair in values.items()}
     restore_commands = [_restore_command(one, sources) for one in found.deletions]
     document = history.to_json(found)
     for deletion, command in zip(document["deletions"], restore_commands, strict=True):
         deletion["restore_command"] = command
-    print_result(document, format_history(found, restore_commands), as_json=as_json)
+    for row, change in zip(document["changes"], changed, strict=False):
+        row["diff"] = diffs[change.zxid, change.path]
+    print_result(document, format_history(found, restore_commands, diffs), as_json=as_json)
 
 
 def parse_time(text: str, flag: str) -> Point:
@@ -148,6 +147,29 @@ def parse_time(text: str, flag: str) -> Point:
         return Point.parse_time(text, time.time_ns() // 1_000_000)
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint=flag) from error
+
+
+def parse_zxid(text: str) -> Point:
+    try:
+        return Point.parse_zxid(text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--zxid") from error
+
+
+def read_earlier(
+    sources: Sources, path: str, zxid: str | None, moment: str
+) -> tuple[bytes | None, Stat]:
+    """Return a znode's data and Stat as of a zxid, or else a time, and say on standard error where they are from."""
+    point = parse_time(moment, "--time") if zxid is None else parse_zxid(zxid)
+    try:
+        with progress_bar() as progress:
+            data, stat, origin = history.read_value(
+                sources.source, path, point, sources.work_dir, progress
+            )
+    except (HistoryError, AdminError) as error:
+        fail(str(error), hint=error.hint)
+    print(paragraph(f"Version {stat.version}, as of {point}, from {origin}:"), file=sys.stderr)
+    return data, stat
 
 
 def _restore_command(deletion: Deletion, sources: Sources) -> str:

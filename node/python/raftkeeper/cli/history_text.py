@@ -11,7 +11,7 @@ from raftkeeper.cli.output import format_table, terminal_safe
 from raftkeeper.history import Actor, Change, Deletion, History, SubtreeRestore, Window
 from raftkeeper.history.model import format_time
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.wording import count
+from raftkeeper.wording import count, diff_lines
 
 _CAUSES = {
     "multi": "in a multi",
@@ -38,8 +38,10 @@ def format_windows(windows: Sequence[Window]) -> str:
     return format_table([("MEMBER", "SOURCE", "FROM", "FROM ZXID", "TO", "TO ZXID"), *rows])
 
 
-def format_history(history: History, restore_commands: Sequence[str]) -> str:
-    """Format the list of changes, followed by a summary of each deletion, the most likely accident last."""
+def format_history(
+    history: History, restore_commands: Sequence[str], diffs: Mapping[tuple[int, str], list[str]]
+) -> str:
+    """Format the changes, their diffs by zxid and path, and then each deletion, the most likely accident last."""
     parts = [paragraph(f"Member {history.window.member_id} has history from {history.window}.")]
     if not history.total_changes:
         parts.append(f"No changes to {terminal_safe(history.path)} were found.")
@@ -50,12 +52,24 @@ def format_history(history: History, restore_commands: Sequence[str]) -> str:
         )
     if history.changes:
         parts.append(_format_changes(history.changes))
+    for (zxid, path), lines in diffs.items():
+        if lines:
+            parts.append("\n".join(map(terminal_safe, [f"{path} at zxid {zxid:#x}:", *lines])))
     if omitted := max(0, history.total_deletions - len(history.deletions)):
         omission = count(omitted, "smaller or routine deletion")
         parts.append(paragraph(f"{omission} omitted; to see more, pass a longer path or --since."))
     deletions = zip(history.deletions, restore_commands, strict=True)
     parts += reversed([_format_deletion(deletion, command) for deletion, command in deletions])
     return "\n\n".join(parts)
+
+
+def describe_difference(old: bytes, new: bytes) -> list[str]:
+    """Return the lines of a diff between two values of a znode."""
+    try:
+        return diff_lines(old.decode(), new.decode())
+    except UnicodeDecodeError:
+        sizes = f"{count(len(old), 'byte')} before, {len(new):,} after"
+        return [] if old == new else [f"Binary data: {sizes}. Read it with `get --zxid`."]
 
 
 def format_subtree_restore(report: SubtreeRestore) -> str:

@@ -16,7 +16,8 @@ from raftkeeper.backup.repository import BackupError, open_repository
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
 from raftkeeper.cli.connection import Credentials
-from raftkeeper.cli.history import TIME_FORMATS, Sources, SourcesGroup, parse_time
+from raftkeeper.cli.history import Sources, SourcesGroup, parse_time, parse_zxid
+from raftkeeper.cli.history_options import TIME_FORMATS
 from raftkeeper.cli.history_text import format_subtree_restore, format_whole_restore
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, check_address
 from raftkeeper.cli.output import fail, format_fields, print_result, progress_bar
@@ -77,11 +78,9 @@ def _state(
     if moment is not None:
         return parse_time(moment, "--time")
     try:
-        return Point.parse_zxid(zxid or "") if deletion is None else ZxidRange.parse(deletion)
+        return parse_zxid(zxid or "") if deletion is None else ZxidRange.parse(deletion)
     except ValueError as error:
-        raise typer.BadParameter(
-            str(error), param_hint="--deletion" if zxid is None else "--zxid"
-        ) from error
+        raise typer.BadParameter(str(error), param_hint="--deletion") from error
 
 
 @dataclass(frozen=True, slots=True)

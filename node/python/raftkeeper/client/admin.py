@@ -17,7 +17,7 @@ from urllib.parse import quote, urlencode
 
 from raftkeeper.client.dial import dial
 from raftkeeper.protocol import admin_routes as routes
-from raftkeeper.protocol.addresses import split_address
+from raftkeeper.protocol.addresses import ADMIN_PORT, split_address
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters, Route
 
@@ -25,8 +25,6 @@ RequestT = TypeVar("RequestT")
 ResponseT = TypeVar("ResponseT")
 OperationT = TypeVar("OperationT", bound=models.Operation)
 
-DEFAULT_PORT = 8081
-DEFAULT_ENDPOINT = f"127.0.0.1:{DEFAULT_PORT}"
 
 LEADER_POLL_S = 0.1
 """Interval between polls for a leader. An election takes about 200 ms."""
@@ -72,7 +70,7 @@ def split_endpoint(endpoint: str) -> tuple[str, str, int]:
         )
     try:
         # A URL without a port usually means port 80 or 443, so do not guess.
-        return scheme, *split_address(address, None if scheme else DEFAULT_PORT)
+        return scheme, *split_address(address, None if scheme else ADMIN_PORT)
     except ValueError as error:
         raise AdminError(str(error)) from None
 

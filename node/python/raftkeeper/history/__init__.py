@@ -31,6 +31,7 @@ from raftkeeper.history.restore import (
     restore_data_directory,
 )
 from raftkeeper.history.sources import DirectorySource, EnsembleSource, Source, read_windows
+from raftkeeper.history.values import read_changed_values, read_value
 from raftkeeper.transfer.findings import PathList, SubtreeRestore
 
 __all__ = [
@@ -52,8 +53,10 @@ __all__ = [
     "check_restorable",
     "load_backup",
     "load_point",
+    "read_changed_values",
     "read_cluster_id",
     "read_history",
+    "read_value",
     "read_windows",
     "restore_backup",
     "restore_data_directory",

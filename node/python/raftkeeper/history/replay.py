@@ -121,7 +121,7 @@ def rebuild(
     """
 
     def rebuild_from(member: MemberHistory) -> RebuiltState:
-        replayer = _replay_until(member, point, directory, progress)
+        replayer = replay_until(member, point, directory, progress)
         state = replayer.state
         zxid, time_ms = state.zxid, state.time_ms
         progress("Writing the state", 0, 0)
@@ -211,9 +211,10 @@ def _freeing_state_on_error() -> Iterator[None]:
         raise
 
 
-def _replay_until(
+def replay_until(
     member: MemberHistory, point: Point, directory: Path, progress: Progress
 ) -> Replayer:
+    """Replay a member's history up to `point`, or raise OutsideWindow."""
     window = member.window
     for base in reversed(bases_until(member, point)):
         replayer = Replayer(member, base, directory, progress)
@@ -233,7 +234,7 @@ def _replay_until(
         # Replay again, and stop at the last zxid before the gap.
         earlier = Point(zxid=state.previous_zxid)
         del replayer, state
-        return _replay_until(member, earlier, directory, progress)
+        return replay_until(member, earlier, directory, progress)
     raise _outside(point, [window])
 
 

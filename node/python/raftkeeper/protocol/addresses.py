@@ -21,6 +21,9 @@ It is the minimum that RFC 8305 recommends, which lets a connect try ten address
 _HOST = rf"[A-Za-z0-9_.:%-]{{1,{HOST_CHARACTERS_MAX}}}"
 _ADDRESS = re.compile(rf"(?:({_HOST})|\[({_HOST})\]):([0-9]+)")
 
+ADMIN_PORT = 8081
+DEFAULT_ENDPOINT = f"127.0.0.1:{ADMIN_PORT}"
+
 
 def split_address(address: str, default_port: int | None = None) -> tuple[str, int]:
     """Split `host:port` or `[::1]:port` into a host without brackets and a port.

@@ -10,6 +10,7 @@ from typing import Annotated, Any, Final
 import typer
 from typer.main import get_command
 
+from raftkeeper.cli.commands import group_of
 from raftkeeper.cli.shell.history import mask_credentials
 from raftkeeper.cli.shell.words import split_words
 from raftkeeper.cli.znodes import (
@@ -173,7 +174,8 @@ def _build_parser(function: Callable[..., None]) -> Any:
     kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
     parameters = [
         inspect.Parameter("click_context", kind, annotation=typer.Context),
-        *typer_parameters(function),
+        # Option groups hold connection settings, which a shell has already.
+        *(one for one in typer_parameters(function) if not group_of(one)),
     ]
     collect.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     collect.__annotations__ = {item.name: item.annotation for item in parameters}

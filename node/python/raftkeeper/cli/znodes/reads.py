@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.history_options import Earlier
 from raftkeeper.cli.output import format_fields, print_json, print_result
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.formats import describe_acl_entry, describe_stat
@@ -18,6 +19,7 @@ from raftkeeper.cli.znodes.table import (
 )
 from raftkeeper.cli.znodes.zkcli_formats import format_hex_dump, format_list
 from raftkeeper.client.znodes.subtree import walk
+from raftkeeper.protocol.addresses import chroot_of
 from raftkeeper.protocol.paths import child_path
 
 commands = ZnodeCommands()
@@ -72,7 +74,11 @@ def _list_descendants(context: Context, path: str, *, watch: bool, as_json: bool
 
 
 @commands.define(
-    "get", "/app/config", "/app/config --server zk-1:2181 --json", shell_only=("with_stat", "watch")
+    "get",
+    "/app/config",
+    "/app/config --server zk-1:2181 --json",
+    "/app/config --time 2h",
+    shell_only=("with_stat", "watch"),
 )
 def get(
     context: Context,
@@ -85,14 +91,21 @@ def get(
     with_stat: StatOption = False,
     watch: WatchOption = False,
     as_json: JsonOption = False,
+    earlier: Earlier = None,
 ) -> None:
     """Print the data of a znode.
 
     The data is written unmodified to a pipe or file. On a terminal, control characters are escaped.
     With --json the data is in `data_base64`, and also in `data` if it is valid UTF-8.
+
+    `raftkeeper get` with --zxid or --time reads an earlier value from the history. Like `history`,
+    it then uses the admin API, requires an admin token and ignores ACLs.
     """
     path = context.resolve(path)
-    data, stat = context.client.get(path, watch=watch)
+    if earlier is None:
+        data, stat = context.client.get(path, watch=watch)
+    else:
+        data, stat = earlier((chroot_of(context.options.addresses) + path).rstrip("/") or "/")
     if data is None:
         data = b"null" if context.in_shell and not as_json else b""
     if as_json:

@@ -1,7 +1,5 @@
 """Dialogs that create, edit and delete znodes. Edits and deletes fail if the znode changed since it was shown."""
 
-import difflib
-from itertools import islice
 from typing import Final
 
 from aiohttp import web
@@ -14,11 +12,9 @@ from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.values import from_editable, to_editable
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import child_path, parent_of
-from raftkeeper.wording import count
+from raftkeeper.wording import count, diff_lines
 
 VALUE_BYTES_MAX: Final = 1 << 20
-DIFF_LINES_MAX: Final = 500
-"""Maximum number of lines compared in a diff, because difflib takes quadratic time."""
 
 routes = web.RouteTableDef()
 
@@ -73,7 +69,7 @@ async def edit(request: web.Request) -> web.Response:
             current, stat = await znodes.read(path)
             problem = f"Another client saved version {stat.version} while you were editing."
             form["version"] = str(stat.version)
-            diff = _compare(to_editable(current)[1], to_editable(data)[1])
+            diff = diff_lines(to_editable(current)[1], to_editable(data)[1])
     return render(request, "dialogs/edit.html", path=path, form=form, problem=problem, diff=diff)
 
 
@@ -107,7 +103,7 @@ async def change_acl(request: web.Request) -> web.Response:
             await znodes.write_acl(path, acl, stat.aversion)
             return redirect(request, link("tree", path=path), "Saved the ACL.")
         form["version"] = str(stat.aversion)
-        diff = _compare(format_acl(current) or "", form["acl"])
+        diff = diff_lines(format_acl(current) or "", form["acl"])
     except (ValueError, ZnodeError) as error:
         problem = str(error)
     return render(request, "dialogs/acl.html", path=path, form=form, problem=problem, diff=diff)
@@ -157,10 +153,3 @@ def _read_value(form: dict[str, str]) -> bytes:
     if len(data) > VALUE_BYTES_MAX:
         raise ValueError(f"The value has {len(data):,} bytes; the limit is {VALUE_BYTES_MAX:,}.")
     return data
-
-
-def _compare(current: str, proposed: str) -> list[str]:
-    """Return the lines of a unified diff, without its file header."""
-    old, new = (text.split("\n")[:DIFF_LINES_MAX] for text in (current, proposed))
-    lines = islice(difflib.unified_diff(old, new, lineterm=""), 3, None)
-    return ["…" if line.startswith("@@") else line for line in lines]
