@@ -383,7 +383,7 @@ def test_member_list_command_lists_all_members(ensemble: AdminEnsemble) -> None:
         env={**os.environ, "COLUMNS": "200", "RAFTKEEPER_ADMIN_TOKEN": TOKEN},
     )
     assert result.stdout.count("follower") == 2
-    assert result.stdout.count(" leader ") == 1
+    assert result.stdout.count(" leader ") == 2, "once in each table"
 
 
 def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
