@@ -26,8 +26,7 @@ from raftkeeper.cli.history_text import (
     format_history,
     format_windows,
 )
-from raftkeeper.cli.on_call.text import paragraph
-from raftkeeper.cli.output import fail, print_result, progress_bar
+from raftkeeper.cli.output import fail, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import (
     AdminError,
 )

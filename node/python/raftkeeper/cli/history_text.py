@@ -6,8 +6,7 @@ from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
-from raftkeeper.cli.on_call.text import paragraph
-from raftkeeper.cli.output import format_table, terminal_safe
+from raftkeeper.cli.output import format_table, paragraph, terminal_safe
 from raftkeeper.history import Actor, Change, Deletion, History, SubtreeRestore, Window
 from raftkeeper.history.model import format_time
 from raftkeeper.protocol.wire import format_hex

@@ -1,7 +1,9 @@
 """Terminal output. Results go to standard output; errors and progress go to standard error."""
 
 import json
+import shutil
 import sys
+import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -11,6 +13,9 @@ from typing import NoReturn, TextIO
 import typer
 
 from raftkeeper.server.node_error import EXIT_FAILED
+
+WIDTH_MAX = 100
+"""Maximum width of wrapped text. Longer lines are hard to read."""
 
 
 def terminal_safe(text: str, *, multiline: bool = False, markup: bool = False) -> str:
@@ -73,6 +78,18 @@ def write_result_file(file: Path | None, result: object) -> None:
             file.write_text(json.dumps(result) + "\n", encoding="utf-8")
         except OSError as error:
             print(f"raftkeeper: cannot write {file}: {error.strerror}", file=sys.stderr)
+
+
+def paragraph(text: str, prefix: str = "") -> str:
+    """Escape text and wrap it to the terminal's width. Continuation lines are aligned after `prefix`."""
+    return textwrap.fill(
+        terminal_safe(text),
+        min(shutil.get_terminal_size().columns, WIDTH_MAX),
+        initial_indent=prefix,
+        subsequent_indent=" " * len(prefix),
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
 
 
 def format_table(rows: Iterable[Sequence[object]]) -> str:

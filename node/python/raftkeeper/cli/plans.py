@@ -6,8 +6,7 @@ from typing import Annotated, Final
 
 import typer
 
-from raftkeeper.cli.on_call.text import paragraph
-from raftkeeper.cli.output import fail, print_text, terminal_safe
+from raftkeeper.cli.output import fail, paragraph, print_text, terminal_safe
 from raftkeeper.protocol.plans import Plan
 from raftkeeper.server.node_error import EXIT_USAGE
 from raftkeeper.wording import count

@@ -15,8 +15,8 @@ from raftkeeper.cli.connection import (
     TimeoutOption,
     parse_servers,
 )
-from raftkeeper.cli.on_call.text import format_health, paragraph
-from raftkeeper.cli.output import fail, format_table, print_json
+from raftkeeper.cli.on_call.text import format_health
+from raftkeeper.cli.output import fail, format_table, paragraph, print_json
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import Health, MemberReport, assess_reports, probe_ensemble
 from raftkeeper.protocol.problems import Problem

@@ -118,6 +118,8 @@ def test_common_commands_do_not_import_slow_modules(command: str) -> None:
         "print(json.dumps(list(sys.modules)))"
     )
     slow = {"rich", "aiohttp", "structlog", "obstore", "raftkeeper._engine"}
+    if command.startswith("get"):
+        slow |= {"raftkeeper.diagnostics", "raftkeeper.client.admin"}
     assert slow.intersection(json.loads(output.splitlines()[-1])) == set()
 
 

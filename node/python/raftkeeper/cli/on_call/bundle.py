@@ -12,8 +12,7 @@ import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.on_call.options import Admin, connect
-from raftkeeper.cli.on_call.text import paragraph
-from raftkeeper.cli.output import fail, print_result
+from raftkeeper.cli.output import fail, paragraph, print_result
 from raftkeeper.client.admin import AdminError
 from raftkeeper.wording import count
 

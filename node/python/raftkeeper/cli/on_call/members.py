@@ -15,8 +15,8 @@ from raftkeeper.cli.on_call.options import (
     parse_period_ms,
     print_report,
 )
-from raftkeeper.cli.on_call.text import Rows, bullets, format_timeline, paragraph
-from raftkeeper.cli.output import format_table, print_result
+from raftkeeper.cli.on_call.text import Rows, bullets, format_timeline
+from raftkeeper.cli.output import format_table, paragraph, print_result
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import now_ms
 from raftkeeper.diagnostics.reports import TimelineKind

@@ -10,8 +10,7 @@ import typer
 from raftkeeper.cli.connection import parse_credentials
 from raftkeeper.cli.durations import parse_duration_ms
 from raftkeeper.cli.ensemble import admin_options
-from raftkeeper.cli.on_call.text import paragraph
-from raftkeeper.cli.output import print_json
+from raftkeeper.cli.output import paragraph, print_json
 from raftkeeper.client.admin import AdminClient
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.reports import Report

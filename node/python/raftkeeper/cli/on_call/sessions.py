@@ -17,8 +17,8 @@ from raftkeeper.cli.on_call.options import (
     parse_period_ms,
     print_report,
 )
-from raftkeeper.cli.on_call.text import Rows, paragraph, section
-from raftkeeper.cli.output import format_fields, format_table, format_time, print_result
+from raftkeeper.cli.on_call.text import Rows, section
+from raftkeeper.cli.output import format_fields, format_table, format_time, paragraph, print_result
 from raftkeeper.cli.plans import DryRunOption, YesOption, confirm
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.reports import ActivityReport, ClosePreview, SessionOrder, SessionReport

@@ -1,12 +1,10 @@
 """Text formatting shared by the diagnostic commands. Tables and paragraphs are escaped for the terminal."""
 
-import shutil
-import textwrap
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from itertools import groupby
 
-from raftkeeper.cli.output import format_table, terminal_safe
+from raftkeeper.cli.output import format_table, paragraph, terminal_safe
 from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.reports import (
     ActiveThrottle,
@@ -21,23 +19,8 @@ from raftkeeper.protocol.admin_models.tree import Watch
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.wording import duration, format_size
 
-WIDTH_MAX = 100
-"""Maximum width of wrapped text. Longer lines are hard to read."""
-
 Rows = list[Sequence[object]]
 """The rows of a table, starting with the header. Only the last column may be arbitrarily wide."""
-
-
-def paragraph(text: str, prefix: str = "") -> str:
-    """Escape text and wrap it to the terminal's width. Continuation lines are aligned after `prefix`."""
-    return textwrap.fill(
-        terminal_safe(text),
-        min(shutil.get_terminal_size().columns, WIDTH_MAX),
-        initial_indent=prefix,
-        subsequent_indent=" " * len(prefix),
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
 
 
 def bullets(items: Iterable[str]) -> str:

@@ -11,7 +11,7 @@ from rich.cells import cell_len, set_cell_size
 
 from raftkeeper.cli.on_call import text
 from raftkeeper.cli.on_call.text import Rows, format_clock, format_rate
-from raftkeeper.cli.output import format_table, terminal_safe
+from raftkeeper.cli.output import format_table, paragraph, terminal_safe
 from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.dashboard import Dashboard
 from raftkeeper.diagnostics.reports import MemberState, Overview
@@ -92,7 +92,7 @@ def _draw_members(overview: Overview, load: Mapping[int, Sample], now_ms: int) -
     seen = {member.id: member.observed_ms for member in overview.members}
     for failure in overview.failures:
         if not any(failure.message in problem.message for problem in overview.problems):
-            lines += [Line(line, "bad") for line in text.paragraph(failure.message).split("\n")]
+            lines += [Line(line, "bad") for line in paragraph(failure.message).split("\n")]
         if seen_ms := seen.get(failure.member_id or 0):
             lines.append(
                 Line(

@@ -8,8 +8,8 @@ import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.on_call.options import AclAuthOption, Admin, LimitOption, connect, print_report
-from raftkeeper.cli.on_call.text import Rows, describe_client, paragraph, section, watch_rows
-from raftkeeper.cli.output import format_table, progress_bar
+from raftkeeper.cli.on_call.text import Rows, describe_client, section, watch_rows
+from raftkeeper.cli.output import format_table, paragraph, progress_bar
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.reports import Contender, LockReport, UsageReport
 from raftkeeper.wording import count, duration, format_size
