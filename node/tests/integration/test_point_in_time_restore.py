@@ -15,6 +15,8 @@ import pytest
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
+from harness.cluster.node import TOKEN
+from harness.cluster.ports import free_port
 from harness.command import run_command
 from harness.deleted_subtree import (
     owner_client,
@@ -114,6 +116,54 @@ def test_recursive_delete_is_found_and_undone_with_the_printed_command(
     _, acl, stat = restored[f"{incident.path}/credentials"]
     assert stat.czxid > incident.backup_zxid
     assert (stat.version, stat.aversion, len(acl)) == (1, 1, 2)
+
+
+def test_restore_reports_recreated_znodes_and_is_bound_to_its_plan(ensemble: AdminEnsemble) -> None:
+    with owner_client(ensemble.address) as client:
+        client.create("/tenant/child", makepath=True)
+        zxid = client.set("/tenant", b"settings").mzxid
+        client.delete("/tenant", recursive=True)
+        client.create("/tenant")
+        command = ("restore", "/tenant", "--zxid", zxid, *endpoints(ensemble))
+        digest = json.loads(run(*command, "--overwrite", "--dry-run", "--json"))["plan"]["digest"]
+        assert "purpose=preview /tenant" in (
+            events := run("events", "--json", *endpoints(ensemble))
+        )
+        assert "purpose=restore /tenant" not in events
+
+        assert "1 recreated znode" in run(*command, "--yes", code=3)
+        assert "purpose=restore /tenant" in run("events", "--json", *endpoints(ensemble))
+        assert "the plan is now" in run(*command, "--overwrite", "--plan", digest, code=1)
+        assert read_subtree(client, "/tenant")["/tenant"][0] == b""
+
+
+@pytest.mark.slow
+def test_data_of_another_ensemble_is_restored_only_if_it_is_named(
+    ensemble: AdminEnsemble, tmp_path: Path
+) -> None:
+    backups = tmp_path / "backups"
+    with owner_client(ensemble.address) as client:
+        client.create("/stage")
+        zxid = client.set("/stage", b"staging").mzxid
+    port, token_file = free_port(), tmp_path / "token"
+    token_file.write_text(TOKEN)
+    other = Node(tmp_path / "other", admin_port=port, admin_token_file=token_file)
+    with other, owner_client(other.address) as client:
+        client.create("/stage", b"production")
+        run("backup", "create", backups, "--endpoints", f"127.0.0.1:{port}")
+        backup = json.loads(run("backup", "create", backups, "--json", *endpoints(ensemble)))
+        client.set("/stage", b"bad")
+        command = ("restore", "/stage", "--into", other.address, "--replace", "--yes")
+        from_history = ("--zxid", zxid, *endpoints(ensemble))
+        assert f"--cluster-id {backup['cluster_id']}" in run(*command, *from_history, code=1)
+        for source, expected in (
+            (("--from-backup", backups), b"production"),
+            (("--from-backup", backup["location"]), b"staging"),
+            (("--from-backup", backups), b"production"),
+            ((*from_history, "--cluster-id", backup["cluster_id"]), b"staging"),
+        ):
+            run(*command, *source)
+            assert client.get("/stage")[0] == expected
 
 
 def test_restore_keeps_newer_znodes_and_sequence_counters_by_default(

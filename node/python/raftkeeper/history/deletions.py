@@ -25,6 +25,9 @@ PAUSE_MS_MAX: Final = 10_000
 RETRY_MS_MAX: Final = 600_000
 """Maximum time after which a client is assumed to be finishing a recursive delete that was interrupted."""
 
+CONSUMED_MIN: Final = 10
+"""Minimum number of deletes from which an authenticated client is assumed to consume a queue. Fewer can be chance."""
+
 SIBLINGS_MAX: Final = 4
 """Maximum number of entries for one fragment. More siblings are reported together, as an emptied parent."""
 
@@ -199,13 +202,15 @@ class DeletionFinder:
                 actor.session == change.actor.session
                 and change.time_ms - last.time_ms <= PAUSE_MS_MAX
             )
+            # A recursive delete that was interrupted usually leaves some children, but a consumer leaves none.
+            is_drained = last.zxid == latest_zxid and actor.session != change.actor.session
             if actor.identities:
-                # A recursive delete that was interrupted usually leaves some children, but a consumer leaves none.
-                is_consumer = fragment.is_refilled or (
-                    fragment.is_routine and last.zxid == latest_zxid
-                )
-            else:
-                is_consumer = fragment.is_routine or actor.address != change.actor.address
+                is_consumer = fragment.is_refilled or (fragment.is_routine and is_drained)
+                is_consumer &= fragment.children >= CONSUMED_MIN
+            else:  # Anonymous clients on one host may be different applications, so one sign is enough.
+                is_flat = not any(one.has_subtree for one in fragment.groups)
+                is_consumer = fragment.is_routine or (is_drained and is_flat)
+                is_consumer |= actor.address != change.actor.address
             is_retried = actor.identities == change.actor.identities and not is_consumer
             if fragment.is_settled or not (is_certain or is_retried):
                 group.excluded += sum(one.znodes for one in fragment.groups)

@@ -11,6 +11,10 @@ import pytest
 from tests.compat.clickhouse.engine import Engine
 
 from harness.cluster import Ensemble, RaftKeeper, Server, make
+from harness.cluster.admin import AdminEnsemble
+from harness.command import run_command
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
 from raftkeeper.client import session
 from raftkeeper.protocol.wire import ZnodeMetadata
 from raftkeeper.transfer.findings import PathReport
@@ -77,6 +81,33 @@ def test_replica_follows_its_log_beyond_31_bits(tmp_path: Path) -> None:
         assert engine.query("SELECT sum(extra) FROM t") == [["35"]]
         ((pointer,),) = engine.query("SELECT log_pointer FROM system.replicas")
         assert int(pointer) > 1 << 31
+
+
+@pytest.mark.parametrize("accident", ["deleted", "overwritten"])
+def test_restored_table_can_be_altered(accident: str, tmp_path: Path) -> None:
+    with AdminEnsemble(tmp_path) as keeper, kazoo_client(keeper.address) as client:
+        endpoints = ("--endpoints", keeper.endpoint(1))
+        with Engine(tmp_path / "engine", ports_of(keeper)) as engine:
+            engine.query(
+                "CREATE TABLE t (n UInt64) ENGINE = ReplicatedMergeTree('/t', 'one') ORDER BY n"
+            )
+            engine.query("INSERT INTO t VALUES (1)")
+            engine.query("ALTER TABLE t ADD COLUMN a UInt8")
+            engine.query("DETACH TABLE t")
+            client.sync("/")
+            point = ("--zxid", client.create("/point", include_data=True)[1].czxid)
+            if accident == "deleted":
+                client.delete("/t", recursive=True)
+                client.create("/t/metadata", makepath=True)
+            else:
+                for path in ("/t/metadata", "/t/columns", "/t/replicas/one/metadata_version"):
+                    client.set(path, b"garbage")
+            run_command("restore", "/t", *point, "--overwrite", "--yes", *endpoints)
+            engine.query("ATTACH TABLE t")
+            wait_until(lambda: engine.query("SELECT is_readonly FROM system.replicas") == [["0"]])
+            engine.query("ALTER TABLE t ADD COLUMN b UInt8 DEFAULT 7")
+            engine.query("INSERT INTO t (n) VALUES (2)")
+            assert engine.query("SELECT sum(b) FROM t") == [["14"]]
 
 
 async def raise_counter(address: str, path: str, counter: int) -> None:

@@ -2,8 +2,9 @@
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any, cast
 
-from raftkeeper.backup.local_engine import empty_engine
+from raftkeeper.backup.local_engine import EngineClient, empty_engine
 from raftkeeper.backup.repository import Progress
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.history import Window
@@ -47,6 +48,10 @@ class RecordedMember:
         self.commit()
         return conn
 
+    def client(self) -> EngineClient:
+        """Open a session that returns responses. Each of its writes is an entry, and advances time by 10 ms."""
+        return EngineClient(cast("Any", _RecordingEngine(self)))
+
     def queue(self, conn: int, request: bytes) -> None:
         self.engine.feed(conn, wire.buffer(bytes(4) + request), 0)
 
@@ -87,3 +92,20 @@ class RecordedMember:
     def read_entries(self, first: int, last: int) -> Iterator[Record]:
         self.before_read()
         yield from self.log[first - 1 : last]
+
+
+class _RecordingEngine:
+    """A member's engine that logs the entries which an `EngineClient` applies."""
+
+    def __init__(self, member: RecordedMember) -> None:
+        self._member = member
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._member.engine, name)
+
+    def take_entry(self, _now_ms: int) -> bytes | None:
+        member = self._member
+        if (payload := member.engine.take_entry(member.now_ms + 10)) is not None:
+            member.now_ms += 10
+            member.log.append((len(member.log) + 1, 1, EntryKind.BATCH, payload))
+        return payload

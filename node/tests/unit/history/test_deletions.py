@@ -91,7 +91,8 @@ def test_delete_that_the_same_client_finishes_later_is_joined_as_a_guess(
     ("finished", "worker", "deleter"),
     [
         (jobs(0, 2), "", ""),
-        (jobs(0, 2), "app", "app"),
+        (["/app/jobs/a", "/app/jobs/b"], "", ""),
+        (jobs(0, 10), "app", "app"),
         (["/app/jobs/a", "/app/jobs/b"], "worker", "intern"),
     ],
 )
@@ -101,8 +102,9 @@ def test_finished_jobs_under_a_deleted_root_are_not_joined(
     changes = Changes()
     changes.add(*finished, session=2, user=worker)
     changes.add("/app/jobs", "/app", user=deleter)
-    assert changes.deletions() == [("/app", True, 2, 2), ("/app/jobs", False, 2, 0)]
-    assert "excludes 2 znodes" in changes.found[0].guess
+    total = len(finished)
+    assert changes.deletions() == [("/app", True, 2, total), ("/app/jobs", False, total, 0)]
+    assert f"excludes {total} znodes" in changes.found[0].guess
 
 
 def test_container_that_the_leader_removes_does_not_split_a_recursive_delete() -> None:

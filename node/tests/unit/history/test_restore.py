@@ -1,0 +1,291 @@
+"""Tests of restoring into a running ensemble, with an in-process member."""
+
+import asyncio
+import random
+import struct
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from tests.unit.history.recorded_member import TOKEN, RecordedMember
+
+from raftkeeper.client.errors import ClientError
+from raftkeeper.history import Point, SubtreeRestore, ZxidRange, load_point, read_history
+from raftkeeper.protocol import wire
+from raftkeeper.protocol.acls import parse_acl_entry
+from raftkeeper.protocol.paths import child_path
+from raftkeeper.transfer.importer import Importer
+from raftkeeper.transfer.reading import Dialect, TreeReader
+from raftkeeper.transfer.subtree_merge import Mode, SubtreeMerge
+
+SCHEMA = b"metadata format version: 1\n"
+
+
+def acl(*entries: str) -> bytes:
+    return wire.encode_acl([parse_acl_entry(entry) for entry in entries])
+
+
+ALICE, BOB = acl("digest:alice:hash:cdrwa"), acl("digest:bob:hash:cdrwa")
+
+
+class App:
+    """One session of an application."""
+
+    def __init__(self, member: RecordedMember, user: str = "") -> None:
+        self.member, self.client = member, member.client()
+        self.call = self.client.call
+        self.call(
+            wire.auth_request("digest", f"{user}:pw".encode())
+            if user
+            else wire.auth_request("token", TOKEN)
+        )
+
+    def create(self, path: str, data: bytes = b"", acl: bytes = wire.OPEN_ACL) -> None:
+        flags = wire.SEQUENTIAL if path.endswith("-") else wire.PERSISTENT
+        self.call(wire.request(wire.CREATE, wire.create_body(path, data, flags, acl)))
+
+    def set(self, path: str, data: bytes) -> int:
+        self.call(wire.set_data_request(path, data, -1))
+        return self.client.zxid
+
+    def set_acl(self, path: str, acl: bytes) -> None:
+        self.call(wire.request(wire.SET_ACL, wire.string(path) + acl + struct.pack(">i", -1)))
+
+    def delete(self, *paths: str) -> bool:
+        return not any(self.call(wire.delete_request(path)).error for path in paths)
+
+    def children(self, path: str) -> list[str]:
+        error, body = self.call(wire.read_request(wire.GET_CHILDREN, path))
+        return [] if error else sorted(child_path(path, name) for name in wire.parse_names(body))
+
+    def read(self, path: str) -> tuple[bytes, bytes, wire.Stat]:
+        data, stat = wire.parse_data_and_stat(
+            self.call(wire.read_request(wire.GET_DATA, path)).body
+        )
+        return data, wire.parse_acl(self.call(wire.path_request(wire.GET_ACL, path)).body), stat
+
+    def tree(self, path: str = "/") -> dict[str, object]:
+        """Return the data, ACL and Stat of each znode, without the fields that a restore advances."""
+        data, acl, stat = self.read(path)
+        found: dict[str, object] = {
+            path: (data, acl, stat._replace(cversion=0, children=0, pzxid=0, mzxid=0))
+        }
+        for child in self.children(path):
+            found |= self.tree(child)
+        return found
+
+    def restore(
+        self,
+        path: str,
+        point: int | ZxidRange,
+        mode: Mode = "create",
+        meanwhile: Callable[[], object] = lambda: None,
+        **options: Any,
+    ) -> tuple[SubtreeRestore, SubtreeMerge]:
+        async def run() -> None:
+            await merge.compare(TreeReader(self.client, Dialect(reveals_types=True)))
+            meanwhile()
+            await merge.apply(await Importer.begin(self.client, report.zxid))
+
+        with load_point(
+            self.member, path, Point(zxid=point) if isinstance(point, int) else point
+        ) as earlier:
+            report = SubtreeRestore(path, earlier.zxid, earlier.time_ms)
+            merge = SubtreeMerge(earlier.tree, report, mode, **options)
+            asyncio.run(run())
+        return report, merge
+
+    def undo(self, mode: Mode = "create") -> tuple[SubtreeRestore, SubtreeMerge]:
+        deletion = read_history(self.member, "/").deletions[0]
+        return self.restore(deletion.path, deletion.zxids, mode)
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> App:
+    return App(RecordedMember(tmp_path))
+
+
+def work(app: App, root: str, chance: random.Random) -> None:
+    """Do one step of an application that has a queue and some settings."""
+    value, jobs = chance.randbytes(3), app.children(f"{root}/jobs")
+    match chance.randrange(5):
+        case 0 | 1 if len(jobs) < 5:
+            app.create(f"{root}/jobs/{chance.choice(['job-', value.hex()])}", value)
+        case 2:
+            app.delete(*jobs[:1])
+        case 3:
+            number = chance.randrange(4)
+            app.create(f"{root}/config/{number}", value, ALICE if number % 2 else wire.OPEN_ACL)
+        case _:
+            app.set(chance.choice([root, *app.children(f"{root}/config")]), value)
+
+
+def deletion_order(app: App, path: str) -> Iterator[str]:
+    """Yield the next znode that a recursive delete would delete, until `path` is gone."""
+    while not app.call(wire.read_request(wire.EXISTS, path)).error:
+        for child in app.children(path):
+            yield from deletion_order(app, child)
+        yield path
+
+
+@settings(max_examples=25, deadline=None)
+@given(
+    seed=st.integers(0, 1 << 32),
+    victim=st.sampled_from(["/shared", "/shared/a", "/shared/b/jobs", "/c"]),
+    steps=st.integers(0, 80),
+    reconnects=st.booleans(),
+)
+def test_suggested_restore_returns_exactly_the_lost_znodes(
+    seed: int, victim: str, steps: int, *, reconnects: bool
+) -> None:
+    chance = random.Random(seed)
+    with TemporaryDirectory() as directory:
+        member = RecordedMember(Path(directory))
+        admin, intern = App(member), App(member, "intern")
+        apps = {root: App(member, root[-1]) for root in ("/shared/a", "/shared/b", "/c")}
+        admin.create("/shared")
+        admin.create("/heartbeat")
+        for root, app in apps.items():
+            for path in (root, f"{root}/jobs", f"{root}/config"):
+                app.create(path)
+
+        def run_apps(steps: int) -> None:
+            for root in chance.choices([*apps], k=steps):
+                work(apps[root], root, chance)
+
+        run_apps(steps)
+        member.snapshot()
+        lost: dict[str, object] = {}
+        for path in deletion_order(intern, victim):
+            run_apps(chance.randrange(3))
+            if chance.random() < 0.2:
+                intern.set("/heartbeat", b"alive")
+            if reconnects and chance.random() < 0.1:
+                intern = App(member, "intern")
+            if not admin.call(wire.read_request(wire.EXISTS, path)).error:
+                znode = admin.tree(path)
+                lost = znode | lost if intern.delete(path) else lost
+        run_apps(10)
+
+        expected = admin.tree() | lost
+        # A single deleted znode does not stand out from the applications' deletes, so look it up by its path.
+        deletions = read_history(member, "/" if len(lost) > 1 else victim).deletions
+        (suggested,) = (one for one in deletions if one.actor.identities == ("digest:intern",))
+        assert len(lost) == 1 or suggested is deletions[0]
+        report, merge = admin.restore(suggested.path, suggested.zxids)
+        assert (report.created.count, len(merge.failures), merge.warnings) == (len(lost), 0, ())
+        assert admin.tree() == expected
+
+
+def test_recreated_queue_is_reported_and_overwritten_without_deleting(admin: App) -> None:
+    admin.create("/queue", b"header", ALICE)
+    for _ in range(3):
+        admin.create("/queue/job-", b"job")
+    admin.delete(*admin.children("/queue"), "/queue")
+    for path in ("/queue", "/queue/job-", "/queue/newer"):
+        admin.create(path, b"job" if "job" in path else b"")
+
+    report, merge = admin.undo()
+    assert (report.created.count, report.recreated.paths) == (
+        2,
+        ["/queue", "/queue/job-0000000000"],
+    )
+    assert [text.split()[:2] for text in merge.warnings] == [
+        ["Recreated", "since,"],
+        ["Recreated", "with"],
+        ["Sequential", "names"],
+    ]
+
+    report, merge = admin.undo("overwrite")
+    assert (report.overwritten.paths, merge.warnings) == (["/queue"], ())
+    assert admin.read("/queue")[:2] == (b"header", ALICE)
+    assert len(admin.children("/queue")) == 4
+    assert admin.undo("overwrite")[1].steps == ()
+
+
+def test_overwrite_is_a_new_write_except_for_the_version_of_a_clickhouse_schema(admin: App) -> None:
+    for path in ("/config", "/metadata"):
+        admin.create(path)
+    admin.set("/config", b"good")
+    point = admin.set("/metadata", SCHEMA)
+    admin.set("/config", b"bad")
+    admin.set_acl("/config", acl("world:anyone:ra"))
+    seen = admin.set("/metadata", SCHEMA)
+    admin.restore("/", point, "replace")
+    (data, restored_acl, config), (*_, schema) = admin.read("/config"), admin.read("/metadata")
+    assert (data, restored_acl, config.version, config.aversion) == (b"good", wire.OPEN_ACL, 3, 2)
+    assert (schema.version, min(config.mzxid, schema.mzxid) > seen) == (1, True)
+    assert admin.restore("/", point, "replace")[1].steps == ()
+
+
+def test_created_znodes_have_higher_zxids_than_any_other_state_that_a_watcher_saw(
+    admin: App,
+) -> None:
+    for path in ("/app", "/app/config", "/app/empty"):
+        admin.create(path)
+    point = admin.set("/app/config", b"good")
+    admin.create("/app/empty/later")
+    seen = admin.set("/app/config", b"bad")
+    admin.delete("/app/empty/later", "/app/empty", "/app/config", "/app")
+    admin.restore("/app", point)
+    assert admin.read("/app/config")[2].mzxid > seen
+    assert min(admin.read(path)[2].pzxid for path in ("/app", "/app/empty")) > seen
+
+
+@pytest.mark.parametrize("afterward", ["kept", "deleted", "recreated"])
+@pytest.mark.parametrize(
+    ("former", "later"), [(wire.OPEN_ACL, ALICE), (ALICE, wire.OPEN_ACL)], ids=["closed", "opened"]
+)
+def test_restored_value_gets_the_stricter_acl(
+    admin: App, former: bytes, later: bytes, afterward: str
+) -> None:
+    admin.create("/vault", acl=former)
+    admin.create("/vault/key", acl=former)
+    admin.set("/vault", b"secret")
+    point = admin.set("/vault/key", b"secret")
+    for path in ("/vault/key", "/vault"):
+        admin.set_acl(path, later)
+        admin.set(path, b"other")
+        if afterward != "kept":
+            admin.delete(path)
+    if afterward == "recreated":
+        admin.create("/vault")
+        admin.create("/vault/key")
+    admin.restore("/vault/key", point, "replace")
+    assert admin.read("/vault/key")[:2] == (b"secret", ALICE)
+    data, ancestor_acl, _ = admin.read("/vault")
+    assert data != b"secret" or ancestor_acl == ALICE
+
+
+def test_unrelated_acls_are_restored_only_on_request(admin: App) -> None:
+    admin.create("/key", acl=ALICE)
+    point = admin.set("/key", b"secret")
+    admin.set_acl("/key", BOB)
+    with pytest.raises(ClientError, match="could reveal its value"):
+        admin.restore("/key", point, "overwrite")
+    admin.restore("/key", point, "overwrite", former_acls=True)
+    assert admin.read("/key")[1] == ALICE
+
+
+def test_nothing_that_changed_after_the_plan_is_overwritten_or_deleted(admin: App) -> None:
+    for path in ("/app", "/app/keys", "/app/keys/1", "/app/config"):
+        admin.create(path)
+    point = admin.set("/app/config", b"good")
+    admin.set("/app/config", b"bad")
+    admin.delete("/app/keys/1", "/app/keys")
+    admin.create("/app/orders")
+    after_plan = {}
+
+    def change() -> None:
+        admin.set("/app/config", b"fixed")
+        for path in ("/app/keys", "/app/orders/paid", "/app/late"):
+            admin.create(path)
+        after_plan.update(admin.tree())
+
+    _, merge = admin.restore("/app", point, "replace", change)
+    assert admin.tree() == after_plan
+    assert set(merge.failures.paths) == {"/app/config", "/app/keys", "/app/keys/1", "/app/orders"}
