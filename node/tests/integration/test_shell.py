@@ -236,7 +236,11 @@ def test_recursive_delete_validates_its_arguments_before_deleting_anything(
     node: Node, root: str
 ) -> None:
     script(root, "create -p /a/b")
-    assert script(root, "deleteall --dry-run /a") == ["Would delete 2 znodes at /a"]
+    assert script(root, "deleteall --dry-run /a")[-3:] == [
+        "  2 znodes to delete",
+        "    /a",
+        "    /a/b",
+    ]
     assert "does not match" in run(root, "delete", "-r", "-v", "7", "/a").stderr
     assert "cannot be deleted" in run(node.address, "delete", "-r", "/").stderr
     assert run(root, "delete", "-r", "").exit_code == 1
@@ -330,6 +334,12 @@ def test_interactive_shell_completion_confirmation_and_secret_redaction(
         terminal.type("\x03")
         terminal.enter("deleteall hostile\r")
         terminal.expect("[y/N]")
+        client.create("/hostile/late", b"")
+        terminal.type("y\n")
+        terminal.expect("nothing was deleted, because /hostile/late was created")
+        assert len(client.children("/hostile")[0]) == 2
+        terminal.enter("deleteall hostile\r")
+        terminal.expect("Delete 3 znodes at /hostile? [y/N]")
         terminal.type("y\n")
         terminal.enter("\x04")
         assert process.wait(TIMEOUT_S) == 0

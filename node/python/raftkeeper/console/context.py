@@ -19,6 +19,7 @@ from raftkeeper.diagnostics.reports import Overview
 from raftkeeper.history import HistoryError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.fields import PATH_CHARACTERS_MAX
+from raftkeeper.protocol.plans import Ensemble
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.scheduler import Scheduler
 
@@ -89,6 +90,12 @@ class Console:
             self.is_role_known = True
             self.is_read_only = self.options.read_only or overview.access == "reader"
         return overview
+
+    @property
+    def ensemble(self) -> Ensemble:
+        """The ensemble whose znodes the console changes."""
+        summary = self.overview and self.overview.summary
+        return Ensemble(summary.cluster_id if summary else "", ", ".join(self._client_addresses()))
 
     def admin_access(self) -> Access:
         """Return the admin API settings, with the reachable members as the endpoints."""

@@ -12,6 +12,7 @@ from raftkeeper.client.session import Reply, Server, Session, connected
 from raftkeeper.console.acls import decode_acl, encode_acl
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.tree import AclEntry
+from raftkeeper.transfer.walk import Walk
 
 Identities = tuple[tuple[str, str], ...]
 
@@ -21,7 +22,6 @@ REQUEST_TIMEOUT_S: Final = 10.0
 SESSIONS_MAX: Final = 16
 """Maximum number of pooled ZooKeeper sessions. Users with the same identities share a session."""
 
-_CHECK, _REMOVE_RECURSIVE = 13, 503
 _SKIPPED_IN_MULTI: Final = -2
 _INT: Final = struct.Struct(">i")
 _MESSAGES: Final = {
@@ -144,21 +144,29 @@ class Znodes:
         body = wire.string(path) + encode_acl(acl) + _INT.pack(version)
         await self._call(wire.request(wire.SET_ACL, body))
 
-    async def delete(self, path: str, version: int, descendants_max: int) -> None:
-        """Delete a subtree atomically.
+    async def list_subtree(self, root: str) -> list[tuple[str, wire.Stat]]:
+        """Return the path and Stat of each znode of a subtree, parents first."""
+        found, walk = [], Walk(root, include_reserved=True)
+        while paths := [visit.path for visit in walk.take()]:
+            requests = [wire.read_request(wire.GET_CHILDREN2, path) for path in paths]
+            for path, (error, body) in zip(
+                paths, await self._pool.send(self._identities, requests), strict=True
+            ):
+                if error == wire.OK:
+                    found.append((path, wire.parse_stat(body)))
+                    walk.enter(path, wire.parse_names(body), is_new=False)
+                elif error != wire.NO_NODE or path == root:
+                    raise _rejection(error)
+        return found
 
-        Fail if the version of the znode at `path` differs from `version`, or if that znode has more than
-        `descendants_max` descendants.
-        """
-        operations = ((_CHECK, version), (_REMOVE_RECURSIVE, descendants_max + 1))
-        body = b"".join(
-            wire.MULTI_HEADER.pack(operation, False, -1) + wire.string(path) + _INT.pack(argument)
-            for operation, argument in operations
-        )
+    async def delete(self, versions: Sequence[tuple[str, int]]) -> None:
+        """Delete znodes in order, atomically, and only if each has the given version."""
+        header = wire.MULTI_HEADER.pack(wire.DELETE, False, -1)
+        body = b"".join(header + wire.delete_body(*znode) for znode in versions)
         results = await self._call(wire.request(wire.MULTI, body + wire.MULTI_END))
         # If the multi failed, each result consists of a header with opcode -1, followed by an error code.
         if wire.MULTI_HEADER.unpack_from(results)[0] == -1:
-            codes = struct.unpack_from(">9xi9xi", results)
+            codes = struct.unpack_from(">" + "9xi" * len(versions), results)
             raise _rejection(next(code for code in codes if code not in {0, _SKIPPED_IN_MULTI}))
 
     async def _call(self, request: bytes) -> bytes:

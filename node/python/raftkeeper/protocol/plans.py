@@ -5,8 +5,11 @@ no others, each only if its precondition still holds.
 """
 
 import hashlib
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
+
+from raftkeeper.protocol.wire import Stat, to_int32
 
 
 class Ensemble(NamedTuple):
@@ -18,7 +21,9 @@ class Ensemble(NamedTuple):
     """Where the data is: an address, a data directory or a backup location."""
 
     def __str__(self) -> str:
-        return f"{self.location} (cluster ID {self.cluster_id or 'unknown'})"
+        return (
+            f"{self.location} (cluster ID {self.cluster_id})" if self.cluster_id else self.location
+        )
 
 
 class Step(NamedTuple):
@@ -74,3 +79,16 @@ class Plan:
             "steps": self.subjects(),
             "warnings": list(self.warnings),
         }
+
+
+def plan_deletion(root: str, target: Ensemble, znodes: Iterable[tuple[str, Stat]]) -> Plan:
+    """Plan a recursive delete, given the znodes of the subtree with parents before their children."""
+    steps = [
+        Step("delete", path, stat.czxid << 32 | stat.version % (1 << 32)) for path, stat in znodes
+    ]
+    return Plan(f"Delete {root} and all its descendants", "znode", target, tuple(reversed(steps)))
+
+
+def versions_to_delete(plan: Plan) -> list[tuple[str, int]]:
+    """Return the path and expected version for each step of a recursive delete."""
+    return [(step.subject, to_int32(int(step.precondition))) for step in plan.steps]

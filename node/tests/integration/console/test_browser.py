@@ -112,6 +112,40 @@ def test_usage_page_shows_large_subtrees_and_long_child_lists(tab: Tab, staged: 
         tab.review("runbook")
 
 
+def test_delete_dialog_and_restore_of_a_recreated_znode(tab: Tab, staged: Incidents) -> None:
+    with owner_client(staged.ensemble.address) as client:
+        for _ in range(4):
+            client.create("/tenants/acme/jobs/job-", b"job", sequence=True, makepath=True)
+        client.set("/tenants/acme", b"plan=gold")
+        with owner_client(staged.ensemble.address) as consumer:
+            consumer.delete("/tenants/acme/jobs/job-0000000000")
+            consumer.delete("/tenants/acme/jobs/job-0000000001")
+            consumer.create("/tenants/acme/jobs/job-", sequence=True)
+        tab.open("tree?path=/tenants/acme")
+        tab.click("Delete…", "button")
+        expect(tab.rows("Znodes to delete")).to_have_count(5)
+        tab.review("delete")
+        tab.page.get_by_label("Type the number").fill("5")
+        tab.click("Delete 5 znodes", "button")
+        expect(tab.page.get_by_text("and 4 descendants")).to_be_visible()
+        client.create("/tenants/acme")
+
+        tab.open("history?path=/tenants")
+        expect(tab.rows("Deletions").first).to_contain_text("excludes 2 znodes")
+        tab.review("history-guess")
+        tab.click("Restore…", "button", within=tab.rows("Deletions").first)
+        expect(tab.page.get_by_text("former data and ACL are not restored")).to_be_visible()
+        tab.review("restore-recreated")
+        tab.click("Restore", "button")
+        expect(tab.page.get_by_role("heading", name="Partly restored")).to_be_visible()
+        tab.review("restore-partial")
+        tab.click("Also overwrite", "button")
+        expect(tab.rows("Affected znodes")).to_have_count(1)
+        tab.page.get_by_role("button", name="Restore", exact=True).click()
+        expect(tab.page.get_by_text("Restored 1 znode under")).to_be_visible()
+        assert read_subtree(client, "/tenants")["/tenants/acme"][0] == b"plan=gold"
+
+
 def test_deleted_subtree_is_restored_with_versions_and_acls(tab: Tab, staged: Incidents) -> None:
     deleted = stage_deleted_subtree(staged.ensemble)
     tab.click("History")

@@ -119,18 +119,19 @@ def test_delete_fails_if_the_subtree_differs_from_the_preview(
     visitor: Visitor, client: KazooClient
 ) -> None:
     client.create("/doomed/a/b", makepath=True)
-    assert "Delete 3 znodes" in visitor.get("delete", path="/doomed")
-    assert "Type 3" in visitor.post("delete", "/doomed", version="0", descendants="2")
-    client.create("/doomed/a/late")
-    assert "has grown" in visitor.post(
-        "delete", "/doomed", version="0", descendants="2", confirm="3"
-    )
-    client.set("/doomed", b"changed")
-    assert "has changed" in visitor.post(
-        "delete", "/doomed", version="0", descendants="3", confirm="4"
-    )
-    assert client.exists("/doomed/a/b")
-    visitor.post("delete", "/doomed", version="1", descendants="3", confirm="4")
+    page = visitor.get("delete", path="/doomed")
+    assert "Delete 3 znodes" in page
+    assert "Type 3" in visitor.post("delete", "/doomed", plan=field(page, "plan"))
+    for change in (
+        lambda: client.set("/doomed/a/b", b"changed"),
+        lambda: (client.delete("/doomed/a/b"), client.create("/doomed/a/other")),
+        lambda: (client.delete("/doomed/a/other"), client.create("/doomed/a/other")),
+    ):
+        change()
+        page = visitor.post("delete", "/doomed", plan=field(page, "plan"), confirm="3")
+        assert "has changed" in page
+        assert client.get_children("/doomed/a")
+    visitor.post("delete", "/doomed", plan=field(page, "plan"), confirm="3")
     assert not client.exists("/doomed")
 
 
@@ -242,6 +243,7 @@ def test_znode_8000_levels_deep_can_be_viewed_and_deleted(
     assert "deep value" in page
     assert len(page) < 1 << 20
     assert "8,000" in visitor.get("usage-content", path="/d")
-    assert "Delete 8,000 znodes" in visitor.get("delete", path="/d")
-    visitor.post("delete", "/d", version="0", descendants="7999", confirm="8000")
+    page = visitor.get("delete", path="/d")
+    assert "Delete 8,000 znodes" in page
+    visitor.post("delete", "/d", plan=field(page, "plan"), confirm="8000")
     assert not client.exists("/d")

@@ -10,7 +10,6 @@ from enum import Enum, auto
 from typing import Any
 
 from raftkeeper.cli.output import print_json, print_text, terminal_safe
-from raftkeeper.cli.plans import ask
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError, ZnodeError
@@ -152,12 +151,12 @@ class Context:
             message = (zkcli_formats if self.in_shell else formats).describe_error(error)
         self.notify(message if self.in_shell else f"raftkeeper: {message}")
 
-    def confirm(self, question: str) -> bool:
-        """Ask for confirmation if the user is at a terminal. Otherwise return True without asking."""
-        is_attended = self.front_end is FrontEnd.PROMPT or (
+    @property
+    def is_attended(self) -> bool:
+        """Whether a user at a terminal can be asked for confirmation."""
+        return self.front_end is FrontEnd.PROMPT or (
             self.front_end is FrontEnd.SUBCOMMAND and sys.stdin.isatty() and sys.stderr.isatty()
         )
-        return not is_attended or ask(question)
 
     @contextmanager
     def until_interrupted(self) -> Iterator[None]:

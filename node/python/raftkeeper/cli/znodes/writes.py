@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper.cli.commands import JsonOption
-from raftkeeper.cli.plans import DryRunOption, YesOption
+from raftkeeper.cli.plans import DryRunOption, YesOption, ask, format_plan
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
@@ -15,6 +15,8 @@ from raftkeeper.client.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.plans import Ensemble, Plan, plan_deletion, versions_to_delete
+from raftkeeper.wording import count
 
 TTL_MS_MAX: Final = (1 << 40) - 1
 UNDELETABLE: Final = frozenset({"/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"})
@@ -155,8 +157,8 @@ def delete(
         typer.Option(
             "--recursive",
             "-r",
-            help="Also delete all descendants. Reports the number of znodes first, and asks for "
-            "confirmation on a terminal.",
+            help="Also delete all descendants. On a terminal, shows the plan and asks for "
+            "confirmation.",
         ),
     ] = False,
     yes: YesOption = False,
@@ -192,7 +194,7 @@ def _delete_subtree(
 ) -> None:
     """Delete a subtree, asking for confirmation unless `yes` is set.
 
-    Only the znodes that were listed before the confirmation are deleted, so znodes created later survive.
+    Only the znodes of the plan are deleted, so znodes that are created or changed later survive.
     """
     path, client = context.resolve(argument), context.client
     if client.server_path(path) in UNDELETABLE:
@@ -204,24 +206,40 @@ def _delete_subtree(
             f"{argument} contains an empty znode name, so nothing was deleted; "
             f"if you mean {path}, pass exactly that path"
         )
-    paths = subtree.list_subtree(client, path)
-    count = "1 znode" if len(paths) == 1 else f"{len(paths):,} znodes"
-    if dry_run:
-        context.print_line(f"Would delete {count} at {path}")
-        return
-    if not yes and not context.confirm(f"Delete {count} at {path}?"):
-        raise ClientError("canceled; nothing was deleted")
-    if version not in {ANY_VERSION, client.stat(path).version}:
+
+    def make_plan() -> Plan:
+        znodes = ((znode.path, znode.stat) for znode in subtree.walk_all(client, path))
+        return plan_deletion(path, Ensemble("", context.options.addresses), znodes)
+
+    plan = make_plan()
+    versions = dict(versions_to_delete(plan))
+    if version not in {ANY_VERSION, versions[path]}:
         raise ZnodeError(wire.BAD_VERSION, path)
-    if context.front_end is not FrontEnd.ZKCLI_SCRIPT:
-        context.notify(f"Deleting {count} at {path}")
+    if dry_run:
+        print(format_plan(plan, in_full=True))
+        return
+    what = f"{count(len(plan.steps), 'znode')} at {path}"
+    if context.is_attended and not yes:
+        print(format_plan(plan), file=sys.stderr)
+        if not ask(f"Delete {what}?"):
+            raise ClientError("canceled; nothing was deleted")
+        # A delete request can check only the version, which does not reveal that a znode was recreated.
+        if changed := set(make_plan().steps).difference(plan.steps):
+            raise ClientError(
+                f"nothing was deleted, because {min(changed).subject} was created or changed after the plan was made"
+            )
+    is_zkcli = context.front_end is FrontEnd.ZKCLI_SCRIPT
+    if not is_zkcli:
+        context.notify(f"Deleting {what}")
     try:
-        subtree.delete_all(client, paths, batch)
+        # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
+        subtree.delete_all(client, versions, batch, None if is_zkcli else versions)
     except (ClientError, KeyboardInterrupt) as error:
         context.notify(f"The deletion did not finish: {path} may be partly deleted")
-        if isinstance(error, ZnodeError) and error.error == wire.NOT_EMPTY:
+        if isinstance(error, ZnodeError) and error.error in {wire.NOT_EMPTY, wire.BAD_VERSION}:
+            change = "gained children" if error.error == wire.NOT_EMPTY else "changed"
             raise ClientError(
-                f"{error.path} gained children during the deletion; repeat the command to delete them too"
+                f"{error.path} {change} during the deletion; repeat the command to delete the rest"
             ) from error
         raise
 

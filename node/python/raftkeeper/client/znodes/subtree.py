@@ -4,7 +4,7 @@ A walk is not a snapshot: it skips znodes that are deleted before it reaches the
 """
 
 import struct
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -19,6 +19,8 @@ BATCH: Final = 1000
 """Maximum number of requests in flight during a subtree operation."""
 DATA_BATCH: Final = 64
 """Maximum number of getData requests in flight. It is small because each response may hold a megabyte."""
+
+_Rest = bytes | Callable[[str], bytes]
 
 
 class Visited(NamedTuple):
@@ -111,18 +113,32 @@ def read_data(
             on_error(ZnodeError(response.error, path))
 
 
-def list_subtree(client: Client, root: str) -> list[str]:
-    """Return all paths of a subtree, children before their parents. Raise ZnodeError if one cannot be read."""
+def walk_all(client: Client, root: str) -> Iterator[Visited]:
+    """Like `walk`, but raise ZnodeError if any znode cannot be read."""
 
     def stop(error: ZnodeError) -> None:
         raise error
 
-    return [znode.path for znode in walk(client, root, stop)][::-1]
+    return walk(client, root, stop)
 
 
-def delete_all(client: Client, paths: Sequence[str], batch: int = BATCH) -> None:
-    """Delete znodes in order. After a failure, finish the current batch and raise ZnodeError."""
-    _write_all(client, wire.DELETE, paths, struct.pack(">i", ANY_VERSION), batch)
+def list_subtree(client: Client, root: str) -> list[str]:
+    """Return all paths of a subtree, children before their parents. Raise ZnodeError if one cannot be read."""
+    return [znode.path for znode in walk_all(client, root)][::-1]
+
+
+def delete_all(
+    client: Client,
+    paths: Iterable[str],
+    batch: int = BATCH,
+    versions: Mapping[str, int] | None = None,
+) -> None:
+    """Delete znodes in order, optionally only at `versions`. After a failure, finish the batch and raise ZnodeError."""
+
+    def version_of(path: str) -> bytes:
+        return struct.pack(">i", ANY_VERSION if versions is None else versions[path])
+
+    _write_all(client, wire.DELETE, paths, version_of, batch)
 
 
 def set_all_acls(
@@ -133,7 +149,7 @@ def set_all_acls(
 
 
 def _write_all(
-    client: Client, operation: int, paths: Sequence[str], rest: bytes, batch: int
+    client: Client, operation: int, paths: Iterable[str], rest: _Rest, batch: int
 ) -> None:
     for path, response in _send(client, operation, paths, rest, batch):
         if response.error not in {wire.OK, wire.NO_NODE}:
@@ -141,10 +157,14 @@ def _write_all(
 
 
 def _send(
-    client: Client, operation: int, paths: Iterable[str], rest: bytes, batch: int = BATCH
+    client: Client, operation: int, paths: Iterable[str], rest: _Rest, batch: int = BATCH
 ) -> Iterator[tuple[str, Reply]]:
     """Send one request per path, in batches. `rest` is the part of the request after the path."""
     remaining = iter(paths)
     while part := list(islice(remaining, batch)):
-        requests = [wire.path_request(operation, client.server_path(path)) + rest for path in part]
+        requests = [
+            wire.path_request(operation, client.server_path(path))
+            + (rest(path) if callable(rest) else rest)
+            for path in part
+        ]
         yield from zip(part, client.send_idempotent(requests), strict=True)

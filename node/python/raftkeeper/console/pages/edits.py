@@ -6,15 +6,27 @@ from aiohttp import web
 
 from raftkeeper.client.errors import ZnodeError
 from raftkeeper.console.acls import format_acl, parse_acl
-from raftkeeper.console.context import PageError, read_form, read_integer, read_path, znodes_of
+from raftkeeper.console.context import (
+    CONSOLE,
+    PageError,
+    read_form,
+    read_integer,
+    read_path,
+    znodes_of,
+)
 from raftkeeper.console.formats import sentence, shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.values import from_editable, to_editable
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import child_path, parent_of
+from raftkeeper.protocol.plans import plan_deletion, versions_to_delete
 from raftkeeper.wording import count, diff_lines
 
 VALUE_BYTES_MAX: Final = 1 << 20
+DELETED_ZNODES_MAX: Final = 100_000
+"""Maximum size of a subtree to delete, because the console holds its plan in memory."""
+MULTI_BYTES: Final = 256 * 1024
+"""Size of one transaction of a recursive delete. It is well below the default request size limit."""
 
 routes = web.RouteTableDef()
 
@@ -111,40 +123,50 @@ async def change_acl(request: web.Request) -> web.Response:
 
 @routes.get("/delete")
 async def show_delete(request: web.Request) -> web.Response:
-    return await _preview_delete(request, problem="")
+    return await _delete(request, None)
 
 
 @routes.post("/delete")
 async def delete(request: web.Request) -> web.Response:
-    path, form = read_path(request), await read_form(request, "version", "descendants", "confirm")
-    descendants = read_integer(form, "descendants")
-    if descendants and form["confirm"].strip() != str(descendants + 1):
-        return await _preview_delete(request, f"Type {descendants + 1} to confirm.")
-    try:
-        await znodes_of(request).delete(path, read_integer(form, "version"), descendants)
-    except ZnodeError as error:
-        reason = str(error)
-        if error.error == wire.NOT_EMPTY:
-            reason = "the subtree has grown, or is too large to delete in one transaction"
-        if error.error == wire.CONNECTION_LOSS:
-            raise
-        return await _preview_delete(request, f"Nothing was deleted. {sentence(reason)}")
-    notice = f"Deleted {shorten(path)}"
-    notice += f" and {count(descendants, 'descendant')}." if descendants else "."
-    return redirect(request, link("tree", path=parent_of(path)), notice)
+    """Execute the plan that the dialog showed. If the plan has changed, show the new one instead."""
+    return await _delete(request, await read_form(request, "plan", "confirm"))
 
 
-async def _preview_delete(request: web.Request, problem: str) -> web.Response:
-    path, znodes = read_path(request), znodes_of(request)
-    _, stat = await znodes.read_acl(path)
-    descendants = await znodes.count_descendants(path)
+async def _delete(
+    request: web.Request, form: dict[str, str] | None, problem: str = ""
+) -> web.Response:
+    path, znodes, console = read_path(request), znodes_of(request), request.app[CONSOLE]
+    if await znodes.count_descendants(path) >= DELETED_ZNODES_MAX:
+        raise PageError(
+            400, "The subtree is too large to delete here", "Use `raftkeeper delete --recursive`."
+        )
+    found = await znodes.list_subtree(path)
+    plan, total = plan_deletion(path, console.ensemble, found), len(found)
+    if form is not None and form["plan"] != plan.digest:
+        problem = "Nothing was deleted, because the subtree has changed. Check the new plan."
+    elif form is not None and total > 1 and form["confirm"].strip() != str(total):
+        problem = f"Type {total} to confirm."
+    elif form is not None:
+        versions = versions_to_delete(plan)
+        for part in wire.split_by_size(
+            [len(one.encode()) + 20 for one, _ in versions], MULTI_BYTES
+        ):
+            try:
+                await znodes.delete(versions[part])
+            except ZnodeError as error:
+                if error.error == wire.CONNECTION_LOSS:
+                    raise
+                done = (
+                    f"Stopped after deleting {count(part.start, 'znode')}"
+                    if part.start
+                    else "Nothing was deleted"
+                )
+                return await _delete(request, None, f"{done}. {sentence(str(error))}")
+        notice = f"Deleted {shorten(path)}"
+        notice += f" and {count(total - 1, 'descendant')}." if total > 1 else "."
+        return redirect(request, link("tree", path=parent_of(path)), notice)
     return render(
-        request,
-        "dialogs/delete.html",
-        path=path,
-        stat=stat,
-        descendants=descendants,
-        problem=problem,
+        request, "dialogs/delete.html", path=path, stat=found[0][1], plan=plan, problem=problem
     )
 
 
