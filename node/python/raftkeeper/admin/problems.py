@@ -23,6 +23,8 @@ from raftkeeper.storage.layout import LOG
 from raftkeeper.wording import duration, format_size
 
 DISK_FREE_FRACTION_MIN: Final = 0.15
+DISK_AMPLE_BYTES: Final = 8 << 30
+"""Free space that is enough beside four snapshots, even if it is a small part of a large, shared disk."""
 EXPIRY_WARNING_S: Final = 7 * 86_400
 LIFETIME_DIVISOR: Final = 5
 """A certificate must also be in the last fifth of its lifetime, because a short-lived one is always near expiry."""
@@ -47,11 +49,13 @@ def validity(certificates: Sequence[bytes]) -> Iterator[tuple[str, int, int]]:
 
 def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
     data, devices = view.config.storage.data_dir, set()
+    state_bytes = read_alarm(view.parts.engine).state_bytes if view.parts else 0
+    ample = DISK_AMPLE_BYTES + 4 * state_bytes
     for volume, path in (("data", data), ("log", data / LOG)):
         with suppress(OSError):  # the directory may not exist yet
             device, (_, used, free) = path.stat().st_dev, shutil.disk_usage(path)
             # Like df, leave out the blocks that are reserved for other users.
-            if device not in devices and free < DISK_FREE_FRACTION_MIN * (used + free):
+            if device not in devices and free < min(ample, DISK_FREE_FRACTION_MIN * (used + free)):
                 left = f"{format_size(free)} ({free * 100 // (used + free)}%)"
                 yield Runbook.VOLUME_NEARLY_FULL, f"has only {left} free on its {volume} disk"
             devices.add(device)

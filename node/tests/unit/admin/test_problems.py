@@ -11,6 +11,7 @@ from raftkeeper.admin import monitoring, problems
 from raftkeeper.console.pages.runbook import PAGES
 from raftkeeper.protocol.problems import Runbook
 from raftkeeper.server.memory import budget
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import sequence_counters
 from raftkeeper.server.tls import LoadedTls
 from raftkeeper.server.view import NodeView
@@ -104,3 +105,14 @@ def test_envi_has_the_problems_without_their_paths_or_errors(
     line = monitoring.environment(view)["raftkeeper.problems"]
     assert "76%" in line
     assert "secret" not in line
+
+
+def test_small_share_of_a_large_disk_is_not_a_problem(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    view = build_view()
+    view.parts, view.config = None, Config.model_validate({"storage": {"data_dir": tmp_path}})
+    for free_gib, count in ((50, 0), (7, 1)):
+        usage = (1000 << 30, (1000 - free_gib) << 30, free_gib << 30)
+        monkeypatch.setattr(shutil, "disk_usage", lambda _path, usage=usage: usage)
+        assert sum("free on" in one.message for one in problems.find_problems(view)) == count
