@@ -42,7 +42,7 @@ def main() -> None:
             for part in group:
                 log(part.title)
                 results = measure.measure(part, running, log)
-                run = _describe_run(part, len(running), quick=arguments.quick)
+                run = _describe_run(part, quick=arguments.quick)
                 log(f"updated {page.publish(part, results, f'{run} {environment}', output)}")
     for name, run_scenario in (("behind", catch_up.measure), ("idle", idle.measure)):
         if not arguments.only or name in arguments.only:
@@ -57,10 +57,10 @@ def _describe_time(*, quick: bool) -> str:
     return f"{warning}Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}."
 
 
-def _describe_run(part: Part, system_count: int, *, quick: bool) -> str:
+def _describe_run(part: Part, *, quick: bool) -> str:
     return (
         f"{_describe_time(quick=quick)}"
-        f" Samples per system: {measure.samples_per_system(part, system_count)},"
+        f" Samples per system: {part.timing.samples},"
         f" of {part.timing.measured_s:g} s each. JVM warm-up: {part.setup.jvm_warm_up_s:g} s."
     )
 

@@ -9,8 +9,8 @@ from load import Measurement
 
 from raftkeeper.bench.options import Load, Workload
 
-from .parts import CONNECTIONS, Case, Part, Setup
-from .results import ZOOKEEPER, Results, summarize
+from .parts import CONNECTIONS, Case, Disk, Part, Setup
+from .results import BASELINE, ZOOKEEPER, Results, describe_change, summarize
 from .systems import System
 
 NODE_WARM_UP_S = 2.0
@@ -34,17 +34,13 @@ def warm_up(setup: Setup, systems: Sequence[System]) -> None:
             system.run(case, _load(case, total_s / len(cases)))
 
 
-def samples_per_system(part: Part, systems: int) -> int:
-    return max(part.timing.samples // systems, 1)
-
-
 def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -> Results:
     """Measure all cases of a part.
 
     Raises:
         RuntimeError: The fsync delay has no effect on one of the systems.
     """
-    if any(case.fsync_delay_ms for case in part.cases):
+    if any(case.disk.delay_ms for case in part.cases):
         for system in systems:
             _verify_fsync_delay(system)
     results: Results = {}
@@ -63,6 +59,8 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
                 f"{case.title}: {name} {one.per_second:,.0f}/s, p50 {one.p50_ms:.2f} ms,"
                 f" p99 {one.p99_ms:.2f} ms, CPU {one.cpu_us:,.0f} µs, {one.errors} errors"
             )
+        if BASELINE in results[case]:
+            log(f"{case.title}: {describe_change(results[case])}")
     return results
 
 
@@ -72,15 +70,17 @@ def _sample(part: Part, case: Case, systems: Sequence[System]) -> dict[str, list
         _load(case, timing.measured_s), warm_up_s=timing.warm_up_s, drain_s=timing.drain_s
     )
     samples: dict[str, list[Measurement]] = {system.name: [] for system in systems}
-    for turn in range(samples_per_system(part, len(systems))):
-        for system in systems:
+    for turn in range(timing.samples):
+        # Rotate the order, so that no system always follows the same one.
+        first = turn % len(systems)
+        for system in (*systems[first:], *systems[:first]):
             # Use the same seed for every system, so that all of them receive requests on the same random schedule.
             samples[system.name].append(system.run(case, replace(applied, seed=turn)))
     return samples
 
 
 def _verify_fsync_delay(system: System) -> None:
-    case = Case(Workload.SET, 20, PROBE_DELAY_MS)
+    case = Case(Workload.SET, 20, Disk(PROBE_DELAY_MS))
     latency = system.run(case, _load(case, 0.5)).result.latency
     fastest_ms = latency.percentile_us(1) / 1000
     if fastest_ms < PROBE_DELAY_MS:

@@ -21,8 +21,8 @@ Absolute figures depend on the machine and its load; the ratios to ZooKeeper are
 """
 SMOKE_TEST = "**Smoke test: these figures are not results.**"
 TARGETS_INTRODUCTION = """\
-Each ratio is RaftKeeper's result divided by ZooKeeper's in the same run, unless it is in round trips. A target is
-missed regardless of the ratio if RaftKeeper was saturated or had errors.
+Each ratio is the median of RaftKeeper's samples divided by ZooKeeper's from the same turn, unless it is in round
+trips. A target is missed regardless of the ratio if RaftKeeper was saturated or had errors.
 """
 TARGETS_HEADER = ("section", "workload", "metric", "target", "ratio", "result")
 METHODOLOGY = f"""\

@@ -8,7 +8,6 @@ from typing import Literal
 from raftkeeper.bench.options import Workload
 
 CONNECTIONS = 30
-FSYNC_DELAY_MS = 2
 ROUND_TRIPS_MS = (80, 200)
 WAN_OUTSTANDING_LIMIT = 10_000
 """ZooKeeper's `globalOutstandingLimit` in the multi-region benchmark.
@@ -18,13 +17,24 @@ The default would allow only 500 requests in flight per follower.
 
 
 @dataclass(frozen=True, slots=True)
+class Disk:
+    """An emulated disk: the time that is added to each fsync, and how many fsyncs a server may start per second."""
+
+    delay_ms: int = 0
+    per_second: int = 0
+
+
+LOCAL_DISK, CLOUD_DISK, SERIAL_DISK = Disk(), Disk(2, 3_000), Disk(2, 500)
+
+
+@dataclass(frozen=True, slots=True)
 class Case:
     """One workload and the conditions under which it runs."""
 
     workload: Workload
     rate: int | None = None
     """The offered operations per second, or None for a closed loop."""
-    fsync_delay_ms: int = 0
+    disk: Disk = LOCAL_DISK
     rtt_ms: int = 0
     """The round-trip time between members. Clients are never delayed."""
     member: Literal["leader", "follower"] | None = None
@@ -41,13 +51,10 @@ class Case:
 class Timing:
     """The number and duration of the samples of a part."""
 
-    samples: int = 10
-    """The total number of samples per case.
-
-    The systems share this total, so adding a baseline system does not lengthen the run.
-    """
-    warm_up_s: float = 0.3
-    measured_s: float = 1.2
+    samples: int = 11
+    """The number of samples per case and system. They are short, so that paired samples meet the same conditions."""
+    warm_up_s: float = 0.2
+    measured_s: float = 0.6
     drain_s: float = 1.0
 
 
@@ -108,11 +115,19 @@ PARTS = (
     ),
     Part(
         "disk",
-        "Slow disk",
-        f"A preloaded library adds {FSYNC_DELAY_MS} ms to every fsync of every server. The benchmark "
-        "first verifies that the library delays the writes of each system.",
+        "Emulated cloud disk",
+        f"A preloaded library adds {CLOUD_DISK.delay_ms} ms to every fsync of every server. A server's fsyncs can "
+        f"overlap, but at most {CLOUD_DISK.per_second:,} start per second, as on a default cloud volume. The "
+        "benchmark first verifies that the library delays the writes of each system.",
         _LOCAL,
-        tuple(Case(_SET, rate, FSYNC_DELAY_MS) for rate in (200, 2_000, None)),
+        tuple(Case(_SET, rate, CLOUD_DISK) for rate in (200, 2_000, None)),
+    ),
+    Part(
+        "serial",
+        "Emulated serial disk",
+        f"The same library adds {SERIAL_DISK.delay_ms} ms to every fsync, and a server's fsyncs wait for each other.",
+        _LOCAL,
+        tuple(Case(_SET, rate, SERIAL_DISK) for rate in (200, 2_000, None)),
     ),
     Part(
         "tls",
@@ -136,7 +151,7 @@ PARTS = (
             for rate in (200, 2_000)
             for member in ("leader", "follower")
         ),
-        Timing(samples=6, warm_up_s=1.5, measured_s=1.5, drain_s=3.0),
+        Timing(samples=3, warm_up_s=1.5, measured_s=1.5, drain_s=3.0),
     ),
 )
 """All parts, in the order in which they run and appear on the page."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from statistics import median
 from typing import TypeAlias
 
@@ -29,6 +29,8 @@ class Summary:
     """The servers' CPU time per completed operation."""
     saturated: bool
     errors: int
+    samples: tuple[Summary, ...] = field(default=(), compare=False)
+    """The summary of each sample, in the order of the turns."""
 
 
 Results: TypeAlias = dict[Case, dict[str, Summary]]
@@ -51,4 +53,26 @@ def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
         cpu_us=median(sample.cpu_us_per_operation for sample in samples),
         saturated=case.rate is not None and shortfall > tolerance,
         errors=sum(one.failures for one in results),
+        samples=tuple(summarize(case, [one]) for one in samples if len(samples) > 1),
     )
+
+
+def paired_ratio(ours: Summary, theirs: Summary, metric: str) -> float:
+    """Return the median ratio of a field of `Summary` over the samples that were taken in the same turn.
+
+    This cancels slow changes in the machine's speed. A pair whose divisor is zero makes the result NaN.
+    """
+    pairs = list(zip(ours.samples or [ours], theirs.samples or [theirs], strict=True))
+    if not all(getattr(divisor, metric) for _, divisor in pairs):
+        return math.nan
+    return float(median(getattr(a, metric) / getattr(b, metric) for a, b in pairs))
+
+
+def describe_change(summaries: dict[str, Summary]) -> str:
+    """Compare RaftKeeper with the baseline in one case."""
+    metrics = {"throughput": "per_second", "p50": "p50_ms", "p99": "p99_ms", "CPU": "cpu_us"}
+    ratios = (
+        f"{title} {paired_ratio(summaries[RAFTKEEPER], summaries[BASELINE], metric):.2f}"
+        for title, metric in metrics.items()
+    )
+    return f"ratios to the baseline: {', '.join(ratios)}"

@@ -51,7 +51,7 @@ class System:
 
     def run(self, case: Case, applied: Load) -> load.Measurement:
         """Apply a load under the conditions of `case`, and wait until the servers are idle again."""
-        self.sync_delay.set(case.fsync_delay_ms)
+        self.sync_delay.set(case.disk.delay_ms, case.disk.per_second)
         if self.proxy:
             self.proxy.rtt_ms = case.rtt_ms
         try:

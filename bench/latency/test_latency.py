@@ -18,7 +18,7 @@ from raftkeeper.bench.results import Latency, Result
 
 from . import page, verdicts
 from .parts import PARTS, Case, Part
-from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary, summarize
+from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary, paired_ratio, summarize
 from .wan import TICK_S, WanProxy
 
 PART = {part.name: part for part in PARTS}
@@ -83,7 +83,16 @@ def test_ratios_are_compared_with_the_target_of_their_case() -> None:
     follower = "80 ms RTT, follower, set, 200/s: p50 in round trips"
     assert outcomes("wan")[follower]
     assert not outcomes("wan", SLOW)[follower]
-    assert outcomes("disk") == outcomes("tls") == {}
+    assert list(outcomes("disk", replace(FAST, p50_ms=120)).values()) == [True, False, True]
+    assert outcomes("serial") == outcomes("tls") == {}
+
+
+def test_paired_ratio_compares_samples_of_the_same_turn() -> None:
+    ours, theirs = (
+        summarize(Case(Workload.SET), [sample(completed, 1) for completed in turns])
+        for turns in ((200, 1000, 900), (100, 500, 1000))
+    )
+    assert paired_ratio(ours, theirs, "per_second") == 2
 
 
 @pytest.mark.parametrize("ours", [replace(FAST, saturated=True), replace(FAST, errors=1)])

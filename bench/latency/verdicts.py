@@ -7,13 +7,14 @@ from dataclasses import dataclass
 
 from raftkeeper.bench.options import Workload
 
-from .parts import Case, Part
-from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary
+from .parts import CLOUD_DISK, LOCAL_DISK, Case, Part
+from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary, paired_ratio
 
 LIGHT_RATE, LIGHT_P50_SHARE = 200, 0.7
 BUSY_RATE, BUSY_SHARE = 2_000, 0.5
 """At `BUSY_RATE` or above, p50, p99 and CPU time must be at most `BUSY_SHARE` times ZooKeeper's."""
 THROUGHPUT_TIMES = {Workload.SET: 2.5, Workload.MIXED: 4.0, Workload.CLICKHOUSE: 3.0}
+CLOUD_P50_SHARES, CLOUD_THROUGHPUT_TIMES = {200: 0.8, 2_000: 0.7}, 1.5
 FOLLOWER_RTT_MS, FOLLOWER_ROUND_TRIPS = 80, 1.2
 
 
@@ -30,9 +31,9 @@ class Verdict:
 
 
 def evaluate(part: Part, results: Results) -> Iterator[Verdict]:
-    """Yield a verdict for each performance target of `part`. Slow-disk and TLS cases have no targets."""
+    """Yield a verdict for each performance target of `part`. Serial-disk and TLS cases have no targets."""
     for case, summaries in results.items():
-        if not part.setup.tls and not case.fsync_delay_ms:
+        if not part.setup.tls and case.disk in {LOCAL_DISK, CLOUD_DISK}:
             yield from _evaluate_case(case, summaries[RAFTKEEPER], summaries[ZOOKEEPER])
 
 
@@ -48,25 +49,27 @@ def _evaluate_case(case: Case, ours: Summary, theirs: Summary) -> Iterator[Verdi
     # ZooKeeper's.
     served = ours.per_second > 0 and not ours.saturated and not ours.errors
 
-    def at_most(metric: str, value: float, reference: float, limit: float) -> Verdict:
-        ratio = _ratio(value, reference)
+    def at_most(metric: str, ratio: float, limit: float) -> Verdict:
         return Verdict(case, metric, f"≤ {limit:g}", ratio, served and ratio <= limit, note)
 
+    rate, p50, p99, cpu = (
+        paired_ratio(ours, theirs, metric)
+        for metric in ("per_second", "p50_ms", "p99_ms", "cpu_us")
+    )
     if case.rate is None:
-        limit, ratio = THROUGHPUT_TIMES[case.workload], _ratio(ours.per_second, theirs.per_second)
-        yield Verdict(case, "throughput", f"≥ {limit:g}", ratio, served and ratio >= limit, note)
+        limit = (
+            CLOUD_THROUGHPUT_TIMES if case.disk == CLOUD_DISK else THROUGHPUT_TIMES[case.workload]
+        )
+        yield Verdict(case, "throughput", f"≥ {limit:g}", rate, served and rate >= limit, note)
+    elif case.disk == CLOUD_DISK:
+        yield at_most("p50", p50, CLOUD_P50_SHARES[case.rate])
     elif case.rtt_ms:
         if (case.rtt_ms, case.member) == (FOLLOWER_RTT_MS, "follower"):
-            yield at_most("p50 in round trips", ours.p50_ms, case.rtt_ms, FOLLOWER_ROUND_TRIPS)
-        yield at_most("p99", ours.p99_ms, theirs.p99_ms, 1)
+            yield at_most("p50 in round trips", ours.p50_ms / case.rtt_ms, FOLLOWER_ROUND_TRIPS)
+        yield at_most("p99", p99, 1)
     elif case.workload is Workload.SET and case.rate == LIGHT_RATE:
-        yield at_most("p50", ours.p50_ms, theirs.p50_ms, LIGHT_P50_SHARE)
+        yield at_most("p50", p50, LIGHT_P50_SHARE)
     elif case.workload is Workload.SET and case.rate >= BUSY_RATE:
-        yield at_most("p50", ours.p50_ms, theirs.p50_ms, BUSY_SHARE)
-        yield at_most("p99", ours.p99_ms, theirs.p99_ms, BUSY_SHARE)
-        yield at_most("CPU", ours.cpu_us, theirs.cpu_us, BUSY_SHARE)
-
-
-def _ratio(value: float, reference: float) -> float:
-    """Return `value / reference`, or NaN if `reference` is zero. NaN fails every target."""
-    return value / reference if reference else float("nan")
+        yield at_most("p50", p50, BUSY_SHARE)
+        yield at_most("p99", p99, BUSY_SHARE)
+        yield at_most("CPU", cpu, BUSY_SHARE)
