@@ -3,6 +3,8 @@
 import signal
 import sys
 from contextlib import ExitStack
+from dataclasses import asdict
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -24,7 +26,7 @@ from raftkeeper.cli.connection import (
     parse_servers,
 )
 from raftkeeper.cli.durations import duration_option
-from raftkeeper.cli.output import print_result, print_text, progress_bar
+from raftkeeper.cli.output import fail, format_table, print_result, print_text, progress_bar
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError
 from raftkeeper.server.node_error import EXIT_FAILED
@@ -121,6 +123,7 @@ def build_load(
     "--workload set --rate 2000 --duration 60",
     "--workload get --connections 100 --depth 16 --threads 2",
     "--workload clickhouse --rate 200 --json",
+    "--disk /var/lib/raftkeeper",
 )
 def bench(
     *,
@@ -134,6 +137,13 @@ def bench(
     root: Annotated[
         str, typer.Option(metavar="PATH", help="Parent of the benchmark's temporary subtree.")
     ] = "/raftkeeper-bench",
+    disk: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIRECTORY",
+            help="Instead of an ensemble, measure the fsync latency of this directory's disk.",
+        ),
+    ] = None,
     as_json: JsonOption = False,
     servers: Annotated[Servers, OptionGroup(build_servers)],
 ) -> None:
@@ -149,6 +159,9 @@ def bench(
     from raftkeeper.bench import datasets, runs, subtrees
 
     _interrupt_on_termination()
+    if disk is not None:
+        _bench_disk(disk, load.measured_s, as_json=as_json)
+        return
     with ExitStack() as cleanup:
         path = cleanup.enter_context(
             subtrees.temporary_subtree(servers, resolve_path(root, None), keep=load.keep)
@@ -175,6 +188,26 @@ def bench(
             cleanup.close()
     if is_interrupted or result.failures:
         raise typer.Exit(EXIT_INTERRUPTED if is_interrupted else EXIT_FAILED)
+
+
+def _bench_disk(directory: Path, seconds: float, *, as_json: bool) -> None:
+    from raftkeeper.bench.disk import measure_disk
+
+    try:
+        results = measure_disk(directory, seconds)
+    except OSError as error:
+        fail(f"cannot write to {directory}: {error.strerror}")
+    rows = [
+        (
+            one.depth,
+            f"{one.p50_us / 1000:.2f} ms",
+            f"{one.p99_us / 1000:.2f} ms",
+            f"{one.per_second:,}",
+        )
+        for one in results
+    ]
+    table = format_table([("QUEUE DEPTH", "P50", "P99", "FSYNCS PER SECOND"), *rows])
+    print_result({"fsync": [asdict(one) for one in results]}, table, as_json=as_json)
 
 
 def _interrupt_on_termination() -> None:
