@@ -85,6 +85,11 @@ class Bucket:
             listing = self._store.list_with_delimiter(prefix or None)
         return [item["path"] for item in listing["objects"]]
 
+    def size(self, key: str) -> int:
+        """Return the number of bytes in an object."""
+        with self._translate_errors("read", key):
+            return self._store.head(key)["size"]
+
     def get(self, key: str) -> bytes | None:
         """Return the content of a small object, or None if it does not exist."""
         with self._translate_errors("read", key):

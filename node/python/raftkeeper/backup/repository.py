@@ -118,6 +118,9 @@ class Repository(Protocol):
     def record(self, name: str) -> BackupRecord | None:
         """Return a backup's metadata record, or None if it does not exist."""
 
+    def size(self, name: str) -> int:
+        """Return the number of bytes in a backup's snapshot file."""
+
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
         """Copy a backup's snapshot to `target` without verifying it."""
 
@@ -142,6 +145,8 @@ def open_repository(url: str) -> tuple[Repository, str]:
         bucket, _, path = url.partition("://")[2].partition("/")
         if not bucket:
             raise BackupError(f"{url!r} has no bucket; expected {parts.scheme}://bucket/prefix")
+        if "@" in bucket:
+            raise BackupError("a backup location cannot contain credentials; use the environment")
         prefix, name = _split_name(path.strip("/"))
         with _object_store_errors():
             return ObjectStoreRepository(Bucket(parts.scheme, bucket), prefix.strip("/")), name
@@ -211,6 +216,12 @@ class DirectoryRepository:
         except OSError as error:
             raise BackupError(f"cannot read {path}: {error.strerror}") from error
 
+    def size(self, name: str) -> int:
+        try:
+            return (self._directory / f"{name}{SNAPSHOT}").stat().st_size
+        except OSError as error:
+            raise BackupError(f"cannot read {error.filename}: {error.strerror}") from error
+
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
         path = self._directory / f"{name}{SNAPSHOT}"
         progress("Copying", 0, 0)
@@ -237,6 +248,8 @@ class DirectoryRepository:
             for suffix in (RECORD, SNAPSHOT):
                 (self._directory / f"{name}{suffix}").unlink(missing_ok=True)
                 self._sync_directory()
+        except FileNotFoundError:
+            return  # the directory does not exist
         except OSError as error:
             raise BackupError(f"{error.filename or self._directory}: {error.strerror}") from error
 
@@ -289,6 +302,10 @@ class ObjectStoreRepository:
         return (
             None if data is None else BackupRecord.decode(data, name, f"{self.url}/{name}{RECORD}")
         )
+
+    @_object_store_errors()
+    def size(self, name: str) -> int:
+        return self._bucket.size(self._key(name, SNAPSHOT))
 
     @_object_store_errors()
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:

@@ -2,6 +2,8 @@
 
 A location can hold the backups of several ensembles: they may share it, or one may have lost its data and started
 again under a new cluster ID. Nothing here chooses between ensembles, because a wrong guess would destroy data.
+
+Within one ensemble, the log index says which backup has the latest data, even if a clock was wrong.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -39,7 +41,8 @@ def find_backup(
         return repository, name
     records = read_records(repository, strict=strict).values()
     hint = ""
-    for record in reversed(_of_one_ensemble(records, cluster_id, repository.url)):
+    own = _of_one_ensemble(records, cluster_id, repository.url)
+    for record in sorted(own, key=lambda one: one.index)[::-1]:
         if record.path == "/":
             return repository, record.name
         url = f"{repository.url}/{record.name}.snap"
@@ -62,7 +65,7 @@ def plan_prune(
         repository: The location to prune.
         cluster_id: The ensemble's cluster ID, or a prefix, or ''.
         ask_ensemble: Returns the cluster ID of the running ensemble, or '' if it cannot be reached. It is called only
-            if `cluster_id` is empty and the location has several ensembles.
+            if `cluster_id` is empty.
         keep: See `select_expired`.
         keep_for: See `select_expired`.
         now: The current time.
@@ -74,18 +77,28 @@ def plan_prune(
         BackupError: The location cannot be read, or the ensemble is ambiguous or has no backups there.
     """
     records = read_records(repository).values()
-    if not cluster_id and len({record.cluster_id for record in records}) > 1:
+    if records and not cluster_id:
         cluster_id = ask_ensemble()
     own = _of_one_ensemble(records, cluster_id, repository.url)
     cluster_id = own[0].cluster_id if own else ""
     others = _describe(record for record in records if record.cluster_id != cluster_id)
-    expired = select_expired(own, keep, keep_for, now)
+    warnings = [f"The backups of other ensembles are kept: {others}."] if others else []
+    whole = []
+    for record in own:
+        if (size := repository.size(record.name)) == record.file_bytes:
+            whole.append(record)
+        else:
+            warnings.append(
+                f"{record.name} is corrupt: it has {size} bytes, not {record.file_bytes}. "
+                "It is not counted or deleted."
+            )
+    expired = select_expired(whole, keep, keep_for, now)
     plan = Plan(
         "Delete expired backups",
         "backup",
         Ensemble(cluster_id, repository.url),
         tuple(Step("delete", record.name, record.sha256) for record in expired),
-        warnings=(f"The backups of other ensembles are kept: {others}.",) if others else (),
+        warnings=tuple(warnings),
     )
     return plan, len(records)
 
@@ -95,18 +108,17 @@ def select_expired(
 ) -> list[BackupRecord]:
     """Return the backups that are older than `keep_for` and not among the newest `keep`, oldest first.
 
-    Each subtree is counted separately, so that subtree backups cannot displace full ones. The newest backup never
-    expires, and neither does one whose time cannot be parsed.
+    Each subtree is counted separately, so that subtree backups cannot displace full ones. If the times and the log
+    indexes disagree about which are the newest, both sets are kept. A backup whose time cannot be parsed never expires.
     """
     dated = [(time, record) for record in records if (time := _parse_time(record)) is not None]
-    dated.sort(key=lambda pair: (pair[0], pair[1].index), reverse=True)
-    expired = []
-    seen: dict[str, int] = {}
-    for time, record in dated:
-        seen[record.path] = seen.get(record.path, 0) + 1
-        if seen[record.path] > max(1, keep) and now - time > keep_for:
-            expired.append(record)
-    return expired[::-1]
+    dated.sort(key=lambda pair: (pair[0], pair[1].index))
+    kept: set[BackupRecord] = set()
+    for path in {record.path for _, record in dated}:
+        by_time = [record for _, record in dated if record.path == path]
+        by_index = sorted(by_time, key=lambda record: record.index)
+        kept.update(by_time[-max(1, keep) :], by_index[-max(1, keep) :])
+    return [record for time, record in dated if record not in kept and now - time > keep_for]
 
 
 def delete_unchanged(repository: Repository, step: Step) -> bool:

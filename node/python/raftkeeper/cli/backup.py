@@ -2,6 +2,7 @@
 
 import os
 import sys
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -154,7 +155,8 @@ def prune(
     *,
     keep: Annotated[int, typer.Option(help="Keep this many of the most recent backups.", min=1)],
     keep_days: Annotated[
-        float, typer.Option(help="Also keep all backups newer than this many days.", min=0.0)
+        float,
+        typer.Option(help="Also keep all backups newer than this many days.", min=0, max=1_000_000),
     ] = 0.0,
     cluster_id: ClusterIdOption = "",
     dry_run: DryRunOption = False,
@@ -166,13 +168,15 @@ def prune(
 ) -> None:
     """Delete the old backups of one ensemble.
 
-    If the location has backups of several ensembles, only those of --cluster-id are pruned or, by
-    default, those of the ensemble at --endpoints. Full backups and the backups of each subtree are
-    counted separately. The command asks for confirmation only on a terminal.
+    The ensemble is that of --cluster-id, or else the one at --endpoints, or else the only one with
+    backups in the location. Full backups and the backups of each subtree are counted separately.
+    The command asks for confirmation only on a terminal.
     """
 
     def ask_ensemble() -> str:
-        statuses = (one for one in client.statuses().values() if isinstance(one, dict))
+        statuses = []
+        with suppress(AdminError):  # pruning needs no admin token
+            statuses = [one for one in client.statuses().values() if isinstance(one, dict)]
         found = {one["identity"]["cluster_id"] for one in statuses if one["identity"]["member_id"]}
         return str(found.pop()) if len(found) == 1 else ""
 

@@ -20,10 +20,16 @@ NOW = datetime(2026, 12, 1, tzinfo=UTC)
 
 
 def store(
-    directory: Path, name: str, hour: int, cluster_id: str = PRODUCTION, path: str = "/"
+    directory: Path,
+    name: str,
+    hour: int,
+    cluster_id: str = PRODUCTION,
+    path: str = "/",
+    *,
+    index: int = 1,
 ) -> None:
     taken_at = (NOW + timedelta(hours=hour - 100)).isoformat()
-    record = BackupRecord(name, 1, 1, 1, 5, 1, f"sum{hour}", cluster_id, taken_at, path=path)
+    record = BackupRecord(name, index, 1, 1, 5, 1, f"sum{hour}", cluster_id, taken_at, path=path)
     (directory / f"{name}.snap").write_bytes(b"x")
     (directory / f"{name}.snap.json").write_bytes(record.encode())
 
@@ -129,3 +135,35 @@ def test_record_with_a_field_of_the_wrong_type_is_corrupt(tmp_path: Path) -> Non
     file.write_text(json.dumps({**json.loads(file.read_text()), "cluster_id": None}))
     with pytest.raises(BackupError, match="cluster_id must have the type str"):
         read_records(open_repository(str(tmp_path))[0], strict=True)
+
+
+def test_prune_spares_a_location_that_has_only_another_ensembles_backups(tmp_path: Path) -> None:
+    for hour in range(3):
+        store(tmp_path, str(hour), hour)
+    with pytest.raises(BackupError, match=f"no backup of ensemble {STAGING}"):
+        plan(tmp_path, keep=1, running=STAGING)
+
+
+def test_wrong_clock_does_not_hide_the_latest_data(tmp_path: Path) -> None:
+    for index, hour in enumerate((1, 9000, 9001, 2, 3, 4)):
+        store(tmp_path, str(hour), hour, index=index)
+    assert [step.subject for step in plan(tmp_path, keep=2).steps] == ["1", "2"]
+    assert find_backup(str(tmp_path))[1] == "4"
+
+
+def test_truncated_backup_does_not_displace_a_whole_one(tmp_path: Path) -> None:
+    for hour in range(3):
+        store(tmp_path, str(hour), hour)
+    (tmp_path / "2.snap").write_bytes(b"")
+    shown = plan(tmp_path, keep=1)
+    assert [step.subject for step in shown.steps] == ["0"]
+    assert "2 is corrupt" in shown.warnings[0]
+
+
+def test_delete_succeeds_if_the_directory_does_not_exist(tmp_path: Path) -> None:
+    assert main(["backup", "delete", f"{tmp_path}/missing/a.snap"]) == 0
+
+
+def test_password_in_a_location_is_not_quoted() -> None:
+    with pytest.raises(BackupError, match=r"^a backup location cannot contain credentials[^@]*$"):
+        open_repository("s3://key:canary@bucket/zk")
