@@ -6,11 +6,13 @@ import http.client
 import json
 import os
 import ssl
+import threading
 import time
 import uuid
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future, as_completed
 from dataclasses import asdict, dataclass, replace
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
@@ -64,6 +66,8 @@ class Access:
 def split_endpoint(endpoint: str) -> tuple[str, str, int]:
     """Split an admin address into its scheme, which may be empty, its host and its port, or raise AdminError."""
     scheme, separator, address = endpoint.rpartition("://")
+    if "@" in endpoint:
+        raise AdminError("an endpoint cannot contain credentials", hint="use --token-file")
     if separator and scheme not in {"http", "https"}:
         raise AdminError(
             f"invalid endpoint {endpoint!r}: expected host:port, http://host:port or https://host:port"
@@ -100,19 +104,20 @@ def build_client_context(ca: Path | str | None) -> ssl.SSLContext:
 
 
 def read_token(file: Path | None, environment: str) -> str:
-    """Return the first admin token in `file`.
+    """Return the first admin token in `file` or, if it is None, in the value of the token environment variable.
 
-    If `file` is None, return `environment`, which is the value of the token environment variable.
+    Both may list several tokens, one per line, as they do during a rotation.
     """
-    if file is None:
-        return environment
     try:
-        lines = file.read_text(encoding="utf-8").split("\n")
+        text = environment if file is None else file.read_text("utf-8", "replace")
     except OSError as error:
         raise AdminError(f"cannot read the token file {file}: {error.strerror}") from error
-    token = next((line.strip() for line in lines if line.strip()), "")
-    if not token:
+    token = next((line.strip() for line in text.split("\n") if line.strip()), "")
+    if file is not None and not token:
         raise AdminError(f"the token file {file} is empty")
+    # The HTTP library would reject such a token with an exception that quotes it.
+    if not (token.isascii() and token.isprintable()):
+        raise AdminError(f"the token in {file or 'the environment'} is not printable ASCII text")
     return token
 
 
@@ -144,6 +149,25 @@ def encode_request(
         }
         target += f"?{urlencode(values, errors='surrogateescape')}"
     return target, parts["body"] or None
+
+
+def call_in_thread(request: Callable[[], ResponseT]) -> Future[ResponseT | AdminError]:
+    """Start a request, and return the future of its response or AdminError.
+
+    The thread is a daemon, so that a hung member does not delay the exit of a command.
+    """
+    future: Future[ResponseT | AdminError] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(request())
+        except AdminError as error:
+            future.set_result(error)
+        except Exception as error:  # noqa: BLE001  `future.result` raises it in the caller
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return future
 
 
 @cache
@@ -280,23 +304,31 @@ class AdminClient:
             )
         return payload
 
-    def statuses(self) -> dict[str, dict[str, Any] | AdminError]:
-        """Return the status of each endpoint, or the error that prevented reading it."""
+    def statuses(self, *, until_leader: bool = False) -> dict[str, dict[str, Any] | AdminError]:
+        """Return the status of each endpoint, or the error that prevented reading it.
+
+        The endpoints are asked concurrently. With `until_leader`, those that respond after the leader are omitted, so
+        that a hung member causes no delay.
+        """
+        endpoints = dict.fromkeys(self.access.endpoints)
+        calls = {
+            call_in_thread(partial(self._request, one, routes.STATUS, NoParameters())): one
+            for one in endpoints
+        }
         found: dict[str, dict[str, Any] | AdminError] = {}
-        for endpoint in self.access.endpoints:
-            try:
-                found[endpoint] = self._request(endpoint, routes.STATUS, NoParameters())
-            except AdminError as error:
-                if error.code == "UNAUTHENTICATED":
-                    raise
-                found[endpoint] = error
-        return found
+        for call in as_completed(calls):
+            found[calls[call]] = status = call.result()
+            if isinstance(status, AdminError) and status.code == "UNAUTHENTICATED":
+                raise status
+            if until_leader and isinstance(status, dict) and _is_leader(status):
+                break
+        return {one: found[one] for one in endpoints if one in found}
 
     def find_leader(self) -> str:
         """Return the leader's endpoint, waiting for an election if one is in progress."""
         deadline = time.monotonic() + self.access.timeout_s
         while True:
-            statuses = self.statuses()
+            statuses = self.statuses(until_leader=True)
             for endpoint, status in statuses.items():
                 if isinstance(status, dict) and _is_leader(status):
                     return endpoint

@@ -10,9 +10,10 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Generic, TypeVar
 
-from raftkeeper.client.admin import Access, AdminClient, AdminError
+from raftkeeper.client.admin import Access, AdminClient, AdminError, call_in_thread
 from raftkeeper.diagnostics.reports import Failure
 from raftkeeper.protocol.admin_models.route import Route
 
@@ -60,26 +61,15 @@ class Fanout:
         timeout_s = self._access.timeout_s + work_s
         client = AdminClient(replace(self._access, timeout_s=timeout_s))
         futures: dict[str, Future[ResponseT | AdminError]] = {}
-
-        def send(endpoint: str, future: Future[ResponseT | AdminError]) -> None:
-            try:
-                future.set_result(client.call(endpoint, route, request, dict(headers or {})))
-            except AdminError as error:
-                future.set_result(error)
-            except Exception as error:  # noqa: BLE001  `future.result` raises it in the caller
-                future.set_exception(error)
-            finally:
-                self._finish(endpoint, future)
-
         for endpoint in dict.fromkeys(endpoints):
-            futures[endpoint] = Future()
-            future = futures[endpoint]
             if self._admit(endpoint):
-                # Use a daemon thread, so that a hung member does not delay the exit of a command.
-                threading.Thread(target=send, args=(endpoint, future), daemon=True).start()
+                call = partial(client.call, endpoint, route, request, dict(headers or {}))
+                futures[endpoint] = call_in_thread(call)
+                futures[endpoint].add_done_callback(partial(self._finish, endpoint))
             else:
+                futures[endpoint] = Future()
                 message = f"{endpoint} has not responded to {REQUESTS_MAX} earlier requests"
-                future.set_result(AdminError(message, code=UNREACHABLE))
+                futures[endpoint].set_result(AdminError(message, code=UNREACHABLE))
         # Reads do not wait for members that are known to be hung. Requests that change state wait
         # for every member, because the caller needs to know where the change took effect.
         skipped = self._hung.copy() if route.method == "GET" else set()

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from raftkeeper.client.admin import Access, AdminClient, AdminError
+from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token, split_endpoint
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import Route
@@ -107,3 +107,37 @@ def test_no_retry_if_config_index_is_explicit_or_a_response_was_lost(
         client.change(routes.ADD_MEMBER, models.AddMember(address="a:1"), index)
     assert raised.value.code == "CONFIG_INDEX_STALE"
     assert set(client.sent_indexes) == {"8"}
+
+
+@pytest.mark.parametrize("text", ["old\nnew\n", "old\r\nnew", "\n old\r"])
+def test_token_variable_may_hold_the_contents_of_a_token_file(text: str) -> None:
+    assert read_token(None, text) == "old"
+
+
+@pytest.mark.parametrize("data", [b"canary\rcanary", b"canary\xff", "canary€".encode()])
+def test_unusable_token_is_not_quoted(tmp_path: Path, data: bytes) -> None:
+    (file := tmp_path / "token").write_bytes(data.replace(b"\r", b"\0"))
+    for source in ((file, ""), (None, data.decode(errors="surrogateescape"))):
+        with pytest.raises(AdminError, match="not printable") as raised:
+            read_token(*source)
+        assert "canary" not in str(raised.value)
+
+
+def test_password_in_an_endpoint_is_not_quoted() -> None:
+    with pytest.raises(AdminError, match=r"^an endpoint cannot contain credentials$"):
+        split_endpoint("https://ann:canary@zk-1:8081")
+
+
+def test_hung_member_does_not_delay_finding_the_leader() -> None:
+    resumed = threading.Event()
+    answered: list[str] = []
+
+    class Client(AdminClient):
+        def _request(self, endpoint: str, *_: Any, **__: Any) -> dict[str, Any]:
+            if endpoint == "1":
+                resumed.wait(30)
+            answered.append(endpoint)
+            return {"identity": {"member_id": int(endpoint)}, "leader_id": 2}
+
+    assert (Client(Access(("1", "2"))).find_leader(), answered) == ("2", ["2"])
+    resumed.set()
