@@ -40,6 +40,10 @@ def test_console_gets_a_generated_token_and_exits_with_the_node(
         first_event = wait_until(lambda: re.search(r'"(config\.\w+)"', node.log_path.read_text()))
         assert first_event[1] == "config.reloaded"
 
+        node.process.send_signal(signal.SIGUSR1)
+        wait_until(lambda: node.log_path.read_text().count("Console: ") == 3)
+        assert node.process.poll() is None
+
         node.kill()
         wait_until(lambda: not is_listening(port))
 

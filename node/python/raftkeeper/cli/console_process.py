@@ -1,6 +1,7 @@
 """Support for `raftkeeper server --console`, which runs the web console as a child process that exits with the node."""
 
 import os
+import signal
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
@@ -64,7 +65,10 @@ def start_console(config: Config, flags: Mapping[str, str]) -> None:
     # The node holds the write end, which the kernel closes when the node exits.
     reader, _writer = os.pipe()
     actions = [(os.POSIX_SPAWN_DUP2, reader, 0)]
+    # SIGUSR1 asks for a new sign-in link, and must kill neither process. The console ignores it until it is ready.
+    signal.signal(signal.SIGUSR1, signal.SIG_IGN)
     pid = os.posix_spawn(sys.executable, command, environment, file_actions=actions)
+    signal.signal(signal.SIGUSR1, lambda number, _frame: os.kill(pid, number))
     os.close(reader)
     with suppress(OSError):  # the console may already have exited
         os.setpriority(os.PRIO_PROCESS, pid, os.nice(0) + NICENESS)

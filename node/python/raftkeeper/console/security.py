@@ -4,6 +4,7 @@ They are implemented as middleware, so that new routes are protected automatical
 """
 
 import asyncio
+import re
 import secrets
 from typing import Final
 
@@ -20,6 +21,7 @@ from raftkeeper.protocol.addresses import is_loopback
 from raftkeeper.server import limits
 
 COOKIE: Final = "raftkeeper"
+_COOKIE_VALUE: Final = re.compile(rf"\b{COOKIE}=([\w-]+)")
 LOGIN_BYTES_MAX: Final = 4096
 """Maximum size of a request body before sign-in."""
 
@@ -66,7 +68,9 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
     if request.match_info.http_exception is not None:
         raise request.match_info.http_exception
     key = request.match_info.get("key", "")
-    sign_in = console.sign_ins.find(key, request.cookies.get(COOKIE, ""))
+    # Any other server on this host can set a cookie with the same name, which must not hide the console's own.
+    cookies = _COOKIE_VALUE.findall(request.headers.get("Cookie", ""))
+    sign_in = next(filter(None, (console.sign_ins.find(key, one) for one in cookies)), None)
     if sign_in is None:
         return redirect(request, from_root(request, "login"))
     request[SIGN_IN] = sign_in

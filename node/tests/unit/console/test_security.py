@@ -131,6 +131,13 @@ async def test_cookie_works_only_under_the_secret_path_of_its_sign_in() -> None:
         assert (await visitor.send("GET", "")).status == 303
 
 
+async def test_cookies_that_other_local_servers_set_do_not_sign_the_user_out() -> None:
+    async with visit() as visitor:
+        await visitor.sign_in()
+        cookies = f'a={{"b": 1}}; raftkeeper=x; {visitor.headers["Cookie"]}; raftkeeper=y'
+        assert (await visitor.send("GET", "", Cookie=cookies)).status == 200
+
+
 async def test_unfinished_logins_are_bounded_and_cannot_lock_out_a_user() -> None:
     async with visit() as visitor:
         head = (
