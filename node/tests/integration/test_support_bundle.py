@@ -33,6 +33,7 @@ def test_bundle_has_every_reachable_node_and_no_secrets_with_or_without_a_quorum
         file = tmp_path / "bundle.zip"
         done = collect(ensemble, f"{ensemble.endpoint(1)},{ensemble.endpoint(4)}", str(file))
         assert done.returncode == 0, done.stderr
+        assert b"missing" not in done.stderr
         with zipfile.ZipFile(file) as archive:
             texts = {name: archive.read(name).decode() for name in archive.namelist()}
         assert {f"member-{n}/{name}" for n in (1, 2, 3) for name in FILES} < texts.keys()

@@ -37,7 +37,9 @@ def collect_bundle(
     for endpoint, status in fanout.ask(given, routes.SUMMARY, NoParameters()).items():
         if isinstance(status, AdminError) or status.member_id not in ids.values():
             ids.setdefault(endpoint, None)
-    failures = {one.endpoint or str(one.member_id): one for one in overview.failures}
+    # A node that is not a member yet is missing from the overview, but its files are complete.
+    failed = (one for one in overview.failures if one.code != "NOT_SERVING")
+    failures = {one.endpoint or str(one.member_id): one for one in failed}
     files = {}
     for name, (route, request) in _FILES.items():
         for endpoint, response in fanout.ask(ids, route, request).items():

@@ -251,5 +251,5 @@ def _outside(point: Point, windows: list[Window]) -> OutsideWindow:
             "more history in the future, raise history.retention_ms and history.bytes_max"
         )
     return OutsideWindow(
-        f"{point} is outside the retained history, so nothing was changed: {ranges}", hint=hint
+        f"{point} is outside the retained history: {ranges}", hint=hint
     )
