@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import socket
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -22,6 +23,8 @@ from harness.command import run_command
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
+from raftkeeper.backup.operations import create_backup
+from raftkeeper.backup.repository import open_repository
 from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -325,3 +328,16 @@ def below_app(tree: dict[str, Any]) -> dict[str, Any]:
 
 def without_stats(tree: dict[str, Any]) -> dict[str, Any]:
     return {path: znode[:2] for path, znode in tree.items()}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(200)
+def test_backup_does_not_spend_its_timeout_on_a_hung_member(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raftkeeper.client.admin.PROBE_TIMEOUT_S", 0.1)
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    with Node(tmp_path, admin=True) as node, socket.create_server(("127.0.0.1", 0)) as hung:
+        endpoints = f"127.0.0.1:{hung.getsockname()[1]}", f"{node.host}:{node.admin_port}"
+        create_backup(AdminClient(Access(endpoints, TOKEN, timeout_s=300)), repository)
+    assert len(repository.names()) == 1

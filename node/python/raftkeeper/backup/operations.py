@@ -203,7 +203,7 @@ def _fetch_from_any(
 ) -> tuple[dict[str, Any], str]:
     """Download a new snapshot from the best member that has one. Return that member's status and the file's SHA-256."""
     progress("Taking snapshot", 0, 0)
-    statuses = client.statuses()
+    statuses = client.for_probes().statuses()
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):

@@ -31,6 +31,9 @@ OperationT = TypeVar("OperationT", bound=models.Operation)
 LEADER_POLL_S = 0.1
 """Interval between polls for a leader. An election takes about 200 ms."""
 
+PROBE_TIMEOUT_S = 10.0
+"""Timeout for asking every member before choosing one, so that a hung member does not block a long operation."""
+
 CHUNK_BYTES = 1024 * 1024
 
 RESPONSE_BYTES_MAX = 16 * 1024 * 1024
@@ -192,6 +195,11 @@ class AdminClient:
 
     def __init__(self, access: Access) -> None:
         self.access = access
+
+    def for_probes(self) -> "AdminClient":
+        """Return a client whose timeout is at most PROBE_TIMEOUT_S."""
+        timeout_s = min(self.access.timeout_s, PROBE_TIMEOUT_S)
+        return AdminClient(replace(self.access, timeout_s=timeout_s))
 
     def ask(
         self,

@@ -13,7 +13,7 @@ import struct
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple, Protocol, cast
 
 from raftkeeper.client.dial import open_socket
@@ -405,10 +405,12 @@ async def _join(batches: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]
 
 @asynccontextmanager
 async def reader_pool(first: Session, server: Server) -> AsyncIterator[ReaderPool]:
-    """Yield a pool that contains `first` and additional sessions to `server`.
+    """Yield a pool that contains `first` and additional sessions to the same member of `server`.
 
     The pool has `READERS` sessions, or fewer if the server does not accept that many.
     """
+    # An earlier address in the list has just failed, and may take as long to fail again.
+    server = replace(server, addresses=format_address(*first.endpoint))
     others = [_open(server, 0, lambda *_: None) for _ in range(READERS - 1)]
     opened = await asyncio.gather(*others, return_exceptions=True)
     sessions = [session for session in opened if isinstance(session, Session)]

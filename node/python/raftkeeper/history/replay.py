@@ -250,6 +250,4 @@ def _outside(point: Point, windows: list[Window]) -> OutsideWindow:
             "another member may have older history; otherwise use --from-backup. To keep "
             "more history in the future, raise history.retention_ms and history.bytes_max"
         )
-    return OutsideWindow(
-        f"{point} is outside the retained history: {ranges}", hint=hint
-    )
+    return OutsideWindow(f"{point} is outside the retained history: {ranges}", hint=hint)

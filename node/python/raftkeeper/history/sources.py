@@ -4,7 +4,7 @@ import ssl
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final, Protocol
@@ -28,9 +28,6 @@ from raftkeeper.server.state.history_bases import (
 from raftkeeper.storage import Record, StorageError
 from raftkeeper.storage.commit_marker import read_commit_marker
 from raftkeeper.storage.log_page import decode_page
-
-DESCRIBE_TIMEOUT_S: Final = 10.0
-"""Timeout for querying a member's history range, so that one hung member does not block the command."""
 
 BUSY_RETRY_S: Final = 0.2
 """Delay before retrying a member that is busy with other log downloads."""
@@ -158,12 +155,11 @@ class EnsembleSource:
         return Server(format_address(host, port), identities, tls, fetch_token)
 
     def _describe_all(self) -> dict[str, RetainedHistory]:
-        access = self._client.access
-        client = AdminClient(replace(access, timeout_s=min(access.timeout_s, DESCRIBE_TIMEOUT_S)))
+        client = self._client.for_probes()
         with ThreadPoolExecutor() as pool:
             calls = {
                 endpoint: pool.submit(client.call, endpoint, routes.HISTORY, NoParameters())
-                for endpoint in access.endpoints
+                for endpoint in client.access.endpoints
             }
         found, problems, hint = {}, [], ""
         for endpoint, call in calls.items():

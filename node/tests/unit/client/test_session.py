@@ -4,10 +4,18 @@ import asyncio
 import struct
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
+from dataclasses import replace
 
 import pytest
 
-from raftkeeper.client.session import SILENT_PINGS_MAX, CannotReach, Server, Session, connected
+from raftkeeper.client.session import (
+    SILENT_PINGS_MAX,
+    CannotReach,
+    Server,
+    Session,
+    connected,
+    reader_pool,
+)
 from raftkeeper.protocol import wire
 
 HANG_S = 60.0
@@ -56,3 +64,20 @@ async def test_server_with_another_protocol_is_reported(greeting: bytes) -> None
         with pytest.raises(CannotReach, match=r"closed the connection|malformed response"):
             async with connected(server, -1):
                 pass
+
+
+async def test_reader_pool_does_not_retry_the_addresses_that_have_failed() -> None:
+    attempts: list[object] = []
+
+    def refuse(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        attempts.append(writer)
+        writer.close()
+
+    async with (
+        await asyncio.start_server(refuse, "127.0.0.1", 0) as broken,
+        serving(GRANT, asyncio.Queue()) as working,
+    ):
+        port = broken.sockets[0].getsockname()[1]
+        server = replace(working, addresses=f"127.0.0.1:{port},{working.addresses}")
+        async with connected(server, HANG_S) as first, reader_pool(first, server):
+            assert len(attempts) == 1
