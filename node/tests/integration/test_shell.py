@@ -17,6 +17,7 @@ from prompt_toolkit.document import Document
 from typer.testing import CliRunner, Result
 
 from harness.cluster import Node
+from harness.command import run_command
 from harness.polling import wait_until
 from raftkeeper.cli.app import app
 from raftkeeper.cli.shell import completion
@@ -304,6 +305,14 @@ def test_completion_shows_only_a_count_when_there_are_too_many_children(
         assert offered("set -v 1 b") == ["'b c'", "big", r"$'b\u202e'"]
         assert offered("ls /big/") == ["4 children", "too many to complete"]
         assert offered("ls /missing/") == offered("set /big b") == offered("set -v ") == []
+
+
+def test_identities_are_escaped_in_a_pipe(root: str, client: Client) -> None:
+    client.create("/escaped")
+    acl = "digest:\x1bc:hash:r,world:anyone:cdrwa"
+    run_command("acl", "set", "/escaped", acl, "--server", root)
+    for command in (("acl", "get", "/escaped"), ("shell", "-c", "getAcl /escaped")):
+        assert "\\x1bc:" in run_command(*command, "--server", root).stdout
 
 
 def test_interactive_shell_completion_confirmation_and_secret_redaction(

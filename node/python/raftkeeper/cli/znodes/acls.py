@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import JsonOption
-from raftkeeper.cli.output import print_json
+from raftkeeper.cli.output import print_json, terminal_safe
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
@@ -32,7 +32,8 @@ def get_acl(
         listed = [dict(zip(("scheme", "id", "permissions"), item, strict=True)) for item in entries]
         print_json({"path": path, "acl": listed, "acl_version": stat.aversion})
         return
-    for scheme, identity, letters in entries:
+    for scheme, name, letters in entries:
+        identity = terminal_safe(name)  # also in a pipe, which `kubectl exec` copies to a terminal
         if context.in_shell:
             context.print_line(f"'{scheme},'{identity}")
             context.print_line(f": {letters}")
