@@ -168,8 +168,9 @@ def test_last_member_that_accepts_clients_cannot_be_stopped(staged: Incidents, c
         ):
             assert text.startswith("Degraded: member 2 is drained")
             assert "member 3 is drained" in text
+        assert "no other member" in cli.run("member", "drain", 1, "--no-leadership").stderr
     finally:
-        for member in (2, 3):
+        for member in (1, 2, 3):
             cli.text("member", "undrain", member)
         staged.wait_until_healthy()
 

@@ -4,6 +4,7 @@ With --json, the API's response is validated and printed unchanged.
 """
 
 import os
+import sys
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
@@ -22,7 +23,7 @@ from raftkeeper.cli.connection import (
     parse_addresses,
 )
 from raftkeeper.cli.ensemble_tables import format_members, format_statuses
-from raftkeeper.cli.output import format_fields, print_result, progress_bar
+from raftkeeper.cli.output import format_fields, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import (
     Access,
     AdminClient,
@@ -214,7 +215,15 @@ def drain(
     client: Admin,
 ) -> None:
     """Move clients off a member before stopping it."""
-    endpoint = _endpoint_of(client, member)
+    diagnostics = Diagnostics(client.access)
+    endpoint = _endpoint_of(client, member, diagnostics)
+    if member is not None:
+        others = (one.state for one in diagnostics.overview().members if one.id != member)
+        if not any(state and state.is_serving for state in others):
+            warning = (
+                f"no other member is known to accept clients; undo with `member undrain {member}`"
+            )
+            print(paragraph(warning, "warning: "), file=sys.stderr)
     _print(client.drain(endpoint, leadership=leadership, undo=False), as_json=as_json)
 
 
@@ -288,10 +297,12 @@ def download_snapshot(
     _print(result, as_json=as_json)
 
 
-def _endpoint_of(client: AdminClient, member: int | None) -> str:
+def _endpoint_of(
+    client: AdminClient, member: int | None, diagnostics: Diagnostics | None = None
+) -> str:
     """Return the admin address of the member that a command disconnects clients from. Never guess among several."""
     if member is not None:
-        return Diagnostics(client.access).endpoint_of(member)
+        return (diagnostics or Diagnostics(client.access)).endpoint_of(member)
     if len(endpoints := client.access.endpoints) > 1:
         raise typer.BadParameter(
             f"pass a member ID, because --endpoints has {len(endpoints)} addresses"
