@@ -22,7 +22,7 @@ from harness.polling import wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
-from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.migration import Migration, MigrationOptions
 from raftkeeper.server.superuser_token import read_token
 
 
@@ -271,7 +271,7 @@ async def test_unreachable_source_error_suggests_the_resume_option(
     with client_of(address(source)) as old:
         old.create("/app", b"1")
     monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 1.0)
-    plan = Plan(Server(address(source)), Server(address(target)))
+    plan = MigrationOptions(Server(address(source)), Server(address(target)))
     with pytest.raises(ClientError, match=r"cannot reach .* with --resume to continue"):
         await Migration(plan, lambda _: source.kill()).run()
 
@@ -325,7 +325,7 @@ async def test_cutover_fails_while_clients_write_to_the_source(
 
         async with TcpProxy(("127.0.0.1", source.port)) as proxy:
             monkeypatch.setattr(proxy.forward.open, "wait", write)
-            plan = Plan(Server(proxy.address), Server(address(target)), cut_over=True)
+            plan = MigrationOptions(Server(proxy.address), Server(address(target)), cut_over=True)
             with pytest.raises(ClientError, match=r"still changing \(most recently /app\)"):
                 await Migration(plan, print).run()
 
@@ -342,7 +342,7 @@ async def test_source_write_after_cutover_fails_the_migration(
             if "writers may start" in message:
                 old.set("/app", b"still here")
 
-        plan = Plan(Server(address(source)), Server(address(target)), cut_over=True)
+        plan = MigrationOptions(Server(address(source)), Server(address(target)), cut_over=True)
         outcome = await Migration(plan, write_late).run()
     assert not outcome.is_done
     assert "written on the source" in outcome.as_text()

@@ -27,7 +27,7 @@ from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls, 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.live import supervised
-from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.migration import Migration, MigrationOptions
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
@@ -155,8 +155,10 @@ def migrate(
     old = replace(credentials, addresses=parse_servers(source, "SOURCE"))
     if not new.identities and new.fetch_token is None:
         new = replace(new, identities=old.identities)
-    plan = Plan(old, new, path, resume, dry_run, cut_over, verify_source=not skip_source_check)
-    migration = Migration(plan, log)
+    options = MigrationOptions(
+        old, new, path, resume, dry_run, cut_over, verify_source=not skip_source_check
+    )
+    migration = Migration(options, log)
     outcome = migration.outcome
     try:
         summary = asyncio.run(_run(migration, cut_over_file))
@@ -198,7 +200,7 @@ async def _run(migration: Migration, cut_over_file: Path | None) -> str | None:
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, work.cancel)
     loop.add_signal_handler(signal.SIGUSR1, migration.changes.cut_over)
-    if os.isatty(0) and not migration.plan.dry_run:
+    if os.isatty(0) and not migration.options.dry_run:
         loop.add_reader(0, _read_key, migration)
     helpers = [asyncio.create_task(_show_progress(migration))]
     if cut_over_file is not None:

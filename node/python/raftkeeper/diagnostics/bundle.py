@@ -5,7 +5,7 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from raftkeeper.client.admin import AdminError
-from raftkeeper.diagnostics.fanout import Fanout, describe_failure, no_response
+from raftkeeper.diagnostics.fanout import Fanout, no_response, to_failure
 from raftkeeper.diagnostics.reports import Failure, Overview
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
@@ -44,7 +44,7 @@ def collect_bundle(
     for name, (route, request) in _FILES.items():
         for endpoint, response in fanout.ask(ids, route, request).items():
             if isinstance(response, AdminError):
-                failures.setdefault(endpoint, describe_failure(ids[endpoint], endpoint, response))
+                failures.setdefault(endpoint, to_failure(ids[endpoint], endpoint, response))
             else:
                 node = (
                     f"member-{ids[endpoint]}"

@@ -156,7 +156,7 @@ class Members:
             if not isinstance(result, AdminError):
                 responses[member_id] = result
             elif result.code not in _ABSENT_CODES:
-                failures.append(describe_failure(member_id, endpoint, result))
+                failures.append(to_failure(member_id, endpoint, result))
                 if result.code not in _UNAVAILABLE_CODES:
                     rejections.append(result)
             elif not responses:
@@ -176,7 +176,7 @@ class Members:
             except AdminError as error:
                 if error.code not in _UNAVAILABLE_CODES:
                     raise
-                errors.append(describe_failure(member_id, self.endpoints[member_id], error))
+                errors.append(to_failure(member_id, self.endpoints[member_id], error))
         raise no_response(errors)
 
 
@@ -185,7 +185,7 @@ def unknown_address(member_id: int) -> AdminError:
     return AdminError(f"the admin address of member {member_id} is unknown", code=UNREACHABLE)
 
 
-def describe_failure(member_id: int | None, endpoint: str, error: AdminError) -> Failure:
+def to_failure(member_id: int | None, endpoint: str, error: AdminError) -> Failure:
     """Convert a request error to an entry of `Report.failures`."""
     return Failure(member_id=member_id, endpoint=endpoint, code=error.code, message=str(error))
 

@@ -9,9 +9,9 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import (
     Members,
     Responses,
-    describe_failure,
     merge_failures,
     now_ms,
+    to_failure,
 )
 from raftkeeper.diagnostics.reports import (
     ActiveThrottle,
@@ -57,7 +57,7 @@ class SeriesHistory:
         try:
             responses = members.ask_all(routes.SERIES, SeriesQuery(since_ms=since_ms))
         except AdminError as error:
-            failures = tuple(describe_failure(*pair, error) for pair in members.endpoints.items())
+            failures = tuple(to_failure(*pair, error) for pair in members.endpoints.items())
         else:
             failures = responses.failures
             for member, series in responses.by_member.items():

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.health import MemberCondition, assess_health
-from raftkeeper.diagnostics.fanout import Fanout, describe_failure, now_ms, unknown_address
+from raftkeeper.diagnostics.fanout import Fanout, now_ms, to_failure, unknown_address
 from raftkeeper.diagnostics.quorum import check_stop
 from raftkeeper.diagnostics.reports import Failure, MemberState, Overview
 from raftkeeper.protocol import admin_routes as routes
@@ -216,13 +216,13 @@ def _failures(
     members: Sequence[MemberState], errors: Mapping[str, AdminError]
 ) -> tuple[Failure, ...]:
     failures = [
-        describe_failure(m.id, m.endpoint, errors.get(m.endpoint) or unknown_address(m.id))
+        to_failure(m.id, m.endpoint, errors.get(m.endpoint) or unknown_address(m.id))
         for m in members
         if not m.reachable
     ]
     attributed = {member.endpoint for member in members}
     failures += [
-        describe_failure(None, endpoint, error)
+        to_failure(None, endpoint, error)
         for endpoint, error in errors.items()
         if endpoint not in attributed
     ]

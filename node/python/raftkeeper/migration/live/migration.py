@@ -52,7 +52,7 @@ NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the targe
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class MigrationOptions:
     """The parameters of a migration."""
 
     source: Server
@@ -120,20 +120,20 @@ class Migration:
 
     def __init__(
         self,
-        plan: Plan,
+        options: MigrationOptions,
         notify: Callable[[str], None],
     ) -> None:
-        check_path(plan.root)
+        check_path(options.root)
         self._guard: Guard | None = None
-        self.plan = plan
+        self.options = options
         self._notify = notify
         self.changes = Changes()
         self.outcome = Outcome(
-            plan.source.addresses,
-            plan.target.addresses,
-            plan.root,
+            options.source.addresses,
+            options.target.addresses,
+            options.root,
             Findings(),
-            dry_run=plan.dry_run,
+            dry_run=options.dry_run,
         )
         self._ledger = Ledger()
         self._importer: Importer | None = None
@@ -150,7 +150,7 @@ class Migration:
         self._watches_lost = 0
         """How many times in a row the source has closed the connection after an addWatch request."""
         self._phase = "copying"
-        self._must_check_source = plan.verify_source
+        self._must_check_source = options.verify_source
         self._scan_s = 0.0
         """Duration of the last complete scan."""
         self._is_scan_final = False
@@ -171,7 +171,7 @@ class Migration:
         """Return a one-line progress summary."""
         findings, paths = self.outcome.findings, self.changes.paths
         if not self.is_following:
-            done = "to be copied" if self.plan.dry_run else "copied"
+            done = "to be copied" if self.options.dry_run else "copied"
             return f"{self._phase}: {findings.seen:,} znodes read, {findings.created:,} {done}"
         if not self._can_watch:
             return f"following: {self._expected_pause()}"
@@ -193,7 +193,7 @@ class Migration:
             ClientError: The migration failed before the cutover.
         """
         self._guard = guard
-        if self.plan.cut_over:
+        if self.options.cut_over:
             self.changes.cut_over()
         try:
             await self._run()
@@ -221,18 +221,20 @@ class Migration:
             timeout_s = RECONNECT_TIMEOUT_S if seen else FIRST_CONNECT_TIMEOUT_S
             try:
                 await self.check_source()
-                self._dialect = self._dialect or await detect_dialect(self.plan.source, timeout_s)
+                self._dialect = self._dialect or await detect_dialect(
+                    self.options.source, timeout_s
+                )
                 if not self._can_watch:
                     self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
-                    connected(self.plan.source, timeout_s, self.changes.on_event) as source,
-                    reader_pool(source, self.plan.source) as sessions,
+                    connected(self.options.source, timeout_s, self.changes.on_event) as source,
+                    reader_pool(source, self.options.source) as sessions,
                     connected_as_superuser(
-                        self.plan.target, timeout_s, self._on_target_event
+                        self.options.target, timeout_s, self._on_target_event
                     ) as target,
                 ):
                     readers = TreeReader(sessions, self._dialect)
-                    if self.plan.dry_run:
+                    if self.options.dry_run:
                         await self._dry_run(readers)
                         return
                     if self.outcome.cutover is None:
@@ -252,22 +254,22 @@ class Migration:
         """Check, once, that reading the source will not harm its clients. Raise ClientError otherwise."""
         if not self._must_check_source:
             return
-        async with connected(self.plan.source, FIRST_CONNECT_TIMEOUT_S) as session:
-            if notice := await check_source(self.plan.source, session):
+        async with connected(self.options.source, FIRST_CONNECT_TIMEOUT_S) as session:
+            if notice := await check_source(self.options.source, session):
                 self._notify(notice)
         self._must_check_source = False
 
     async def _dry_run(self, readers: TreeReader) -> None:
         """Run the preflight checks and count what would be copied."""
-        await check_readable(readers, self.plan.root)
+        await check_readable(readers, self.options.root)
         # Support for multiRead is detected by sending addWatch, because ZooKeeper 3.6 added both. A dry run sets no
         # watches, so assume that multiRead is not supported.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
-        await count_all(readers, self.plan.root, self.outcome.findings)
+        await count_all(readers, self.options.root, self.outcome.findings)
 
     async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
-        root = self.plan.root
+        root = self.options.root
         if foreign := self.outcome.findings.foreign:
             raise ClientError(
                 f"a connection was lost after another client changed {next(iter(foreign.paths))} in the target. To"
@@ -330,7 +332,7 @@ class Migration:
         A single connection loss may be unrelated, so the source is considered unsupported only after two losses in
         a row.
         """
-        root = self.plan.root
+        root = self.options.root
         try:
             reply, _ = await source.send_batch(
                 [wire.watch_request(root), wire.read_request(wire.EXISTS, root)]
@@ -351,10 +353,10 @@ class Migration:
     async def _watch_target(self, target: Session, importer: Importer) -> None:
         """Watch the target for other writers. The recorded target digests are valid only if there are none."""
         self._importer = importer
-        ((error, _),) = await target.send_batch([wire.watch_request(self.plan.root)])
+        ((error, _),) = await target.send_batch([wire.watch_request(self.options.root)])
         if error != wire.OK:
             raise ClientError(
-                f"cannot watch {self.plan.root} in the target: {wire.describe_error(error)}"
+                f"cannot watch {self.options.root} in the target: {wire.describe_error(error)}"
             )
 
     def _on_target_event(self, _kind: int, path: str) -> None:
@@ -384,8 +386,8 @@ class Migration:
         """Scan the whole tree, and copy the znodes that changed since the last scan."""
         now = asyncio.get_running_loop().time
         started_at, is_final = now(), self.changes.writers_stopped
-        await source.send_batch([wire.path_request(wire.SYNC, self.plan.root)])
-        await TreeReader(source).heads([self.plan.root])
+        await source.send_batch([wire.path_request(wire.SYNC, self.options.root)])
+        await TreeReader(source).heads([self.options.root])
         reached = source.zxid
         await copy.copy_all(self._since, is_abandoned)
         if not is_abandoned():
@@ -416,13 +418,13 @@ class Migration:
         event_count = -1
         while event_count != self.changes.event_count:
             if _now_s() - scanned_at > CUTOVER_TIMEOUT_S:
-                last = next(reversed(self.changes.paths), self.plan.root)
+                last = next(reversed(self.changes.paths), self.options.root)
                 raise ClientError(
                     f"the source is still changing (most recently {last}); stop its writers first"
                 )
             event_count = self.changes.event_count
             await self._catch_up(copy, source)
-            await source.send_batch([wire.path_request(wire.SYNC, self.plan.root)])
+            await source.send_batch([wire.path_request(wire.SYNC, self.options.root)])
         await copy.retry_differing()
         await importer.advance(source.zxid)
         self._since = source.zxid
@@ -444,7 +446,7 @@ class Migration:
         cutover, findings = self.outcome.cutover, self.outcome.findings
         assert cutover is not None
         if cutover.source_digest != cutover.target_digest:
-            await reconcile(readers, self.plan.root, findings)
+            await reconcile(readers, self.options.root, findings)
             assert findings.reconciliation is not None
             missing = max(findings.reconciliation.copied - cutover.znodes, 0)
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
@@ -452,10 +454,12 @@ class Migration:
         self._phase = "rescanning the source"
         since = self._watched_since if self._can_watch else self._since
         found, cutover.gone, parents = await find_late(
-            readers, self.plan.root, self._ledger, findings, since
+            readers, self.options.root, self._ledger, findings, since
         )
         late = sorted({*found, *self.changes.paths})
-        copy = TreeCopy(readers, importer, self.plan.root, ledger=self._ledger, findings=findings)
+        copy = TreeCopy(
+            readers, importer, self.options.root, ledger=self._ledger, findings=findings
+        )
         for path in await copy.follow_late(list({*late, *parents})):
             cutover.late.add(path, "also changed by a client of the target, so not overwritten")
         for start in range(0, len(late), CHUNK_ZNODES):

@@ -34,13 +34,13 @@ async def migrate(migration: Migration, notify: Callable[[str], None]) -> str:
     Raises:
         ClientError: The migration failed.
     """
-    plan = migration.plan
-    ownership = Ownership(plan.target, plan.root)
+    options = migration.options
+    ownership = Ownership(options.target, options.root)
 
     async def check_empty(target: RequestSender, advice: str) -> None:
         await migration.check_source()
-        async with connected(plan.source, FIRST_CONNECT_TIMEOUT_S) as source:
-            await check_is_empty(source, target, plan.root, advice)
+        async with connected(options.source, FIRST_CONNECT_TIMEOUT_S) as source:
+            await check_is_empty(source, target, options.root, advice)
 
     def progress() -> tuple[Phase, int, str]:
         phase: Phase = "following" if migration.is_following else "copying"
@@ -50,9 +50,9 @@ async def migrate(migration: Migration, notify: Callable[[str], None]) -> str:
         stopped = migration.changes.writers_stopped
         return "cutting over" if stopped else phase, migration.znodes, message
 
-    if not await ownership.acquire(check_empty, resume=plan.resume, dry_run=plan.dry_run):
+    if not await ownership.acquire(check_empty, resume=options.resume, dry_run=options.dry_run):
         return ALREADY_COMPLETE
-    if plan.dry_run:
+    if options.dry_run:
         await migration.run()
         return ""
     async with _reporting(ownership, progress, notify):
@@ -62,7 +62,7 @@ async def migrate(migration: Migration, notify: Callable[[str], None]) -> str:
     reconciliation = outcome.findings.reconciliation
     has_quotas = reconciliation is not None and bool(reconciliation.skipped[QUOTAS])
     summary = _summarize(
-        plan.source.addresses, migration.znodes, outcome.findings, has_quotas=has_quotas
+        options.source.addresses, migration.znodes, outcome.findings, has_quotas=has_quotas
     )
     await ownership.complete(migration.znodes, summary)
     return summary

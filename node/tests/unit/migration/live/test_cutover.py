@@ -16,7 +16,7 @@ from tests.unit.migration.live.fake_server import (
 
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client.session import Reply
-from raftkeeper.migration.live.migration import CUTOVER_TIMEOUT_S, Migration, Plan
+from raftkeeper.migration.live.migration import CUTOVER_TIMEOUT_S, Migration, MigrationOptions
 from raftkeeper.protocol import wire
 from raftkeeper.transfer.findings import Findings
 from raftkeeper.transfer.importer import Importer
@@ -37,7 +37,7 @@ async def test_resume_is_not_suggested_if_the_source_stops_after_cutover(
         if "writers may start on the target" in line:
             source.stop()
 
-    plan = Plan(source.server, target.server, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, cut_over=True)
     outcome = await Migration(plan, notify).run()
     assert messages[-1].startswith(f"cannot reach {source.server.addresses}")
     assert "--resume" not in messages[-1]
@@ -64,7 +64,7 @@ async def test_slow_final_scan_does_not_count_against_cutover_deadline(
     monkeypatch.setattr(
         "raftkeeper.migration.live.migration._now_s", lambda: loop.time() + skipped_s
     )
-    migration = Migration(Plan(source.server, target.server), notify)
+    migration = Migration(MigrationOptions(source.server, target.server), notify)
     outcome = await migration.run()
     assert outcome.is_done
     assert outcome.cutover is not None
@@ -78,7 +78,7 @@ async def test_recursive_watch_support_is_probed_at_most_twice(
     supported = iter([False] * losses + [True])
     source.watches = lambda: next(supported)
     messages: list[str] = []
-    plan = Plan(source.server, target.server, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, cut_over=True)
     assert (await Migration(plan, messages.append).run()).is_done
     assert any("does not support recursive watches" in line for line in messages) == warned
 

@@ -21,7 +21,7 @@ from tests.unit.migration.live.test_source import record_requests
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply
-from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.migration import Migration, MigrationOptions
 from raftkeeper.protocol import wire
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.findings import Findings
@@ -126,7 +126,7 @@ async def test_migration_resumes_after_any_interruption(source: FakeServer) -> N
 
             target.call = call
             create(source.client, "/doomed", b"")
-            plan = Plan(source.server, target.server, resume=True, cut_over=True)
+            plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
             with suppress(ClientError):
                 await Migration(plan, print).run()
             source.client.call(wire.delete_request("/doomed"))
@@ -148,7 +148,7 @@ async def test_import_request_from_an_old_connection_is_rejected(
     assert (await migrate(source, target)).is_done
     delayed = [request for request in requests if wire.buffer(b"/a") in request]
     write(source.client, "/a", b"newer")
-    plan = Plan(source.server, target.server, resume=True, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
     assert (await Migration(plan, print).run()).is_done
     assert {target.client.call(request).error for request in delayed} == {wire.BAD_VERSION}
     assert read(target.client, "/a") == b"newer"

@@ -8,7 +8,7 @@ from tests.unit.migration.live.fake_server import FakeServer, create, dump, read
 
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client.session import Reply
-from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.migration import Migration, MigrationOptions
 from raftkeeper.protocol import wire
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.findings import Outcome
@@ -36,7 +36,7 @@ async def migrate(
             before_cutover()
             migration.changes.cut_over()
 
-    migration = Migration(Plan(source.server, target.server), notify)
+    migration = Migration(MigrationOptions(source.server, target.server), notify)
     return await migration.run()
 
 

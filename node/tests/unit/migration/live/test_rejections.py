@@ -5,7 +5,7 @@ from tests.unit.migration.live.fake_server import FakeServer, alter_imports, cre
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply
-from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.migration import Migration, MigrationOptions
 from raftkeeper.protocol import wire
 
 
@@ -20,7 +20,7 @@ async def test_migration_can_resume_after_the_target_disk_fills(
     source: FakeServer, target: FakeServer
 ) -> None:
     reject(target, wire.request(wire.IMPORT, b""), -1)
-    plan = Plan(source.server, target.server, resume=True, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
     with pytest.raises(ClientError, match=r"cannot be written.*full disk.*--resume to continue"):
         await Migration(plan, print).run()
     target.call = target.client.call
@@ -39,7 +39,7 @@ async def test_failed_deletion_on_the_target_is_reported_and_prevents_the_cutove
 
     alter_imports(target, add_child)
     messages: list[str] = []
-    plan = Plan(source.server, target.server, resume=True, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
     outcome = await Migration(plan, messages.append).run()
     assert not outcome.is_done
     assert "/left: deletion failed" in outcome.as_text()
@@ -53,5 +53,7 @@ async def test_read_timeout_is_not_treated_as_deletion(
     reject(source, wire.path_request(wire.GET_ACL, "/a"), -7)
     messages: list[str] = []
     with pytest.raises(ClientError, match="operation timed out"):
-        await Migration(Plan(source.server, target.server, cut_over=True), messages.append).run()
+        await Migration(
+            MigrationOptions(source.server, target.server, cut_over=True), messages.append
+        ).run()
     assert not any("writers may start" in line for line in messages)

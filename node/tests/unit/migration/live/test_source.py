@@ -10,7 +10,7 @@ from tests.unit.migration.live.test_other_servers import migrate
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.migration.live import supervised
-from raftkeeper.migration.live.migration import Changes, Migration, Plan
+from raftkeeper.migration.live.migration import Changes, Migration, MigrationOptions
 from raftkeeper.protocol import wire
 
 
@@ -88,7 +88,7 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
         Reply(wire.OK, names) if request == listing else source.client.call(request)
     )
     create(target.client, "/zookeeper/old", b"old")
-    plan = Plan(source.server, target.server, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, cut_over=True)
     with pytest.raises(ClientError, match="such as zookeeper/old"):
         await supervised.migrate(Migration(plan, print), print)
     assert (await Migration(plan, print).run()).is_done
@@ -115,7 +115,7 @@ async def test_raftkeeper_v2_source_must_be_a_single_member_without_clients(
     """
     imitate_raftkeeper(source, mode, clients)
     requests = record_requests(source)
-    plan = Plan(
+    plan = MigrationOptions(
         Server(",".join([source.server.addresses] * addresses)),
         target.server,
         dry_run=dry_run,
@@ -143,7 +143,9 @@ async def test_raftkeeper_v2_source_must_resolve_to_one_member(
         "getaddrinfo",
         lambda _, *rest: resolve(host, *rest) + resolve(second, *rest),
     )
-    migration = Migration(Plan(Server(f"keepers:{port}"), target.server, cut_over=True), print)
+    migration = Migration(
+        MigrationOptions(Server(f"keepers:{port}"), target.server, cut_over=True), print
+    )
     if is_one_host:
         assert (await migration.run()).is_done
     else:
@@ -160,7 +162,7 @@ async def test_raftkeeper_v2_source_is_accepted_if_safe_or_checks_are_disabled(
 ) -> None:
     """Reading a standalone server is harmless, because its clients have no other member to fail over to."""
     imitate_raftkeeper(source, mode, clients)
-    plan = Plan(source.server, target.server, cut_over=True, verify_source=checks)
+    plan = MigrationOptions(source.server, target.server, cut_over=True, verify_source=checks)
     assert (await Migration(plan, print).run()).is_done
 
 
@@ -201,7 +203,7 @@ async def test_cutover_scans_the_source_exactly_once(
             asyncio.get_running_loop().call_soon(stop_writers)
 
     source.call = call
-    migration = Migration(Plan(source.server, target.server), notify)
+    migration = Migration(MigrationOptions(source.server, target.server), notify)
     if moment == "start":
         stop_writers()
     assert (await migration.run()).is_done
