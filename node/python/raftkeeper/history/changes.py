@@ -57,7 +57,7 @@ def read_history(
             is_of_znode = group.path == path and group.includes_root
             return (recursive or is_of_znode) and group.last.zxid > last_omitted_zxid
 
-        finder = DeletionFinder(is_wanted)
+        finder = DeletionFinder(path, is_wanted)
         for change in replay_changes(replayer, path):
             if not is_within(change.path, path):
                 continue

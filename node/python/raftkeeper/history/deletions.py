@@ -9,14 +9,13 @@ never joined is a deletion of its own. In doubt, fragments are not joined: a sec
 nothing takes back a finished job that was queued again.
 """
 
-import heapq
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
 from raftkeeper.history.model import Change, Deletion
-from raftkeeper.protocol.paths import ancestors_of, has_sequence_number, parent_of
+from raftkeeper.protocol.paths import ancestors_of, has_sequence_number, is_within, parent_of
 from raftkeeper.wording import count
 
 PAUSE_MS_MAX: Final = 10_000
@@ -52,8 +51,19 @@ class Group:
     znodes: int = 1
     is_resumed: bool = False
     """Whether the deletes span several sessions or a pause."""
+    is_refilled: bool = False
+    """Whether many znodes were created where these were being deleted."""
     excluded: int = 0
     """The number of recent deletes under `path` that were not joined."""
+    doubtful: list["_Fragment"] = field(default_factory=list)
+    """Fragments that are joined only if their session was evidently deleting recursively."""
+    evidence: Counter[int] = field(default_factory=Counter)
+    """For each earlier session, the number of parents that it deleted from without looking like a consumer."""
+
+    @property
+    def rank(self) -> tuple[bool, ...]:
+        """How much the deletes look like an accident."""
+        return not self.is_routine, self.has_subtree, self.has_subtree and self.includes_root
 
     def absorb(self, other: "Group") -> None:
         self.first = min(self.first, other.first, key=lambda change: change.zxid)
@@ -62,7 +72,16 @@ class Group:
         self.has_subtree |= other.has_subtree
         self.znodes += other.znodes
         self.is_resumed |= other.is_resumed
+        self.is_refilled |= other.is_refilled
         self.excluded += other.excluded
+        self.doubtful += other.doubtful
+        self.evidence.update(other.evidence)
+
+    def join(self, fragment: "_Fragment", *, is_certain: bool = False) -> None:
+        self.absorb(fragment.merge())
+        self.has_subtree = True
+        self.is_resumed |= not is_certain
+        self.is_refilled |= fragment.is_refilled or fragment.own_creates > 0
 
     def absorb_under(self, parent: str, other: "Group") -> None:
         self.absorb(other)
@@ -81,6 +100,8 @@ class Group:
             guesses.append(
                 "This joins deletes across a pause or across sessions of the same client."
             )
+        if self.is_refilled:
+            guesses.append("Znodes were created meanwhile, so this may include finished work.")
         if self.excluded:
             guesses.append(
                 f"This excludes {count(self.excluded, 'znode')} under it, deleted by seemingly unrelated work."
@@ -106,9 +127,13 @@ class _Fragment:
     is_crowded: bool = False
     children: int = 0
     own_creates: int = 0
-    """The number of children that the same session has created since the fragment began."""
+    """The number of descendants that the same session has created since the fragment began."""
     is_refilled: bool = False
     """Whether children were created about as fast as this fragment deleted them."""
+
+    @property
+    def znodes(self) -> int:
+        return sum(group.znodes for group in self.groups)
 
     @property
     def is_routine(self) -> bool:
@@ -117,7 +142,7 @@ class _Fragment:
     @property
     def is_settled(self) -> bool:
         """Whether the session went on to refill the parent, and so was not emptying it."""
-        return self.own_creates >= self.children
+        return self.own_creates >= self.znodes
 
     def add(self, group: Group) -> None:
         self.last, self.children = group.last, self.children + 1
@@ -150,8 +175,13 @@ class DeletionFinder:
     """Groups the deletes in a log into deletions. Call `add` for each change in order, then `finish`."""
 
     def __init__(
-        self, is_wanted: Callable[[Group], bool] = lambda _: True, *, keeps_deletes: bool = False
+        self,
+        root: str = "/",
+        is_wanted: Callable[[Group], bool] = lambda _: True,
+        *,
+        keeps_deletes: bool = False,
     ) -> None:
+        self._root = root
         self.total = 0
         """The number of wanted deletions, including those that `finish` omits."""
         self._is_wanted = is_wanted
@@ -159,7 +189,9 @@ class DeletionFinder:
         self._parents: dict[str, _Parent] = {}
         self._recent: OrderedDict[_Fragment, None] = OrderedDict()
         """The fragments that may still be joined, ordered by their last delete."""
-        self._best: list[tuple[tuple[bool, ...], int, int, Group]] = []
+        self._writers: OrderedDict[tuple[int, str], int] = OrderedDict()
+        """The time at which a session last created or set a child of a znode, by session and path, oldest first."""
+        self._best: list[Group] = []
 
     def add(self, change: Change) -> None:
         """Process the next change in log order. Only deletes requested by a client are counted."""
@@ -168,27 +200,37 @@ class DeletionFinder:
             if change.time_ms - oldest.last.time_ms <= RETRY_MS_MAX:
                 break
             self._close(oldest)
-        if change.is_ephemeral:
+        while self._writers and change.time_ms - next(iter(self._writers.values())) > RETRY_MS_MAX:
+            self._writers.popitem(last=False)
+        if change.is_ephemeral or not is_within(change.path, self._root):
             return
-        if change.operation == "create" and (parent := self._parents.get(parent_of(change.path))):
-            parent.creates += 1
-            if fragment := parent.latest.get(change.actor.session):
-                fragment.own_creates += 1
-        elif change.operation == "delete" and change.cause == "cleanup":
+        if change.operation != "delete":
+            self._add_write(change)
+        elif change.cause == "cleanup":
             # The leader removed an emptied container before the client reached it.
             for fragment in self._take_fragments(change.path):
                 for group in fragment.groups:
                     group.is_routine |= fragment.is_refilled
                     self._file(group, parent_of(change.path))
-        elif change.operation == "delete":
+        else:
             self._file(self._join(change), parent_of(change.path))
 
     def finish(self) -> list[Group]:
         """Return the deletions that look least like routine: deleted subtrees first, and the newest of a kind first."""
         while self._recent:
             self._close(next(iter(self._recent)))
-        kept = sorted(self._best, key=lambda one: (one[0], one[3].last.zxid), reverse=True)
-        return [group for *_, group in kept]
+        return sorted(self._best, key=lambda group: (group.rank, group.last.zxid), reverse=True)
+
+    def _add_write(self, change: Change) -> None:
+        session, path = change.actor.session, parent_of(change.path)
+        self._writers[session, path] = change.time_ms
+        self._writers.move_to_end((session, path))
+        if change.operation == "create":
+            for ancestor in ancestors_of(change.path):
+                if parent := self._parents.get(ancestor):
+                    parent.creates += ancestor == path
+                    if fragment := parent.latest.get(session):
+                        fragment.own_creates += 1
 
     def _join(self, change: Change) -> Group:
         """Return the group of a deleted znode and of the deletes that emptied it."""
@@ -198,31 +240,39 @@ class DeletionFinder:
         latest_zxid = max((one.last.zxid for one in fragments), default=0)
         for fragment in fragments:
             actor, last = fragment.last.actor, fragment.last
-            is_certain = (
-                actor.session == change.actor.session
-                and change.time_ms - last.time_ms <= PAUSE_MS_MAX
-            )
+            is_same_session = actor.session == change.actor.session
+            is_certain = is_same_session and change.time_ms - last.time_ms <= PAUSE_MS_MAX
             # A recursive delete that was interrupted usually leaves some children, but a consumer leaves none.
-            is_drained = last.zxid == latest_zxid and actor.session != change.actor.session
+            is_drained = last.zxid == latest_zxid and not is_same_session
+            is_flat = not any(one.has_subtree for one in fragment.groups)
+            is_same_client = actor.identities == change.actor.identities
             if actor.identities:
                 is_consumer = fragment.is_refilled or (fragment.is_routine and is_drained)
                 is_consumer &= fragment.children >= CONSUMED_MIN
             else:  # Anonymous clients on one host may be different applications, so one sign is enough.
-                is_flat = not any(one.has_subtree for one in fragment.groups)
                 is_consumer = fragment.is_routine or (is_drained and is_flat)
-                is_consumer |= actor.address != change.actor.address
-            is_retried = actor.identities == change.actor.identities and not is_consumer
-            if fragment.is_settled or not (is_certain or is_retried):
-                group.excluded += sum(one.znodes for one in fragment.groups)
+                is_same_client &= actor.address == change.actor.address
+                # A session that writes the children is their application, and its deletes were deliberate.
+                is_writer = (actor.session, change.path) in self._writers
+                is_same_client &= is_same_session or not is_writer
+            if fragment.is_settled or not (is_certain or is_same_client):
+                group.excluded += fragment.znodes
                 self._report(fragment)
                 continue
-            group.absorb(fragment.merge())
-            group.is_resumed |= not is_certain
-            group.has_subtree = True
+            if not (is_certain or fragment.is_routine):
+                group.evidence[actor.session] += 1 if is_flat else 2
+            if is_consumer and not is_certain:
+                group.doubtful.append(fragment)
+            else:
+                group.join(fragment, is_certain=is_certain)
         return group
 
     def _file(self, group: Group, path: str) -> None:
         """Add a group to its session's fragment under the znode at `path`."""
+        if not is_within(path, self._root):
+            # The siblings of the root are not seen, so its deletions must not be merged under its parent.
+            self._report(_Fragment(path, group.last, 0, [group]))
+            return
         parent, session = self._parents.setdefault(path, _Parent()), group.last.actor.session
         fragment = parent.latest.get(session)
         if (
@@ -271,14 +321,31 @@ class DeletionFinder:
         return fragment
 
     def _report(self, fragment: _Fragment) -> None:
-        for group in filter(self._is_wanted, fragment.groups):
-            self.total += 1
-            group.is_routine |= fragment.is_refilled and not group.includes_root
-            kind = (
-                not group.is_routine,
-                group.has_subtree,
-                group.has_subtree and group.includes_root,
-            )
-            heapq.heappush(self._best, (kind, group.znodes, self.total, group))
-            if len(self._best) > DELETIONS_MAX:
-                heapq.heappop(self._best)
+        for group in fragment.groups:
+            while group.doubtful:
+                doubtful = group.doubtful.pop()
+                # A consumer works on one parent, but a recursive delete on several.
+                if group.evidence[doubtful.last.actor.session] > 1 and not doubtful.is_refilled:
+                    group.join(doubtful)
+                else:
+                    group.excluded += doubtful.znodes
+                    self._report(doubtful)
+            if self._is_wanted(group):
+                group.is_routine |= fragment.is_refilled and not group.includes_root
+                self._keep(group)
+
+    def _keep(self, group: Group) -> None:
+        """Add a deletion to the best ones. However many clients work under one parent, they leave room for others."""
+
+        def parent(one: Group) -> str:
+            return parent_of(one.path) if one.includes_root else one.path
+
+        self.total += 1
+        self._best.append(group)
+        if len(self._best) > DELETIONS_MAX:
+            crowds = Counter(map(parent, self._best))
+            ranks = [
+                (not one.is_routine, crowds[parent(one)] <= SIBLINGS_MAX, one.rank, one.znodes)
+                for one in self._best
+            ]
+            del self._best[ranks.index(min(ranks))]

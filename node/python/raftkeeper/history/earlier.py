@@ -180,12 +180,11 @@ def _load_deletion(
 ) -> Earlier:
     """Find the deletes in one replay. In a second one, stop before each of them and save its znode."""
     finder = DeletionFinder(
-        lambda group: (group.path, group.last.zxid) == (path, zxids.last), keeps_deletes=True
+        path, lambda group: (group.path, group.last.zxid) == (path, zxids.last), keeps_deletes=True
     )
     replayer = Replayer(member, member.bases[0], directory, progress)
     for change in replay_changes(replayer, path, Point(zxid=zxids.last)):
-        if is_within(change.path, path):
-            finder.add(change)
+        finder.add(change)
     del replayer  # free the tree before the next one is loaded
     deletes = [one for group in finder.finish() for one in group.deletes if one.zxid > zxids.before]
     if not deletes:

@@ -127,6 +127,61 @@ def test_few_siblings_are_listed_separately_and_many_together() -> None:
     ]
 
 
+def test_deletes_of_an_anonymous_application_are_not_joined_with_an_accident() -> None:
+    changes = Changes()
+    changes.add("/app/a", "/app/b", "/app/c", operation="create", session=2)
+    changes.add("/app/a", session=2)
+    changes.add("/app/b", "/app/c", "/app")
+    assert changes.deletions() == [("/app", True, 3, 4), ("/app/a", True, 1, 3)]
+
+
+@pytest.mark.parametrize("cut", range(4, 10))
+@pytest.mark.parametrize("order", ["depth first", "by level"])
+def test_anonymous_delete_is_joined_wherever_it_was_interrupted(order: str, cut: int) -> None:
+    paths = ["/app/a/1", "/app/a/2", "/app/a", "/app/b/1", "/app/b/2", "/app/b"]
+    paths += [*jobs(0, 2), "/app/jobs", "/app"]
+    if order == "by level":
+        paths.sort(key=lambda path: -path.count("/"))
+    changes = Changes()
+    changes.add(*paths[:cut])
+    changes.add(*paths[cut:], session=2)
+    assert changes.deletions() == [("/app", True, 10, 0)]
+
+
+def test_znode_that_the_deleting_session_recreates_does_not_split_its_delete() -> None:
+    changes = Changes()
+    changes.add("/app/a/1", "/app/a/2", "/app/a")
+    changes.add("/app/heartbeat", operation="create")
+    changes.add("/app/heartbeat", "/app")
+    assert changes.deletions() == [("/app", True, 5, 0)]
+
+
+def test_delete_before_the_session_went_on_building_the_subtree_is_not_joined() -> None:
+    changes = Changes()
+    changes.add("/app/obsolete")
+    changes.add("/app/config/new", operation="create")
+    changes.add("/app/config/new", "/app/config", "/app")
+    assert changes.deletions() == [("/app", True, 3, 2), ("/app/obsolete", True, 1, 0)]
+
+
+def test_queue_that_its_own_consumer_deletes_is_a_guess() -> None:
+    changes = Changes()
+    for job in jobs(0, 5):
+        changes.add(job, operation="create", session=2)
+        changes.add(job)
+    changes.add("/app/jobs")
+    changes.deletions()
+    assert "may include finished work" in changes.found[0].guess
+
+
+def test_consumers_of_jobs_with_children_do_not_hide_an_accident() -> None:
+    changes = Changes()
+    changes.add("/app/settings")
+    for session in range(2, 50):
+        changes.add(f"/app/jobs/{session}/input", f"/app/jobs/{session}", session=session)
+    assert ("/app/settings", True, 1, 0) in changes.deletions()
+
+
 def test_consumers_do_not_hide_a_smaller_accident() -> None:
     changes = Changes()
     changes.add("/app/config/a", "/app/config", "/settings")
