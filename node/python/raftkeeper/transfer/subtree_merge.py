@@ -100,15 +100,20 @@ class SubtreeMerge:
         self._mode = mode
         self._former_acls = former_acls
         self._writes: list[_Write] = []
+        self._parents: dict[str, int] = {}
+        """The czxid of each existing znode under which znodes may be created."""
         self._warnings: dict[str, PathList] = defaultdict(PathList, {_RECREATED: report.recreated})
 
     @property
     def steps(self) -> tuple[Step, ...]:
         """The writes that `compare` has decided on."""
-        return tuple(
-            Step(one.action, one.path, one.head.stat.czxid if one.action == _ADVANCE else one.stamp)
-            for one in self._writes
-        )
+
+        def precondition(write: _Write) -> int:
+            if write.action == "create":
+                return self._parents.get(parent_of(write.path), 0)
+            return write.head.stat.czxid if write.action == _ADVANCE else write.stamp
+
+        return tuple(Step(one.action, one.path, precondition(one)) for one in self._writes)
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -155,11 +160,16 @@ class SubtreeMerge:
         for _, group in groupby(sorted(self._writes, key=phase), phase):
             level = list(group)
             for piece in _pieces([write.head for write in level]):
-                # The children of a znode that could not be restored would end up under an ACL that was not shown.
+                # The children of a recreated or unrestored znode would end up under an ACL that was not shown.
+                parents = {
+                    one.path: parent_of(one.path) for one in level[piece] if one.action == "create"
+                }
+                heads = await _heads(target, [*self._parents.keys() & parents.values()])
+                unrestored.update(p for p in heads if heads[p].stat.czxid != self._parents[p])
                 failed = {
-                    one.path: "its parent was not restored"
-                    for one in level[piece]
-                    if one.action == "create" and parent_of(one.path) in unrestored
+                    path: "its parent was not restored, or was recreated after the plan was made"
+                    for path, parent in parents.items()
+                    if parent in unrestored
                 }
                 writes = [one for one in level[piece] if one.path not in failed]
                 failed |= await self._send(importer, target, writes) if writes else {}
@@ -195,10 +205,12 @@ class SubtreeMerge:
                 report.recreated.add(path)
             else:
                 entered[path] = False
+                if head.stat.children or selected is not None:
+                    self._parents[path] = current.stat.czxid
                 is_wanted = len(path) >= len(report.path) if selected is None else path in selected
                 if is_wanted and self._overwrites(path, head, current, has_data=path in same_data):
                     continue
-                is_recreated = head.stat.czxid != current.stat.czxid
+                is_recreated = _is_recreated(head.stat, current.stat)
                 if is_recreated and counter and head.acl not in {current.acl, wire.OPEN_ACL}:
                     self._warnings[_OPEN_PARENT].add(path)
                 # The counter of a recreated znode restarted at 0. Raise it, so that new sequential children do not
@@ -214,12 +226,10 @@ class SubtreeMerge:
     ) -> bool:
         """Decide what happens to a znode that exists in both trees, and return whether it will be overwritten."""
         report, then, now = self._report, head.stat, current.stat
-        is_recreated = then.czxid != now.czxid
+        is_recreated = _is_recreated(then, now)
         # A very large znode is written in two requests, so an interrupted restore can leave it truncated.
-        is_truncated = (then.czxid, then.mzxid) == (
-            now.czxid,
-            now.mzxid,
-        ) and then.data_length > now.data_length
+        is_same_write = not is_recreated and then.mzxid == now.mzxid
+        is_truncated = is_same_write and then.data_length > now.data_length
         may_overwrite = self._mode != "create" or is_truncated
         is_reused = is_recreated and has_sequence_number(path)
         if may_overwrite:
@@ -372,6 +382,11 @@ def _encode_advance(write: _Write, latest: ZnodeMetadata | None) -> Write:
 def _with_counter(head: ZnodeMetadata, counter: int) -> ZnodeMetadata:
     cversion = wire.to_int32(2 * counter - head.stat.children)
     return ZnodeMetadata(head.acl, head.stat._replace(cversion=cversion), counter)
+
+
+def _is_recreated(then: wire.Stat, now: wire.Stat) -> bool:
+    """Return whether two Stats are of different znodes. The czxid can be equal by chance in another ensemble."""
+    return (then.czxid, then.ctime) != (now.czxid, now.ctime)
 
 
 def _after(version: int) -> int:

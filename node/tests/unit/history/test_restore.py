@@ -17,7 +17,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.history import Point, SubtreeRestore, ZxidRange, load_point, read_history
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.acls import parse_acl_entry
-from raftkeeper.protocol.paths import child_path
+from raftkeeper.protocol.paths import child_path, parent_of
 from raftkeeper.transfer.importer import Importer
 from raftkeeper.transfer.reading import Dialect, TreeReader
 from raftkeeper.transfer.subtree_merge import Mode, SubtreeMerge
@@ -35,14 +35,16 @@ ALICE, BOB = acl("digest:alice:hash:cdrwa"), acl("digest:bob:hash:cdrwa")
 class App:
     """One session of an application."""
 
-    def __init__(self, member: RecordedMember, user: str = "") -> None:
+    def __init__(self, member: RecordedMember, user: str | None = "") -> None:
+        """Connect as `user`, as the superuser by default, or anonymously if it is None."""
         self.member, self.client = member, member.client()
         self.call = self.client.call
-        self.call(
-            wire.auth_request("digest", f"{user}:pw".encode())
-            if user
-            else wire.auth_request("token", TOKEN)
-        )
+        if user is not None:
+            self.call(
+                wire.auth_request("digest", f"{user}:pw".encode())
+                if user
+                else wire.auth_request("token", TOKEN)
+            )
 
     def create(self, path: str, data: bytes = b"", acl: bytes = wire.OPEN_ACL) -> None:
         flags = wire.SEQUENTIAL if path.endswith("-") else wire.PERSISTENT
@@ -132,21 +134,27 @@ def deletion_order(app: App, path: str) -> Iterator[str]:
         yield path
 
 
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(
     seed=st.integers(0, 1 << 32),
     victim=st.sampled_from(["/shared", "/shared/a", "/shared/b/jobs", "/c"]),
     steps=st.integers(0, 80),
     reconnects=st.booleans(),
+    is_anonymous=st.booleans(),
 )
 def test_suggested_restore_returns_exactly_the_lost_znodes(
-    seed: int, victim: str, steps: int, *, reconnects: bool
+    seed: int, victim: str, steps: int, *, reconnects: bool, is_anonymous: bool
 ) -> None:
     chance = random.Random(seed)
     with TemporaryDirectory() as directory:
         member = RecordedMember(Path(directory))
-        admin, intern = App(member), App(member, "intern")
-        apps = {root: App(member, root[-1]) for root in ("/shared/a", "/shared/b", "/c")}
+        # Anonymous clients differ only by session, so which deletes a new session continues is a guess.
+        reconnects &= not is_anonymous
+        admin, intern = App(member), App(member, None if is_anonymous else "intern")
+        apps = {
+            root: App(member, None if is_anonymous else root[-1])
+            for root in ("/shared/a", "/shared/b", "/c")
+        }
         admin.create("/shared")
         admin.create("/heartbeat")
         for root, app in apps.items():
@@ -160,6 +168,7 @@ def test_suggested_restore_returns_exactly_the_lost_znodes(
         run_apps(steps)
         member.snapshot()
         lost: dict[str, object] = {}
+        zxid_before = member.engine.last_zxid
         for path in deletion_order(intern, victim):
             run_apps(chance.randrange(3))
             if chance.random() < 0.2:
@@ -169,16 +178,39 @@ def test_suggested_restore_returns_exactly_the_lost_znodes(
             if not admin.call(wire.read_request(wire.EXISTS, path)).error:
                 znode = admin.tree(path)
                 lost = znode | lost if intern.delete(path) else lost
+        last_zxid = intern.client.zxid
         run_apps(10)
 
-        expected = admin.tree() | lost
+        expected, survivors = admin.tree() | lost, admin.tree()
+        stats = {path: admin.read(path)[2] for path in survivors}
         # A single deleted znode does not stand out from the applications' deletes, so look it up by its path.
         deletions = read_history(member, "/" if len(lost) > 1 else victim).deletions
-        (suggested,) = (one for one in deletions if one.actor.identities == ("digest:intern",))
+        (suggested,) = (one for one in deletions if one.last_zxid == last_zxid)
+        assert suggested.restore_zxid >= zxid_before
         assert len(lost) == 1 or suggested is deletions[0]
         report, merge = admin.restore(suggested.path, suggested.zxids)
         assert (report.created.count, len(merge.failures), merge.warnings) == (len(lost), 0, ())
         assert admin.tree() == expected
+        # `tree` omits the zxids that a restore advances. Of the survivors, only the victim's parent may change.
+        for path, stat in stats.items():
+            now = admin.read(path)[2]
+            assert now.mzxid == stat.mzxid
+            assert now.pzxid > stat.pzxid if path == parent_of(victim) else now == stat
+
+
+@pytest.mark.parametrize("asked", ["/", "/config"])
+def test_each_deletion_of_a_znode_that_another_session_recreates_can_be_restored(
+    admin: App, asked: str
+) -> None:
+    owner = App(admin.member)
+    for value in (b"first", b"second"):
+        owner.create("/config", value)
+        admin.delete("/config")
+        admin.create("/other-")
+    deletions = read_history(admin.member, asked).deletions
+    for deletion, value in zip(deletions, (b"second", b"first"), strict=True):
+        admin.restore(deletion.path, deletion.zxids, "overwrite")
+        assert admin.read("/config")[0] == value
 
 
 def test_recreated_queue_is_reported_and_overwritten_without_deleting(admin: App) -> None:
@@ -261,6 +293,18 @@ def test_restored_value_gets_the_stricter_acl(
     assert data != b"secret" or ancestor_acl == ALICE
 
 
+def test_znode_of_another_ensemble_with_the_same_zxids_is_not_overwritten(
+    admin: App, tmp_path: Path
+) -> None:
+    staging = App(RecordedMember(tmp_path))
+    staging.member.now_ms += 1
+    staging.create("/config", b"staging's longer value")
+    admin.create("/config", b"production")
+    admin.member = staging.member
+    report, merge = admin.restore("/", staging.client.zxid)
+    assert (merge.steps, report.recreated.paths) == ((), ["/config"])
+
+
 def test_unrelated_acls_are_restored_only_on_request(admin: App) -> None:
     admin.create("/key", acl=ALICE)
     point = admin.set("/key", b"secret")
@@ -289,3 +333,18 @@ def test_nothing_that_changed_after_the_plan_is_overwritten_or_deleted(admin: Ap
     _, merge = admin.restore("/app", point, "replace", change)
     assert admin.tree() == after_plan
     assert set(merge.failures.paths) == {"/app/config", "/app/keys", "/app/keys/1", "/app/orders"}
+
+
+def test_nothing_is_created_under_a_parent_that_was_recreated_after_the_plan(admin: App) -> None:
+    for path in ("/keys", "/keys/1"):
+        admin.create(path, acl=ALICE)
+    point = admin.client.zxid
+    admin.delete("/keys/1")
+
+    def recreate() -> None:
+        admin.delete("/keys")
+        admin.create("/keys")
+
+    _, stale = admin.restore("/keys", point, meanwhile=recreate)
+    assert ([*stale.failures.paths], admin.children("/keys")) == (["/keys/1"], [])
+    assert not set(stale.steps) & set(admin.restore("/keys", point)[1].steps)
