@@ -250,6 +250,38 @@ def test_recursive_delete_validates_its_arguments_before_deleting_anything(
     assert script(root, "ls /a") == ["[b]"]
 
 
+def test_recursive_delete_is_bound_to_a_plan_that_names_the_ensemble(
+    root: str, client: Client
+) -> None:
+    def preview() -> str:
+        shown = run(root, "delete", "-r", "/a", "--dry-run").stdout
+        assert re.search(r"cluster\s+ID\s+[0-9a-f]{32}", shown)
+        return shown.partition("Plan:")[2].split()[0]
+
+    fill(client, ["/a", "/a/b"])
+    digest = preview()
+    client.delete("/a/b")
+    fill(client, ["/a/b"])
+    assert run(root, "delete", "-r", "/a", "--plan", digest).exit_code == 1
+    assert "the plan is now" in run(root, "shell", "-c", f"deleteall /a --plan {digest}").stderr
+    assert client.exists("/a/b")
+    assert run(root, "delete", "-r", "/a", "--plan", preview()).exit_code == 0
+    assert not client.exists("/a")
+
+
+def test_recursive_delete_asks_even_if_its_output_is_redirected(root: str, client: Client) -> None:
+    fill(client, ["/a", "/a/b"])
+    terminal, child = pty.openpty()
+    with os.fdopen(terminal, "wb", buffering=0) as keyboard, os.fdopen(child, "rb") as stdin:
+        keyboard.write(b"n\n")
+        command = [sys.executable, "-m", "raftkeeper", "delete", "-r", "/a", "--server", root]
+        result = subprocess.run(
+            command, stdin=stdin, capture_output=True, timeout=TIMEOUT_S, check=False
+        )
+    assert (result.returncode, b"[y/N]" in result.stderr) == (1, True)
+    assert client.exists("/a/b")
+
+
 def test_acls_and_quotas_can_be_managed_with_cli_subcommands(node: Node) -> None:
     servers = node.address
     script(servers, "create -p /limited/a x")

@@ -6,7 +6,8 @@ All znodes are written to the target through this module.
 import asyncio
 import struct
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, Self
@@ -43,6 +44,7 @@ ATTEMPTS_MAX: Final = 10
 A request is retried if the target rejects it because another migration has started a new zxid epoch.
 """
 EPOCH_SHIFT: Final = 32
+IDENTIFY_TIMEOUT_S: Final = 10.0
 
 _STATUS = struct.Struct(">?i")
 _STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
@@ -105,6 +107,21 @@ async def read_status(session: RequestSender) -> Status:
     is_superuser, request_bytes_max = _STATUS.unpack_from(body)
     token_file, end = wire.take_buffer(body, _STATUS.size)
     return Status(is_superuser, request_bytes_max, token_file.decode(), body[end + 4 :].hex())
+
+
+async def identify(server: Server) -> str:
+    """Return an ensemble's cluster ID, or '' if it is not a RaftKeeper ensemble or does not answer.
+
+    This opens its own session, because other servers close the connection in response.
+    """
+    without_chroot = replace(server, addresses=server.addresses.partition("/")[0])
+    with suppress(ClientError, OSError):
+        async with (
+            asyncio.timeout(IDENTIFY_TIMEOUT_S),
+            connected(without_chroot, IDENTIFY_TIMEOUT_S) as session,
+        ):
+            return (await read_status(session)).cluster_id
+    return ""
 
 
 class Importer:

@@ -155,7 +155,7 @@ class Context:
     def is_attended(self) -> bool:
         """Whether a user at a terminal can be asked for confirmation."""
         return self.front_end is FrontEnd.PROMPT or (
-            self.front_end is FrontEnd.SUBCOMMAND and sys.stdin.isatty() and sys.stderr.isatty()
+            self.front_end is FrontEnd.SUBCOMMAND and sys.stdin.isatty()
         )
 
     @contextmanager

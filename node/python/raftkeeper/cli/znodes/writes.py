@@ -1,5 +1,6 @@
 """Commands that create, change and delete znodes."""
 
+import asyncio
 import base64
 import sys
 from typing import Annotated, Final
@@ -7,7 +8,7 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper.cli.commands import JsonOption
-from raftkeeper.cli.plans import DryRunOption, YesOption, ask, format_plan
+from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, ask, format_plan
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
@@ -16,6 +17,7 @@ from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.plans import Ensemble, Plan, plan_deletion, versions_to_delete
+from raftkeeper.transfer.importer import identify
 from raftkeeper.wording import count
 
 TTL_MS_MAX: Final = (1 << 40) - 1
@@ -163,12 +165,13 @@ def delete(
     ] = False,
     yes: YesOption = False,
     dry_run: DryRunOption = False,
+    digest: PlanOption = "",
 ) -> None:
     """Delete a znode."""
     if recursive:
-        _delete_subtree(context, path, version, subtree.BATCH, yes=yes, dry_run=dry_run)
-    elif dry_run:
-        raise ClientError("--dry-run requires --recursive")
+        _delete_subtree(context, path, version, subtree.BATCH, digest, yes=yes, dry_run=dry_run)
+    elif dry_run or digest:
+        raise ClientError(f"{'--dry-run' if dry_run else '--plan'} requires --recursive")
     else:
         context.client.delete(context.resolve(path), version)
 
@@ -184,15 +187,23 @@ def delete_all(
     ] = subtree.BATCH,
     yes: YesOption = False,
     dry_run: DryRunOption = False,
+    digest: PlanOption = "",
 ) -> None:
     """Delete a znode and all its descendants."""
-    _delete_subtree(context, path, ANY_VERSION, max(batch, 1), yes=yes, dry_run=dry_run)
+    _delete_subtree(context, path, ANY_VERSION, max(batch, 1), digest, yes=yes, dry_run=dry_run)
 
 
 def _delete_subtree(
-    context: Context, argument: str, version: int, batch: int, *, yes: bool, dry_run: bool
+    context: Context,
+    argument: str,
+    version: int,
+    batch: int,
+    digest: str,
+    *,
+    yes: bool,
+    dry_run: bool,
 ) -> None:
-    """Delete a subtree, asking for confirmation unless `yes` is set.
+    """Delete a subtree, asking for confirmation unless `yes` or `digest` is set.
 
     Only the znodes of the plan are deleted, so znodes that are created or changed later survive.
     """
@@ -207,9 +218,12 @@ def _delete_subtree(
             f"if you mean {path}, pass exactly that path"
         )
 
+    asks = context.is_attended and not (yes or digest)
+    cluster_id = asyncio.run(identify(context.options)) if asks or dry_run or digest else ""
+
     def make_plan() -> Plan:
         znodes = ((znode.path, znode.stat) for znode in subtree.walk_all(client, path))
-        return plan_deletion(path, Ensemble("", context.options.addresses), znodes)
+        return plan_deletion(path, Ensemble(cluster_id, context.options.addresses), znodes)
 
     plan = make_plan()
     versions = dict(versions_to_delete(plan))
@@ -219,7 +233,11 @@ def _delete_subtree(
         print(format_plan(plan, in_full=True))
         return
     what = f"{count(len(plan.steps), 'znode')} at {path}"
-    if context.is_attended and not yes:
+    if digest and digest != plan.digest:
+        raise ClientError(
+            f"nothing was deleted, because the plan is now {plan.digest}, not {digest}; review it with --dry-run"
+        )
+    if asks:
         print(format_plan(plan), file=sys.stderr)
         if not ask(f"Delete {what}?"):
             raise ClientError("canceled; nothing was deleted")
