@@ -199,7 +199,7 @@ def test_backup_is_not_created_for_a_point_outside_the_retained_history(
     times = (Point(time_ms=member.now_ms - 1), Point(time_ms=member.now_ms + 1))
     for point in (Point(zxid=last - 1), Point(zxid=last + 1), *times):
         with pytest.raises(
-            OutsideWindow, match=rf"nothing was changed: member 1 has .*zxid {last:#x}"
+            OutsideWindow, match=rf"retained history: member 1 has .*zxid {last:#x}"
         ):
             restore_backup(member, "/", point, str(tmp_path / "backups"))
     assert not (tmp_path / "backups").exists()
