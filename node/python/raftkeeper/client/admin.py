@@ -532,7 +532,7 @@ def _no_leader(statuses: dict[str, dict[str, Any] | AdminError]) -> AdminError:
     return AdminError(
         "the ensemble has no leader, according to the endpoints that responded",
         code="NO_LEADER",
-        hint="a majority of the voters must be running; check with `raftkeeper member list`",
+        hint="a majority of the voters must be running; see docs/runbook/quorum-lost.md",
     )
 
 
