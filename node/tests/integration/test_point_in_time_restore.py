@@ -372,6 +372,15 @@ def test_restore_to_a_time_outside_the_retained_history_changes_nothing(
         assert max(window.last_zxid or 0 for window in read_windows(source)) == client.last_zxid
 
 
+def test_windows_of_all_members_fit_in_80_columns(
+    ensemble: AdminEnsemble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    shown = run("history", *endpoints(ensemble))
+    assert max(map(len, shown.splitlines())) <= 80
+    assert all(ensemble.endpoint(member) in shown for member in ensemble.nodes)
+
+
 def test_log_download_beyond_the_applied_index_is_rejected(ensemble: AdminEnsemble) -> None:
     query = LogQuery(first=1, last=ensemble.status(1)["applied_index"] + 1000)
     with pytest.raises(AdminError, match="the applied index"):
@@ -505,9 +514,9 @@ def test_get_and_history_show_earlier_values(ensemble: AdminEnsemble) -> None:
     assert json.loads(get("/valued", "--zxid", zxids[1], "--json"))["data_base64"] == "/wA="
     assert get("/", "--zxid", zxids[3], "--server", "127.0.0.1:1/valued") == f"{long}end"
     assert "did not exist" in get("/valued", "--zxid", gone, code=1)
-    assert "outside the retained history" in get(
-        "/valued", "--time", "2001-01-01T00:00:00Z", code=1
-    )
+    too_early = get("/valued", "--time", "2001-01-01T00:00:00Z", code=1)
+    assert "outside the retained history" in too_early
+    assert "--from-backup" not in too_early, "`get` has no such option"
     assert "either --zxid or --time" in get("/valued", "--zxid", 1, "--time", "1s", code=2)
 
     changes = json.loads(run("history", "/valued", "--diff", "--json", *admin))["changes"]

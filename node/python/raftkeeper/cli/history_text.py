@@ -23,18 +23,10 @@ _CAUSES = {
 
 def format_windows(windows: Sequence[Window]) -> str:
     """Format how far back each member's history goes."""
-    rows = [
-        (
-            window.member_id,
-            window.source,
-            format_time(window.first_time_ms),
-            format_hex(window.first_zxid),
-            format_time(window.last_time_ms),
-            None if window.last_zxid is None else format_hex(window.last_zxid),
-        )
+    return "\n".join(
+        paragraph(f"Member {window.member_id} ({window.source}) has history from {window}.")
         for window in windows
-    ]
-    return format_table([("MEMBER", "SOURCE", "FROM", "FROM ZXID", "TO", "TO ZXID"), *rows])
+    )
 
 
 def format_history(

@@ -247,7 +247,7 @@ def _outside(point: Point, windows: list[Window]) -> OutsideWindow:
     hint = "choose a zxid or time within one of these ranges, or use a member that has more recent entries"
     if is_early:
         hint = (
-            "another member may have older history; otherwise use --from-backup. To keep "
+            "another member may have older history; otherwise restore a backup. To keep "
             "more history in the future, raise history.retention_ms and history.bytes_max"
         )
     return OutsideWindow(f"{point} is outside the retained history: {ranges}", hint=hint)
