@@ -12,11 +12,13 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from enum import Enum
+from itertools import takewhile
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, NamedTuple, ParamSpec, TypeVar
 
 from raftkeeper.storage.files import DiskWrite
 from raftkeeper.storage.layout import SECTOR_BYTES
+from raftkeeper.storage.write_depth import Fsync
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -125,6 +127,10 @@ class FaultyFiles:
         self._locked: dict[int, Path] = {}
         self._moves: list[tuple[Path, Path, _Inode]] = []
         self._next_fd = 1000
+        self._unreported: dict[int, OSError] = {}
+        """The writeback error that each descriptor has yet to report."""
+        self._dropped: list[tuple[_Inode, int, bytes]] = []
+        """The (file, offset, data) of each write that a failed fsync has dropped."""
 
     # Implementation of the `Files` protocol
 
@@ -188,12 +194,23 @@ class FaultyFiles:
         inode = self._open[fd]
         try:
             self._step("sync")
-        except OSError:
+        except OSError as error:
             # As on Linux, a failed fsync marks the pages clean: they stay readable but never reach
-            # the disk.
+            # the disk. Every other open file description reports the error once.
+            self._dropped += [(inode, offset, data) for offset, data in inode.unsynced]
             inode.unsynced.clear()
+            for other, opened in self._open.items():
+                if opened is inode and other != fd:
+                    self._unreported[other] = error
             raise
+        on_disk = inode.durable
         inode.settle()
+        for dropped_from, offset, data in self._dropped:
+            end = offset + len(data)
+            if dropped_from is inode and inode.seen[offset:end] == data:
+                _put(inode.durable, offset, bytes(on_disk[offset:end]).ljust(len(data), b"\0"))
+        if fd in self._unreported:
+            raise self._unreported.pop(fd)
 
     def sync_directory(self, directory: Path) -> None:
         self._step(f"sync directory {directory.name}")
@@ -285,6 +302,10 @@ class FaultyFiles:
         """Return the bytes of a file that have reached the disk."""
         return bytes(self._directories[path.parent].seen[path.name].durable)
 
+    def is_durable(self, fd: int, data: bytes, offset: int) -> bool:
+        """Return whether a write has reached the disk."""
+        return self._open[fd].durable[offset : offset + len(data)] == data
+
     def rot(self, path: Path, offset: int, bit: int) -> None:
         """Flip one bit of a file, both on disk and in the page cache."""
         inode = self._directories[path.parent].seen[path.name]
@@ -320,49 +341,103 @@ class FaultyFiles:
             raise OSError(number, os.strerror(number))
 
 
+class DiskJob(NamedTuple):
+    """The arguments of `DiskThread.write_sync`, and the job's number."""
+
+    fd: int
+    offset: int
+    data: bytes
+    note: DiskWrite | None
+    overlaps: bool
+    number: int
+
+
 class FaultyDisk:
-    """A fake disk thread. It runs each job immediately or, in manual mode, only when `run` is called."""
+    """A fake `DiskThread`. It runs each job immediately or, in manual mode, only when the test says so."""
 
     def __init__(self, files: FaultyFiles, *, manual: bool = False) -> None:
         self.manual = manual
-        self.waiting: list[tuple[int, int, bytes, DiskWrite | None]] = []
+        self.waiting: list[DiskJob] = []
+        """The jobs that are not done, in order."""
         self._files = files
+        self._durable: set[int] = set()
+        """The numbers of the durable jobs that are waiting for an earlier one."""
         self._issued = 0
         self._done = 0
         self._failure = ("", 0)
 
-    def write_sync(self, fd: int, offset: int, data: bytes, note: DiskWrite | None = None) -> int:
+    def write_sync(
+        self,
+        fd: int,
+        offset: int,
+        data: bytes,
+        note: DiskWrite | None = None,
+        overlaps: bool = False,
+    ) -> int:
         self._issued += 1
         if not self._failure[0]:
-            self.waiting.append((fd, offset, data, note))
-            if not self.manual:
-                self.run()
+            self.waiting.append(DiskJob(fd, offset, data, note, overlaps, self._issued))
+            self._on_queued()
         return self._issued
 
+    @property
+    def in_flight(self) -> list[DiskJob]:
+        """The jobs that may run now, in any order."""
+        jobs = [*self.waiting[:1], *takewhile(lambda job: job.overlaps, self.waiting[1:])]
+        return [job for job in jobs if job.number not in self._durable]
+
     def run(self, count: int = 1 << 30) -> None:
-        """Run up to `count` queued write jobs."""
-        while self.waiting and count and not self._failure[0]:
-            fd, offset, data, note = self.waiting.pop(0)
+        """Run up to `count` queued write jobs in order."""
+        while self.waiting and count:
             count -= 1
-            try:
-                self._files.write(fd, data, offset)
-                self._files.sync(fd)
-                if note is not None:
-                    fd, offset, data = note
-                    self._files.write(fd, data, offset)
-                self._done += 1
-            except OSError as error:
-                self._failure = (error.strerror or str(error), error.errno or 0)
-                self.waiting.clear()
+            job = self.in_flight[0]
+            self.finish(job, self.write(job) or self.sync(job))
+
+    def write(self, job: DiskJob) -> OSError | None:
+        return _attempt(self._files.write, job.fd, job.data, job.offset)
+
+    def sync(self, job: DiskJob) -> OSError | None:
+        return _attempt(self._files.sync, job.fd)
+
+    def finish(self, job: DiskJob, error: OSError | None) -> None:
+        """Record the outcome of a job, and complete the durable jobs that no longer wait for an earlier one."""
+        self._durable.add(job.number)
+        while error is None and self.waiting and self.waiting[0].number in self._durable:
+            first = self.waiting.pop(0)
+            self._durable.remove(first.number)
+            self._on_durable(first)
+            if first.note is not None:
+                fd, offset, data = first.note
+                error = _attempt(self._files.write, fd, data, offset)
+            if error is None:
+                self._done = first.number
+        if error is not None:
+            self._failure = (error.strerror or str(error), error.errno or 0)
+            self.waiting.clear()
 
     def done(self) -> tuple[int, str, int]:
         return (self._done, *self._failure)
 
-    def fsync_us(self) -> list[int]:
+    def fsync_us(self) -> list[Fsync]:
         return []
 
     def close(self) -> None:
         self.run()
+
+    def _on_queued(self) -> None:
+        if not self.manual:
+            self.run()
+
+    def _on_durable(self, job: DiskJob) -> None:
+        """Observe that `job` and all earlier jobs are durable."""
+
+
+def _attempt(operation: Callable[..., None], *arguments: Any) -> OSError | None:
+    try:
+        operation(*arguments)
+    except OSError as error:
+        return error
+    return None
 
 
 class InlineExecutor(Executor):

@@ -83,7 +83,9 @@ class Disk:
         self.jobs = 0
         self.is_due = False
 
-    def write_sync(self, fd: int, offset: int, data: bytes, note: object = None) -> int:
+    def write_sync(
+        self, fd: int, offset: int, data: bytes, note: object = None, overlaps: bool = False
+    ) -> int:
         self.jobs += 1
         self.is_due = True
         return self.jobs
@@ -91,7 +93,7 @@ class Disk:
     def done(self) -> tuple[int, str, int]:
         return self.jobs, "", 0
 
-    def fsync_us(self) -> list[int]:
+    def fsync_us(self) -> list[tuple[int, bool]]:
         return []
 
     def close(self) -> None:

@@ -1246,6 +1246,7 @@ class _Segment(Protocol):
     """The fields of `storage.segments.Segment` that the writer reads."""
 
     fd: int
+    overlap_fds: list[int]
     sequence: int
     salt: int
     size: int
@@ -1258,11 +1259,13 @@ class _HardState(Protocol):
 class LogWriter:
     """Buffers log writes, packs them into blocks and submits them to the disk thread.
 
-    One group commit is in flight at a time. Writes that arrive meanwhile form the next group.
+    At most `depth` group commits are in flight. Writes that arrive meanwhile form the next group.
     """
 
+    depth: int
+    """The number of group commits that may be in flight, initially 1. The segment's descriptors limit it further."""
     in_flight: Final[int | None]
-    """The number of the last write in the group commit in flight, or None if no commit is in flight."""
+    """The number of the last write in the oldest group commit in flight, or None if no commit is in flight."""
     idle: Final[bool]
     """Whether no write is in flight or queued. This is the best time to propose the next batch."""
     available_bytes: Final[int]
@@ -1368,6 +1371,12 @@ def scan_block(
         is (index, term, kind, payload offset, payload length).
     """
 
+def block_overlap(data: bytes, offset: int, salt: int) -> int | None:
+    """Return how many bytes before the block at `offset` were not known to be durable when it was issued.
+
+    The result is None if there is no valid block.
+    """
+
 def scan_run(
     data: bytes, end: tuple[int, int, int, int], offset_max: int, salt: int, stop_kinds: bytes
 ) -> tuple[int, int, int]:
@@ -1388,14 +1397,26 @@ def scan_run(
 
 @final
 class DiskThread:
-    """The thread that writes and fsyncs the log. It runs jobs in order, without the GIL.
+    """The threads that write and fsync the log, without the GIL.
 
-    It signals `notify_fd`, an eventfd or pipe, after each job. After one job fails, all later jobs fail too.
+    Jobs start in order and are reported as done in order, through `notify_fd`, an eventfd or pipe. After one job
+    fails, all later jobs fail too.
     """
 
-    def __new__(cls, notify_fd: int) -> Self: ...
-    def write_sync(self, fd: int, offset: int, data: bytes, note: _DiskWrite | None = None) -> int:
-        """Queue a job that writes and syncs `data`, then writes `note` without syncing.
+    def __new__(cls, notify_fd: int, threads: int = 1) -> Self: ...
+    def write_sync(
+        self,
+        fd: int,
+        offset: int,
+        data: bytes,
+        note: _DiskWrite | None = None,
+        overlaps: bool = False,
+    ) -> int:
+        """Queue a job that writes and syncs `data`.
+
+        The job waits until all earlier jobs are done, unless it `overlaps` them. Overlapping jobs must not share an
+        open file description. Once this job and all earlier ones are durable, `note` is written without syncing,
+        unless a later job's note already supersedes it.
 
         Returns:
             The job number, starting at 1.
@@ -1405,13 +1426,13 @@ class DiskThread:
         """
 
     def done(self) -> tuple[int, str, int]:
-        """Return (number of the last successful job, error message or "", errno)."""
+        """Return (number of the job up to which all have succeeded, error message or "", errno)."""
 
-    def fsync_us(self) -> list[int]:
-        """Return a bounded sample of the fsync durations since the last call."""
+    def fsync_us(self) -> list[tuple[int, bool]]:
+        """Return a bounded sample of the fsyncs since the last call: (duration, whether it overlapped another)."""
 
     def close(self) -> None:
-        """Finish the queued jobs and join the thread."""
+        """Finish the queued jobs and join the threads."""
 
 @final
 class FdWakeup:

@@ -69,13 +69,15 @@ def snapshot_without_last_write(data_path: Path) -> None:
 class NoDisk:
     """A fake disk thread that discards writes. It lets the test open a log writer just to read the log."""
 
-    def write_sync(self, fd: int, offset: int, data: bytes, note: object = None) -> int:
+    def write_sync(
+        self, fd: int, offset: int, data: bytes, note: object = None, overlaps: bool = False
+    ) -> int:
         return 0
 
     def done(self) -> tuple[int, str, int]:
         return (0, "", 0)
 
-    def fsync_us(self) -> list[int]:
+    def fsync_us(self) -> list[tuple[int, bool]]:
         return []
 
     def close(self) -> None: ...

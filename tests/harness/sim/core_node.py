@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from harness.sim.disk import SimDisk, SimExecutor, SimWakeup
+from harness.sim.disk import SimDisk, SimExecutor, SimWakeup, vary_depth
 from harness.sim.options import ELECTION_TICKS, TICK_US, WINDOW_BYTES
 from harness.sim.snapshots import receive_snapshot
 from raftkeeper.raft import (
@@ -128,6 +128,8 @@ class CoreNode:
             ),
             executor=self.executor,
         )
+        if options.disk.overlaps:
+            vary_depth(self.writer, self.loop, self.rng)
         self._restore_state(recovered)
         self.core = core
         self.world.checks.started(machine, self.core, recovered)

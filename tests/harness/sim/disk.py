@@ -4,17 +4,17 @@ When a write becomes durable, its bytes are decoded and reported to an observer.
 what is on disk without asking the node.
 """
 
-from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass
 from typing import Any, NamedTuple, ParamSpec, TypeVar
 
-from harness.faulty_files import Crashed, FaultyFiles
+from harness.faulty_files import Crashed, DiskJob, FaultyDisk, FaultyFiles
 from harness.sim.loop import MachineLoop
 from harness.sim.rng import RandomStream
-from raftkeeper.storage.files import DiskWrite
+from raftkeeper.storage import Writer
 from raftkeeper.storage.hard_state import decode_slot
+from raftkeeper.storage.write_depth import Fsync
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -23,6 +23,10 @@ _SLOT_MAGIC = b"RKHS"
 _BLOCK_MAGIC = b"RKB1"
 _BLOCK_HEADER_BYTES = 32
 _RECORD_HEADER_BYTES = 24
+
+PREEMPTION_PER_MILLE = 200
+PREEMPTION_US_MAX = 10_000
+DEPTH_CHANGE_US_MAX = 200_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +40,8 @@ class DiskOptions:
     slow_us: int = 200_000
     file_us: int = 2_000
     """The mean duration of one background file task, such as creating a segment."""
+    overlaps: bool = False
+    """Whether log blocks overlap. A thread may then also be delayed before its write and after its fsync."""
 
 
 class DurableVote(NamedTuple):
@@ -67,8 +73,8 @@ def decode_durable(data: bytes) -> DurableVote | DurableEntries | None:
     return DurableEntries(positions)
 
 
-class SimDisk:
-    """A simulated `DiskThread`, which runs jobs one at a time with random latency."""
+class SimDisk(FaultyDisk):
+    """A simulated `DiskThread`. Each job has a random latency, so overlapping jobs write and finish in any order."""
 
     def __init__(
         self,
@@ -81,83 +87,76 @@ class SimDisk:
         sync_delay_us: Callable[[], int],
         on_durable: Callable[[DurableVote | DurableEntries], None],
     ) -> None:
-        self._files = files
+        super().__init__(files)
         self._loop = loop
         self._rng = rng
         self._options = options
         self._wake = wake
         self._sync_delay_us = sync_delay_us
-        self._sync_began_us = 0
-        self._durations_us: list[int] = []
-        self._on_durable = on_durable
-        self._jobs: deque[tuple[int, int, bytes, DiskWrite | None]] = deque()
-        self._busy = False
-        self._issued = 0
-        self._done = 0
-        self._failure = ("", 0)
+        self._fsyncs: list[Fsync] = []
+        self._observe = on_durable
+        self._started = 0
+        """The number of the last job that has started."""
 
-    def write_sync(self, fd: int, offset: int, data: bytes, note: DiskWrite | None = None) -> int:
-        self._issued += 1
-        if not self._failure[0]:
-            self._jobs.append((fd, offset, data, note))
-            self._begin()
-        return self._issued
-
-    def done(self) -> tuple[int, str, int]:
-        return (self._done, *self._failure)
-
-    def fsync_us(self) -> list[int]:
-        durations_us, self._durations_us = self._durations_us, []
-        return durations_us
+    def fsync_us(self) -> list[Fsync]:
+        fsyncs, self._fsyncs = self._fsyncs, []
+        return fsyncs
 
     def close(self) -> None:
         """Do nothing: simulated processes never shut down cleanly."""
 
-    def _begin(self) -> None:
-        if self._busy or not self._jobs:
-            return
-        self._busy = True
+    def _on_queued(self) -> None:
+        for job in self.in_flight:
+            if job.number > self._started:
+                self._started = job.number
+                self._begin(job)
+
+    def _on_durable(self, job: DiskJob) -> None:
+        durable = decode_durable(job.data)
+        if durable is not None and self._files.is_durable(job.fd, job.data, job.offset):
+            self._observe(durable)
+
+    def _begin(self, job: DiskJob) -> None:
         options = self._options()
         delay_us = options.sync_min_us + self._rng.below(options.sync_jitter_us)
         if self._rng.happens(options.slow_per_mille):
             delay_us += self._rng.below(options.slow_us)
         # Simulate the write and the fsync as separate events, so that a crash can happen between them.
-        self._loop.after(1 + delay_us // 4, self._write, delay_us)
+        before_us = 1 + delay_us // 4 + self._draw_preemption_us()
+        self._loop.after(before_us, self._write, job, delay_us, job is not self.waiting[0])
 
-    def _write(self, delay_us: int) -> None:
-        self._sync_began_us = self._loop.now_us()
-        self._loop.after(1 + delay_us + self._sync_delay_us(), self._sync)
-        fd, offset, data, _ = self._jobs[0]
-        self._try(self._files.write, fd, data, offset)
+    def _write(self, job: DiskJob, delay_us: int, overlapped: bool) -> None:
+        due_us = 1 + delay_us + self._sync_delay_us()
+        began_us = self._loop.now_us()
+        self._loop.after(due_us, self._sync, job, self.write(job), began_us, overlapped)
 
-    def _sync(self) -> None:
+    def _sync(self, job: DiskJob, error: OSError | None, began_us: int, overlapped: bool) -> None:
         if (hung_us := self._loop.disk_hung_until_us - self._loop.now_us()) > 0:
-            self._loop.after(hung_us, self._sync)
+            self._loop.after(hung_us, self._sync, job, error, began_us, overlapped)
             return
-        self._busy = False
-        if self._failure[0]:
-            self._jobs.clear()
-            self._wake()
-            return
-        self._durations_us.append(self._loop.now_us() - self._sync_began_us)
-        fd, _, data, note = self._jobs.popleft()
-        if self._try(self._files.sync, fd):
-            durable = decode_durable(data)
-            if durable is not None:
-                self._on_durable(durable)
-            mark_fd, offset, mark = note or (0, 0, b"")
-            if not mark or self._try(self._files.write, mark_fd, mark, offset):
-                self._done += 1
-        self._wake()
-        self._begin()
+        if error is None:
+            self._fsyncs.append((self._loop.now_us() - began_us, overlapped))
+            error = self.sync(job)
+        if preemption_us := self._draw_preemption_us():
+            self._loop.after(preemption_us, self._finish, job, error)
+        else:
+            self._finish(job, error)
 
-    def _try(self, operation: Callable[..., None], *arguments: Any) -> bool:
-        try:
-            operation(*arguments)
-        except OSError as error:
-            self._failure = (error.strerror or str(error), error.errno or 0)
-            return False
-        return True
+    def _finish(self, job: DiskJob, error: OSError | None) -> None:
+        self.finish(job, error)
+        self._wake()
+        self._on_queued()
+
+    def _draw_preemption_us(self) -> int:
+        if self._options().overlaps and self._rng.happens(PREEMPTION_PER_MILLE):
+            return self._rng.below(PREEMPTION_US_MAX)
+        return 0
+
+
+def vary_depth(writer: Writer, loop: MachineLoop, rng: RandomStream) -> None:
+    """Keep setting the number of blocks in flight at random, because any depth must be safe at any time."""
+    writer.depth = rng.pick([1, 2, 3, 4, 4, 4])
+    loop.after(1 + rng.below(DEPTH_CHANGE_US_MAX), vary_depth, writer, loop, rng)
 
 
 class SimWakeup:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from harness.sim.core_node import CLUSTER_ID, ROOT, core_config
-from harness.sim.disk import SimDisk, SimExecutor, SimWakeup
+from harness.sim.disk import SimDisk, SimExecutor, SimWakeup, vary_depth
 from harness.sim.loop import MachineLoop
 from harness.sim.observers import ObservedCore, ObservedEngine, ObservedTransport
 from harness.sim.options import ELECTION_TICKS, TICK_US
@@ -123,6 +123,8 @@ class FullNode:
             ),
             executor=self.executor,
         )
+        if world.options.disk.overlaps:
+            vary_depth(writer, self.loop, self.rng)
         self.core = core
         self.core.machine = machine
         world.checks.started(machine, self.core, recovered)

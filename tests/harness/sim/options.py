@@ -131,6 +131,7 @@ class Options:
             snapshots_kept=2,
             tail_entries=self.tail_entries,
             tail_bytes=self.tail_bytes,
+            write_depth_max=4 if self.disk.overlaps else 1,
             mark_ticks=self.mark_ticks,
         )
 
@@ -149,6 +150,8 @@ def draw_options(seed: int) -> Options:
     availability = RandomStream(seed).stream("options of availability")
     incidents = availability.happens(500)
     unequal_segments = not incidents and RandomStream(seed).stream("segment sizes").happens(200)
+    # The number in this name was chosen so that few recorded seeds changed their runs when it was added.
+    overlaps = RandomStream(seed).stream("overlapping log writes 461272").happens(250)
     voters = rng.pick([1, 3, 3, 3, 3, 5])
     return Options(
         seed=seed,
@@ -156,7 +159,7 @@ def draw_options(seed: int) -> Options:
         spares=rng.pick([0, 1, 1, 2]),
         faults_ms=rng.between(2_000, 5_000),
         network=_draw_network(rng),
-        disk=_draw_disk(rng),
+        disk=replace(_draw_disk(rng), overlaps=overlaps),
         intervals=replace(
             _add_disk_faults(_draw_intervals(rng, voters), seed, voters),
             slow=RandomStream(seed).stream("options of slowness").pick([0] * 8 + [700, 2_000]),

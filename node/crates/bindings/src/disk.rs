@@ -1,6 +1,9 @@
-//! The thread that writes and fsyncs the log. It runs jobs in order and never takes the GIL.
+//! The threads that write and fsync the log. They never take the GIL.
 //!
-//! It stops permanently at the first failure, because the state of a file is unknown after a failed fsync.
+//! Jobs start in order. One that is marked as overlapping starts as soon as a thread is free, and any other waits until
+//! all earlier jobs are done. A job is *done* once it and all earlier jobs are durable and its note is written.
+//!
+//! The threads stop permanently at the first failure, because the state of a file is unknown after a failed fsync.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -26,58 +29,106 @@ const DURATIONS_MAX: usize = 4096;
 #[cfg(target_os = "linux")]
 const SLICE_NS: u64 = 100_000;
 
+/// A job that has started but is not done.
+enum Started {
+    Running,
+    /// The job's write is durable. Holds its note.
+    Durable(Option<Write>),
+}
+
 #[derive(Default)]
 struct State {
     queue: VecDeque<Job>,
+    /// The jobs from number `done + 1` on that have started.
+    started: VecDeque<Started>,
     issued: u64,
     done: u64,
-    /// Message and errno of the I/O error that stopped the disk thread.
+    /// The threads without a job. The last one became idle most recently, and is woken first.
+    idle: Vec<usize>,
+    /// Message and errno of the I/O error that stopped the disk threads.
     failure: Option<(String, i32)>,
     closing: bool,
-    fsync_us: Vec<u64>,
+    /// The duration of each recent fsync, and whether an earlier job was running when its job started.
+    fsync_us: Vec<(u64, bool)>,
 }
 
-#[derive(Default)]
+impl State {
+    fn may_start(&self) -> bool {
+        self.queue.front().is_some_and(|job| job.overlaps || self.started.is_empty())
+    }
+
+    /// Returns the idle thread to wake, if the next job can start.
+    fn take_idle(&mut self) -> Option<usize> {
+        if self.may_start() { self.idle.pop() } else { None }
+    }
+
+    fn fail(&mut self, error: &Error) {
+        self.failure.get_or_insert_with(|| (error.to_string(), error.raw_os_error().unwrap_or(0)));
+        self.queue.clear();
+    }
+}
+
 struct Shared {
     state: Mutex<State>,
-    wake: Condvar,
+    /// Held while a thread writes a note and advances `done`, so that notes are written in order. It is separate from
+    /// `state`, because the event loop must not wait for a write.
+    completing: Mutex<()>,
+    /// One condition variable per thread.
+    wakes: Vec<Condvar>,
 }
 
 impl Shared {
-    /// Locks the disk thread's state. Ignores poisoning, because no code panics while it holds the lock.
+    /// Locks the disk threads' state. Ignores poisoning, because no code panics while it holds the lock.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Releases the lock before waking `thread`, so that the thread does not wake up only to block on the lock.
+    fn unlock_and_wake(&self, state: MutexGuard<'_, State>, thread: Option<usize>) {
+        drop(state);
+        if let Some(thread) = thread {
+            self.wakes[thread].notify_one();
+        }
     }
 }
 
 #[pyclass(frozen, module = "raftkeeper._engine")]
 pub struct DiskThread {
     shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 #[pymethods]
 impl DiskThread {
     #[new]
-    fn new(notify_fd: RawFd) -> PyResult<Self> {
-        let shared = Arc::new(Shared::default());
-        let for_thread = Arc::clone(&shared);
-        let thread = thread::Builder::new()
-            .name("raftkeeper-disk".into())
-            .spawn(move || run(&for_thread, notify_fd))?;
-        Ok(Self { shared, thread: Mutex::new(Some(thread)) })
+    #[pyo3(signature = (notify_fd, threads = 1))]
+    fn new(notify_fd: RawFd, threads: usize) -> PyResult<Self> {
+        let shared = Arc::new(Shared {
+            state: Mutex::default(),
+            completing: Mutex::default(),
+            wakes: (0..threads).map(|_| Condvar::new()).collect(),
+        });
+        let spawn = |thread| {
+            let shared = Arc::clone(&shared);
+            thread::Builder::new()
+                .name("raftkeeper-disk".into())
+                .spawn(move || run(&shared, thread, notify_fd))
+        };
+        let threads = (0..threads).map(spawn).collect::<Result<_>>()?;
+        Ok(Self { shared, threads: Mutex::new(threads) })
     }
 
-    #[pyo3(signature = (fd, offset, data, note = None))]
+    #[pyo3(signature = (fd, offset, data, note = None, overlaps = false))]
     fn write_sync(
         &self,
         fd: RawFd,
         offset: u64,
         data: Vec<u8>,
         note: Option<(RawFd, u64, Vec<u8>)>,
+        overlaps: bool,
     ) -> PyResult<u64> {
         let note = note.map(|(fd, offset, data)| Write { fd, offset, data });
-        self.add(Job { write: Write { fd, offset, data }, note, is_awaited: true })
+        self.add(Job { write: Write { fd, offset, data }, note, is_awaited: true, overlaps })
     }
 
     fn done(&self) -> (u64, String, i32) {
@@ -86,16 +137,17 @@ impl DiskThread {
         (state.done, text, errno)
     }
 
-    fn fsync_us(&self) -> Vec<u64> {
+    fn fsync_us(&self) -> Vec<(u64, bool)> {
         std::mem::take(&mut self.shared.lock().fsync_us)
     }
 
     fn close(&self, py: Python<'_>) {
         self.shared.lock().closing = true;
-        self.shared.wake.notify_one();
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(thread) = thread {
-            // A panic in the disk thread can be ignored: `done` reports only completed jobs, so an interrupted
+        self.shared.wakes.iter().for_each(Condvar::notify_one);
+        let threads =
+            std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        for thread in threads {
+            // A panic in a disk thread can be ignored: `done` reports only completed jobs, so an interrupted
             // write is never acknowledged.
             py.detach(|| drop(thread.join()));
         }
@@ -114,40 +166,67 @@ impl DiskThread {
         if state.failure.is_none() {
             state.queue.push_back(job);
         }
-        // Release the lock before notifying, so that the disk thread does not wake up only to block on the
-        // lock.
-        drop(state);
-        self.shared.wake.notify_one();
+        // If other jobs are queued, the thread that takes the preceding one wakes a thread for this one.
+        let thread = if state.queue.len() == 1 { state.take_idle() } else { None };
+        self.shared.unlock_and_wake(state, thread);
         Ok(number)
     }
 }
 
-fn run(shared: &Shared, notify_fd: RawFd) {
+fn run(shared: &Shared, thread: usize, notify_fd: RawFd) {
     #[cfg(target_os = "linux")]
     request_time_slice(SLICE_NS);
-    while let Some(job) = next_job(shared) {
-        let outcome = write_and_sync(&job);
-        let mut state = shared.lock();
+    while let Some((number, job, overlapped)) = next_job(shared, thread) {
+        let outcome = write_and_sync(&job.write, overlapped);
+        let (mut state, has_news) = match outcome {
+            Ok(_) => complete(shared, number, job.note),
+            Err(_) => (shared.lock(), true),
+        };
         match outcome {
             Ok(micros) => {
-                state.done += 1;
                 if state.fsync_us.len() == DURATIONS_MAX {
                     state.fsync_us.clear();
                 }
-                state.fsync_us.push(micros);
+                state.fsync_us.push((micros, overlapped));
             }
-            Err(error) => {
-                state.failure = Some((error.to_string(), error.raw_os_error().unwrap_or(0)));
-                state.queue.clear();
-            }
+            // The job stays `Running`, so no later job is ever done.
+            Err(error) => state.fail(&error),
         }
-        let failed = state.failure.is_some();
+        // Become idle before the event loop learns of the job, so that its next job does not wake a second thread.
+        state.idle.push(thread);
         drop(state);
-        notify(notify_fd);
-        if failed {
-            return;
+        if has_news {
+            notify(notify_fd);
         }
     }
+}
+
+/// Records that job `number` is durable. If that extends the run of durable jobs after `done`, writes the run's last
+/// note, which supersedes the others, and advances `done`. Returns the locked state, and whether `done()` has changed.
+fn complete(shared: &Shared, number: u64, note: Option<Write>) -> (MutexGuard<'_, State>, bool) {
+    let _completing = shared.completing.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut state = shared.lock();
+    let position = (number - state.done - 1) as usize;
+    state.started[position] = Started::Durable(note);
+    if position > 0 || state.failure.is_some() {
+        return (state, false);
+    }
+    let (mut count, mut last_note) = (0, None);
+    while let Some(Started::Durable(note)) = state.started.get_mut(count) {
+        last_note = note.take().or(last_note);
+        count += 1;
+    }
+    drop(state);
+    let outcome = last_note.as_ref().map(write).transpose();
+    let mut state = shared.lock();
+    match outcome {
+        Ok(_) => {
+            state.started.drain(..count);
+            state.done += count as u64;
+        }
+        Err(error) => state.fail(&error),
+    }
+    (state, true)
 }
 
 /// Asks the scheduler for a time slice of `slice_ns` for the calling thread. Has no effect before Linux 6.12, or under
@@ -170,29 +249,38 @@ fn request_time_slice(slice_ns: u64) {
     }
 }
 
-/// Waits for the next disk job. Returns `None` once the disk thread is shutting down and its queue is empty.
-fn next_job(shared: &Shared) -> Option<Job> {
+/// Waits for a job that can start. Returns its number, the job, and whether an earlier job is still running.
+///
+/// Returns `None` at shutdown if no job can start. The threads that are still busy then run the remaining jobs.
+fn next_job(shared: &Shared, thread: usize) -> Option<(u64, Job, bool)> {
     let mut state = shared.lock();
-    loop {
-        if let Some(job) = state.queue.pop_front() {
-            return Some(job);
-        }
+    while !state.may_start() {
         if state.closing {
             return None;
         }
-        state = shared.wake.wait(state).unwrap_or_else(PoisonError::into_inner);
+        if !state.idle.contains(&thread) {
+            state.idle.push(thread);
+        }
+        state = shared.wakes[thread].wait(state).unwrap_or_else(PoisonError::into_inner);
     }
+    state.idle.retain(|other| *other != thread);
+    let job = state.queue.pop_front()?;
+    let overlapped = !state.started.is_empty();
+    state.started.push_back(Started::Running);
+    let number = state.done + state.started.len() as u64;
+    let next = state.take_idle();
+    shared.unlock_and_wake(state, next);
+    Some((number, job, overlapped))
 }
 
-fn write_and_sync(job: &Job) -> Result<u64> {
-    let file = write(&job.write)?;
-    let started = Instant::now();
+/// Returns the duration of the fsync in microseconds. If the job is `overlapped`, that includes the write, which may
+/// wait for the writeback of a page that it shares with the preceding block.
+fn write_and_sync(data: &Write, overlapped: bool) -> Result<u64> {
+    let before_write = overlapped.then(Instant::now);
+    let file = write(data)?;
+    let started = before_write.unwrap_or_else(Instant::now);
     file.sync_data()?;
-    let elapsed = started.elapsed();
-    if let Some(note) = &job.note {
-        write(note)?;
-    }
-    Ok(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX))
+    Ok(u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
 
 fn write(write: &Write) -> Result<ManuallyDrop<File>> {

@@ -32,6 +32,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(log::decode_mark, module)?)?;
     module.add_function(wrap_pyfunction!(log::encode_mark, module)?)?;
     module.add_function(wrap_pyfunction!(log::scan_block, module)?)?;
+    module.add_function(wrap_pyfunction!(log::block_overlap, module)?)?;
     module.add_function(wrap_pyfunction!(log::scan_run, module)?)?;
     module.add_function(wrap_pyfunction!(peer_messages::frame_body, module)?)?;
     module.add_function(wrap_pyfunction!(state_import::uncompress_snappy, module)?)?;

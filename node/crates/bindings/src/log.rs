@@ -47,6 +47,11 @@ pub fn scan_block(
 }
 
 #[pyfunction]
+pub fn block_overlap(data: &[u8], offset: usize, salt: u64) -> Option<usize> {
+    frame::scan(data, offset, salt).map(|block| block.overlap_bytes)
+}
+
+#[pyfunction]
 pub fn scan_run(
     data: &[u8],
     end: (usize, u32, u64, u64),

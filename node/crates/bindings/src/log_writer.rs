@@ -18,6 +18,7 @@ use crate::log::{MarkFields, from_fields};
 #[derive(FromPyObject)]
 struct SegmentFields {
     fd: RawFd,
+    overlap_fds: Vec<RawFd>,
     sequence: u64,
     salt: u64,
     size: u64,
@@ -25,8 +26,8 @@ struct SegmentFields {
 }
 
 impl From<SegmentFields> for Segment {
-    fn from(SegmentFields { fd, sequence, salt, size, end }: SegmentFields) -> Self {
-        Self { fd, sequence, salt, size, end }
+    fn from(SegmentFields { fd, overlap_fds, sequence, salt, size, end }: SegmentFields) -> Self {
+        Self { fds: [vec![fd], overlap_fds].concat(), sequence, salt, size, end }
     }
 }
 
@@ -37,7 +38,6 @@ pub struct LogWriter {
     wakeup: Py<PyAny>,
     hard_state: Py<PyAny>,
     hard_state_fd: RawFd,
-    last_job: u64,
     reserve_bytes: u64,
     /// Why the next log segment could not be allocated. Empty if allocation has not failed.
     #[pyo3(get, set)]
@@ -73,7 +73,6 @@ impl LogWriter {
             wakeup,
             hard_state,
             hard_state_fd: fd,
-            last_job: 0,
             reserve_bytes,
             allocation_error: String::new(),
         }
@@ -97,7 +96,7 @@ impl LogWriter {
         };
         self.log.add(number, hard_state, records);
         self.write_waiting(py)?;
-        if self.log.in_flight.is_none() && self.log.blocked_bytes().is_some() {
+        if self.log.in_flight().is_none() && self.log.blocked_bytes().is_some() {
             // No disk job will cause the `poll` that allocates the missing segment.
             self.wakeup.call_method0(py, "notify")?;
         }
@@ -128,7 +127,7 @@ impl LogWriter {
     #[pyo3(signature = (closed = false))]
     fn sync_mark(&mut self, py: Python<'_>, closed: bool) -> PyResult<()> {
         if closed {
-            self.log.in_flight = None; // no caller waits for the write in flight once the log is closed
+            self.log.abandon_rounds(); // no caller waits for the writes in flight once the log is closed
             self.write_waiting(py)?;
         }
         match self.log.sync_mark(closed) {
@@ -156,8 +155,18 @@ impl LogWriter {
     }
 
     #[getter]
-    const fn in_flight(&self) -> Option<u64> {
-        self.log.in_flight
+    fn in_flight(&self) -> Option<u64> {
+        self.log.in_flight()
+    }
+
+    #[getter]
+    const fn depth(&self) -> usize {
+        self.log.depth
+    }
+
+    #[setter]
+    const fn set_depth(&mut self, depth: usize) {
+        self.log.depth = depth;
     }
 
     #[getter]
@@ -213,9 +222,7 @@ impl LogWriter {
     /// that became durable, or `None` if no write did.
     fn advance(&mut self, py: Python<'_>, done: u64) -> PyResult<Option<u64>> {
         let mut durable = None;
-        while done >= self.last_job
-            && let Some(number) = self.log.end_round()
-        {
+        while let Some(number) = self.log.end_rounds(done) {
             durable = Some(number);
             self.write_waiting(py)?;
         }
@@ -232,19 +239,23 @@ impl LogWriter {
     }
 
     fn write_waiting(&mut self, py: Python<'_>) -> PyResult<()> {
-        let jobs = self.log.take_jobs().map_err(|_| {
-            PyValueError::new_err(
-                "log entries that are written together must have consecutive indexes",
-            )
-        })?;
-        for job in jobs {
-            let is_awaited = job.is_awaited;
-            let number = self.send(py, job)?;
-            if is_awaited {
-                self.last_job = number;
+        loop {
+            let jobs = self.log.take_jobs().map_err(|_| {
+                PyValueError::new_err(
+                    "log entries that are written together must have consecutive indexes",
+                )
+            })?;
+            if jobs.is_empty() {
+                return Ok(());
+            }
+            for job in jobs {
+                let is_awaited = job.is_awaited;
+                let number = self.send(py, job)?;
+                if is_awaited {
+                    self.log.await_job(number);
+                }
             }
         }
-        Ok(())
     }
 
     fn send(&self, py: Python<'_>, job: Job) -> PyResult<u64> {
@@ -254,7 +265,7 @@ impl LogWriter {
         }
         let bytes = |write: Write| (write.fd, write.offset, PyBytes::new(py, &write.data));
         let (fd, offset, data) = bytes(job.write);
-        disk.call_method1(intern!(py, "write_sync"), (fd, offset, data, job.note.map(bytes)))?
-            .extract()
+        let arguments = (fd, offset, data, job.note.map(bytes), job.overlaps);
+        disk.call_method1(intern!(py, "write_sync"), arguments)?.extract()
     }
 }

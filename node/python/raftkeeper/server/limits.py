@@ -75,7 +75,8 @@ that.
 SPARE_DESCRIPTORS: Final = 288
 """Number of file descriptors that are reserved for uses other than client connections.
 
-96 are for the HTTP listeners, 64 for peer handshakes, 82 for peer links, and the rest for files and libraries.
+96 are for the HTTP listeners, 64 for peer handshakes, 82 for peer links, 12 for the log segments being written,
+and the rest for other files and libraries.
 """
 
 # Limits on log output

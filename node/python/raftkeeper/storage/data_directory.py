@@ -259,6 +259,8 @@ class DataDirectory:
         with translate_os_errors(self.path, "truncating the log"):
             prepare_log_for_writing(self._files, recovered)
             remove_outdated_spares(self._files, recovered.log.spares, self._options.segment_bytes)
+            for segment in (recovered.log.segments[-1], *recovered.log.spares):
+                segment.open_for_overlap(self._files, self._options.write_depth_max)
         writer = Writer(
             self._files,
             self.path,
@@ -266,7 +268,7 @@ class DataDirectory:
             log=recovered.log,
             hard_state=recovered.hard_state_file,
             allocator=self._allocator(),
-            disk=disk or DiskThread(channel.write_fd),
+            disk=disk or DiskThread(channel.write_fd, self._options.write_depth_max),
             executor=executor or ThreadPoolExecutor(1, thread_name_prefix="raftkeeper-files"),
             wakeup=wakeup or channel.wakeup(),
         )

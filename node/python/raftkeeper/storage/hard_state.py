@@ -22,10 +22,10 @@ require manual repair after every power failure. So a *mark* outside the log rec
     block 1 │ block 2 │ partial block           was durable: the log is truncated
                                      ▲ mark
 
-The disk thread writes the mark after each block is durable and before the block is acknowledged. `Writer` syncs the
-mark only periodically, to avoid a second fsync per block. After a process crash the mark is exact. After a power
-failure it may be out of date, so the loss of the most recent blocks can go undetected. If the mark is missing or
-unreadable, truncation cannot be detected at all.
+A disk thread writes the mark once a block and all earlier blocks are durable, and before the block is acknowledged.
+`Writer` syncs the mark only periodically, to avoid a second fsync per block. After a process crash the mark is exact.
+After a power failure it may be out of date, so the loss of the most recent blocks can go undetected. If the mark is
+missing or unreadable, truncation cannot be detected at all.
 
 A standalone node does not start on a truncated log. A member of an ensemble fetches the lost entries from its peers;
 `raft/elections.py` explains how it votes in the meantime. See ADR 5.

@@ -1,12 +1,14 @@
 """The startup scan of the log, which distinguishes a torn write from corruption.
 
 - A RESTART record invalidates the log before it; a received snapshot covers its index.
-- A block is written only after the previous one is durable, so a crash can tear only the very last block. That block
-  was never acknowledged and is discarded.
+- A crash can tear any of the blocks in flight, so valid blocks may follow an invalid one. Together they form the torn
+  tail, which was never acknowledged and is discarded. Each block records how much of the log was durable when it was
+  issued, and that part cannot be torn.
 - The mark in the hard state file records how much of the log was durable. A log that ends before the mark has lost
   acknowledged entries. The scan then changes nothing and lets the caller decide.
-- Anything else that is neither zeros nor a valid block is corruption and prevents startup: a bad block followed by a
-  good one, a broken checksum chain, a missing segment (including the first), an index gap or a decreasing term.
+- Anything else that is neither zeros nor a valid block is corruption and prevents startup: a bad block that was
+  durable and is followed by a good one, a broken checksum chain, a missing segment (including the first), an index gap
+  or a decreasing term.
 """
 
 import logging
@@ -14,7 +16,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from raftkeeper._engine import scan_block, scan_run
+from raftkeeper._engine import block_overlap, scan_block, scan_run
 from raftkeeper.storage.files import Files, read_whole
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd
 from raftkeeper.storage.layout import (
@@ -49,7 +51,7 @@ class LogImage:
     restart_index: int = 0
     """The log index in the last RESTART record. A snapshot must cover this index."""
     torn: tuple[Segment, int, int] | None = None
-    """The partial block after the last valid one, as (segment, start offset, end offset)."""
+    """The torn tail after the end of the log, as (segment, start offset, end offset)."""
     ends_early: StorageError | None = None
     """The error to report if the log ends before the position recorded as durable, or None."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
@@ -86,9 +88,9 @@ class LogScan:
         return self._image
 
     def run(self) -> LogImage:
-        """Scan the log and zero out a torn last block.
+        """Scan the log and zero out a torn tail.
 
-        If that block was known to be durable, it is left untouched and reported in `LogImage.ends_early`.
+        If the tail was known to be durable, it is left untouched and reported in `LogImage.ends_early`.
 
         Raises:
             StorageError: The log is corrupt.
@@ -106,7 +108,7 @@ class LogScan:
         image.ends_early = self._find_early_end()
         if image.torn is not None and image.ends_early is None:
             _log.warning(
-                "%s: discarding the torn block at byte %d, which was never acknowledged",
+                "%s: discarding the torn block at byte %d and any later blocks, which were never acknowledged",
                 image.torn[0].path,
                 image.torn[1],
             )
@@ -279,14 +281,16 @@ class LogScan:
         image.index.add_block(segment, offset, after, locations)
 
     def _check_invalid_rest(self, segment: Segment) -> None:
-        """Check that the invalid data after the segment's last valid block is a single torn block."""
+        """Check that the invalid data after the segment's last valid block is a torn tail."""
         offset = segment.end
         rest = self._files.read(segment.fd, segment.size - offset, offset)
         if self._image.torn is not None:
             torn_segment, torn_offset, _ = self._image.torn
             raise _corruption(torn_segment, torn_offset, "a corrupt block is followed by more data")
+        was_durable = self._durable_end > LogEnd(segment.sequence, offset)
         for later in range(SECTOR_BYTES, len(rest), SECTOR_BYTES):
-            if scan_block(rest, later, segment.salt):
+            overlap = block_overlap(rest, later, segment.salt)
+            if overlap is not None and (was_durable or overlap < later):
                 raise _corruption(segment, offset, "a corrupt block is followed by valid blocks")
         self._image.torn = (segment, offset, offset + len(rest.rstrip(b"\0")))
 
@@ -308,7 +312,10 @@ class LogScan:
 
 
 def zero_torn_block(files: Files, image: LogImage) -> None:
-    """Overwrite the torn block, if any, with zeros."""
+    """Durably overwrite the torn tail, if any, with zeros.
+
+    That includes its valid blocks, which would rejoin the log if the torn block were later rewritten identically.
+    """
     if image.torn is not None:
         segment, offset, end = image.torn
         files.write(segment.fd, bytes(end - offset), offset)

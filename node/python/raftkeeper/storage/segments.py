@@ -12,11 +12,11 @@ being written stay open.
 import struct
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from raftkeeper._engine import crc32c
-from raftkeeper.storage.files import Files
+from raftkeeper.storage.files import NO_DESCRIPTOR, Files
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, segment_name, temporary_path
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES, ZERO_WRITE_BYTES
@@ -41,9 +41,26 @@ class Segment:
     """The offset at which the next block is written."""
     last_index: int = 0
     """The highest index of any record in the segment, including replaced ones, or 0 if it is empty."""
+    overlap_fds: list[int] = field(default_factory=list)
+    """Further descriptors, for blocks that are written while another is in flight."""
+
+    def open_for_overlap(self, files: Files, depth: int) -> None:
+        """Open the file once for each of `depth` blocks in flight, or as often as the descriptor limit allows.
+
+        Linux reports a writeback error once per open file description. With `dup`, or a shared descriptor, one
+        block's fsync could consume the error of another block, which would then be acknowledged.
+        """
+        try:
+            while 1 + len(self.overlap_fds) < depth:
+                self.overlap_fds.append(files.open(self.path))
+        except OSError as error:
+            if error.errno not in NO_DESCRIPTOR:
+                raise
 
     def close(self, files: Files) -> None:
         """Close the file if it is open."""
+        while self.overlap_fds:
+            files.close(self.overlap_fds.pop())
         if self.fd != CLOSED:
             files.close(self.fd)
             self.fd = CLOSED

@@ -68,6 +68,8 @@ class StorageOptions:
     """The maximum payload size of an ordinary log entry. Large ClickHouse writes use `large_write_bytes_max`."""
     large_write_bytes_max: int = 0
     """The maximum size of one large ClickHouse write. The log reserves space for it in case the disk fills up."""
+    write_depth_max: int = 4
+    """The maximum number of log blocks in flight. Each needs a thread, and a descriptor for every open segment."""
     mark_ticks: int = 4
     """Number of 250 ms ticks between fsyncs of the `LogMark`, which records where the durable log ends.
 

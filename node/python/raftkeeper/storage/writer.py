@@ -24,6 +24,7 @@ from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segmen
 from raftkeeper.storage.storage_errors import StorageFailed
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX, StorageOptions
 from raftkeeper.storage.wal import Record, Wal
+from raftkeeper.storage.write_depth import Fsync, WriteDepth
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -44,15 +45,20 @@ class Disk(Protocol):
     """The interface of the engine's `DiskThread`, which tests replace with a fake."""
 
     def write_sync(
-        self, fd: int, offset: int, data: bytes, note: DiskWrite | None = None
+        self,
+        fd: int,
+        offset: int,
+        data: bytes,
+        note: DiskWrite | None = None,
+        overlaps: bool = False,  # noqa: FBT001, FBT002 - the engine passes it by position
     ) -> int: ...
     def done(self) -> tuple[int, str, int]: ...
-    def fsync_us(self) -> list[int]: ...
+    def fsync_us(self) -> list[Fsync]: ...
     def close(self) -> None: ...
 
 
 class Writer(LogWriter):
-    """Appends to the log on one background thread, and creates and removes segments on another."""
+    """Appends to the log on the disk threads, and creates and removes segments on another thread."""
 
     # The Rust base class takes its arguments in `__new__` rather than `__init__`, so pass them to it here.
     def __new__(
@@ -107,6 +113,7 @@ class Writer(LogWriter):
         self._wakeup = wakeup
         self._tail_entries, self._tail_bytes = options.tail_entries, options.tail_bytes
         self._mark_ticks = options.mark_ticks
+        self._write_depth = WriteDepth(options.write_depth_max)
         self._ticks = 0
         self._making: Future[Segment] | None = None
         self._removing: Future[None] | None = None
@@ -186,8 +193,11 @@ class Writer(LogWriter):
         by_bytes = self._wal.before_tail(last, self._tail_bytes)
         return max(by_bytes, last - self._tail_entries, 0)
 
-    def fsync_us(self) -> list[int]:
-        return self._disk.fsync_us()
+    def collect_fsyncs(self) -> list[Fsync]:
+        """Return the fsyncs since the last call, and adjust `depth` to their durations. Call this periodically."""
+        fsyncs = self._disk.fsync_us()
+        self.depth = self._write_depth.update(fsyncs)
+        return fsyncs
 
     def metrics(self) -> dict[str, float]:
         return {
@@ -215,8 +225,14 @@ class Writer(LogWriter):
         if self._making is None and self.needed_segment_bytes and self._failure is None:
             self._wal.follow()  # closes any segment that has filled up
             self._making = self._submit(
-                self._allocator.make, self._wal.next_sequence, self.needed_segment_bytes
+                self._allocate, self._wal.next_sequence, self.needed_segment_bytes
             )
+
+    def _allocate(self, sequence: int, size: int) -> Segment:
+        """Create a segment and open its descriptors. Runs on the background thread."""
+        segment = self._allocator.make(sequence, size)
+        segment.open_for_overlap(self._files, self._write_depth.maximum)
+        return segment
 
     def _remove(self) -> None:
         if self._removing is None and self._to_remove and self._failure is None:

@@ -112,6 +112,7 @@ class FakeWriter:
     """A fake log writer whose writes become durable only when `finish` is called."""
 
     def __init__(self) -> None:
+        self.fsyncs: list[tuple[int, bool]] = []
         self.in_flight: list[tuple[int, Any, Sequence[Any]]] = []
         self.written: list[tuple[int, Any, Sequence[Any]]] = []
         self.restarts: list[tuple[int, int]] = []
@@ -153,8 +154,9 @@ class FakeWriter:
     def tick(self) -> None:
         pass
 
-    def fsync_us(self) -> list[int]:
-        return []
+    def collect_fsyncs(self) -> list[tuple[int, bool]]:
+        fsyncs, self.fsyncs = self.fsyncs, []
+        return fsyncs
 
     def read(self, first: int, last: int) -> Any:
         raise AssertionError("unexpected read from the log on disk")

@@ -198,6 +198,15 @@ async def test_failed_fsync_stops_driver_permanently(fixture: Fixture) -> None:
     assert fixture.clients.sent == {}
 
 
+async def test_slow_disk_detector_ignores_fsyncs_that_queued_behind_our_own(
+    fixture: Fixture,
+) -> None:
+    fixture.writer.fsyncs = [(30_000, False), (120_000, True), (10_000, False)]
+    fixture.driver.count_fsyncs()
+    latency = fixture.driver.disk_latency
+    assert (latency._total_us, latency._count, fixture.driver.metrics.fsync.count) == (40_000, 2, 3)
+
+
 async def test_full_disk_rejects_writes_until_space_is_available(fixture: Fixture) -> None:
     await fixture.serve()
     fixture.writer.full = "no space on the disk of the log"

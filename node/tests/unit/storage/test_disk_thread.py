@@ -5,6 +5,8 @@ import os
 import re
 import select
 import struct
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -65,6 +67,37 @@ def test_disk_thread_executes_no_more_jobs_after_a_failure(tmp_path: Path, notif
     assert (tmp_path / "g").read_bytes() == b"1"
     os.close(read_only)
     os.close(good)
+
+
+def test_overlapping_jobs_are_done_in_order_whenever_their_fsyncs_end_or_fail(
+    tmp_path: Path,
+) -> None:
+    here, library = Path(__file__).parent, tmp_path / "gated_sync.so"
+    build = ["cc", "-shared", "-fPIC", "-o", str(library), str(here / "gated_sync.c")]
+    subprocess.run(build, check=True, timeout=60)
+    subprocess.run(
+        [sys.executable, "-P", str(here / "gated_threads.py"), str(tmp_path)],
+        env=os.environ | {"LD_PRELOAD": str(library)},
+        check=True,
+        timeout=120,
+    )
+
+
+def test_racing_threads_never_leave_the_note_behind_the_done_jobs(
+    tmp_path: Path, notify_fd: int
+) -> None:
+    thread, jobs = DiskThread(notify_fd, 4), 600
+    fd, note_fd = (os.open(tmp_path / name, os.O_RDWR | os.O_CREAT) for name in ("log", "note"))
+    for job in range(1, jobs + 1):
+        thread.write_sync(fd, job, b"x", (note_fd, 0, job.to_bytes(2, "little")), job % 50 > 0)
+    done = 0
+    while done < jobs:
+        done, failure, _ = wait_for(thread, notify_fd, done + 1)
+        assert not failure
+        assert int.from_bytes(os.pread(note_fd, 2, 0), "little") >= done
+    thread.close()
+    os.close(fd)
+    os.close(note_fd)
 
 
 def test_close_drains_queue_and_rejects_new_jobs(tmp_path: Path, notify_fd: int) -> None:

@@ -382,7 +382,7 @@ def test_metrics_report_blocks_bytes_and_indexes() -> None:
     assert metrics["log_bytes"] == 512
     assert metrics["log_disk_bytes"] == 2 * 8192
     assert (metrics["log_first_index"], metrics["log_last_index"]) == (1, 1)
-    assert fixture.writer.fsync_us() == []
+    assert fixture.writer.collect_fsyncs() == []
 
 
 @pytest.mark.parametrize(

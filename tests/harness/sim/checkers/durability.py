@@ -97,6 +97,7 @@ class Durability(Checker):
         """
 
     def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
+        self._check_tail(machine, recovered)
         old = self._disks.get(machine.member)
         disk = disk_state_of(recovered)
         if old is not None:
@@ -186,6 +187,14 @@ class Durability(Checker):
             self.fail(
                 f"{machine.name}, {core.role.value} in term {core.term}, committed entry {index}, but only "
                 f"members {sorted(holders)} of {describe(newest)} have it on disk"
+            )
+
+    def _check_tail(self, machine: "Machine", recovered: Recovered) -> None:
+        """Check that recovery left nothing on disk after the log's end, where it could later rejoin the log."""
+        segment = recovered.log.segments[-1]
+        if machine.files.durable_content(segment.path)[segment.end :].strip(b"\0"):
+            self.fail(
+                f"{machine.name} kept stale data after byte {segment.end} of its last segment"
             )
 
     def _check_vote(self, machine: "Machine", term: int, vote: int) -> None:

@@ -1,14 +1,15 @@
 """Faults that fill a simulated disk or flip bits on it.
 
 Only one disk in the ensemble is corrupted at a time, because a corrupt disk is discarded once the corruption is
-detected. The last log block is never corrupted here. The `log_truncation` module covers that case.
+detected. A log block is corrupted here only if a later block records it as durable. The `log_truncation` module covers
+the end of the log.
 """
 
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.faulty_files import UNBOUNDED_BYTES, FaultyFiles
-from raftkeeper._engine import scan_block
+from raftkeeper._engine import block_overlap, scan_block
 from raftkeeper.storage.layout import segment_sequence
 from raftkeeper.storage.segments import HEADER_BYTES
 
@@ -67,13 +68,19 @@ def free_disk(machine: "Machine") -> None:
 
 
 def list_ranges(files: FaultyFiles) -> list[tuple[Path, int, int]]:
-    """List the byte ranges that may be corrupted, as (path, start, end), excluding the last log block."""
+    """List the byte ranges that may be corrupted, as (path, start, end), excluding the end of the log."""
     ranges = [
         (path, 0, len(data))
         for path in files.paths()
         if segment_sequence(path.name) is None and (data := files.durable_content(path))
     ]
-    return ranges + list_blocks(files)[:-1]
+    blocks = list_blocks(files)
+    if not blocks:
+        return ranges
+    last_path, last_start, _ = blocks[-1]
+    data = files.durable_content(last_path)
+    overlap = block_overlap(data, last_start, int.from_bytes(data[_SALT], "little")) or 0
+    return ranges + [block for block in blocks if block[:2] < (last_path, last_start - overlap)]
 
 
 def list_blocks(files: FaultyFiles) -> list[tuple[Path, int, int]]:

@@ -71,8 +71,9 @@ class TruncationFaults:
         if kind == 0:
             path, start, end = blocks[-1]
             files.rot(path, self.rng.between(start, end - 1), self.rng.below(8))
-            # Zero any later segments, so that the corrupt block is at the very end of the log. The bit rot fault
-            # already covers corruption in the middle of the log.
+            # Zero the torn tail and any later segments, so that the corrupt block is at the very end of the log.
+            # The bit rot fault already covers corruption in the middle of the log.
+            _zero_from(files, path, end)
             for later in segments[segments.index(path) + 1 :]:
                 if any(files.content(later)[HEADER_BYTES:]):
                     _zero_from(files, later, HEADER_BYTES)

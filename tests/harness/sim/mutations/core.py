@@ -10,11 +10,12 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from harness.faulty_files import FaultyFiles
+from harness.faulty_files import DiskJob, FaultyDisk, FaultyFiles
 from harness.sim import core_node
 from harness.sim.core_node import CoreNode
 from harness.sim.disk import SimDisk
 from harness.sim.machine import Machine
+from raftkeeper._engine import scan_block
 from raftkeeper.raft import (
     Append,
     Heartbeat,
@@ -35,8 +36,10 @@ from raftkeeper.raft.messages import NO_MEMBER
 from raftkeeper.raft.quorum import decide_commit_index, majority
 from raftkeeper.raft.state import RaftState
 from raftkeeper.server.state.recovered_state import initial_state_from
-from raftkeeper.storage import Recovered, Writer
-from raftkeeper.storage.log_scan import LogScan
+from raftkeeper.storage import Recovered, Writer, log_scan
+from raftkeeper.storage.files import Files
+from raftkeeper.storage.layout import SECTOR_BYTES
+from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.segments import Segment
 
 Replace = Callable[[Any, str, Any], None]
@@ -312,11 +315,48 @@ def sole_voter_accepts_truncation(replace: Replace) -> None:
 def mark_before_its_block(replace: Replace) -> None:
     write = SimDisk._write
 
-    def premature(self: SimDisk, delay_us: int) -> None:
-        note = self._jobs[0][3]
-        if note is not None:
-            fd, offset, mark = note
+    def premature(self: SimDisk, job: DiskJob, *arguments: Any) -> None:
+        if job.note is not None:
+            fd, offset, mark = job.note
             self._files.write(fd, mark, offset)
-        write(self, delay_us)
+        write(self, job, *arguments)
 
     replace(SimDisk, "_write", premature)
+
+
+@mutation("a durable block is acknowledged while an earlier block is still in flight")
+def block_acknowledged_early(replace: Replace) -> None:
+    def highest(self: FaultyDisk) -> tuple[int, str, int]:
+        return (max(self._durable, default=self._done), *self._failure)
+
+    replace(FaultyDisk, "done", highest)
+
+
+@mutation("recovery leaves the valid blocks of a torn tail in place, so they can rejoin the log")
+def stale_block_kept(replace: Replace) -> None:
+    zero = log_scan.zero_torn_block
+
+    def zero_first_block(files: Files, image: LogImage) -> None:
+        if image.torn is not None:
+            segment, start, end = image.torn
+            data = files.read(segment.fd, segment.size, 0)
+            valid = (
+                at for at in range(start, end, SECTOR_BYTES) if scan_block(data, at, segment.salt)
+            )
+            zero(files, dataclasses.replace(image, torn=(segment, start, next(valid, end))))
+
+    replace(log_scan, "zero_torn_block", zero_first_block)
+
+
+@mutation("overlapping blocks share a descriptor, so one fsync consumes the error of another")
+def fsync_error_lost(replace: Replace) -> None:
+    def share(self: Segment, _files: Files, depth: int) -> None:
+        self.overlap_fds = [self.fd] * (depth - 1)
+
+    def close_once(self: Segment, files: Files) -> None:
+        self.overlap_fds = []
+        close(self, files)
+
+    close = Segment.close
+    replace(Segment, "open_for_overlap", share)
+    replace(Segment, "close", close_once)

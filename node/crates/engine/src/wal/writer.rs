@@ -1,8 +1,10 @@
 //! Groups log writes into blocks, assigns their positions, and produces jobs for the disk thread.
 //!
-//! Log writes use group commit. Only one group is in flight at a time, and writes that arrive meanwhile form the
-//! next group. A slower disk therefore gets larger blocks rather than more of them. A hard state update is always
-//! written before any records that were queued after it.
+//! Log writes use group commit. At most `depth` groups are in flight, and writes that arrive meanwhile form the next
+//! group. A slower disk therefore gets larger blocks rather than more of them. A hard state update is always written
+//! before any records that were queued after it.
+//!
+//! Only blocks that extend the log within one segment overlap each other. Every other write is a barrier (ADR 5).
 
 use std::collections::VecDeque;
 
@@ -23,21 +25,25 @@ pub struct Write {
     pub data: Vec<u8>,
 }
 
-/// One unit of work for the disk thread. Jobs run in order.
+/// One unit of work for the disk threads. Jobs start in order, and are reported as done in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
     /// The data to write and sync.
     pub write: Write,
-    /// Optional data to write once `write` is durable. This second write is not synced.
+    /// Optional data to write once `write` and all earlier jobs are durable. This second write is not synced.
     pub note: Option<Write>,
     /// Whether this job must finish before the current group commit is reported as durable.
     pub is_awaited: bool,
+    /// Whether this job may start before the earlier jobs are done.
+    pub overlaps: bool,
 }
 
 /// An open log segment file.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Segment {
-    pub fd: i32,
+    /// Separately opened descriptors, one for each block that may be in flight. Linux reports a writeback error only
+    /// once per open file description, so concurrent fsyncs must not share one.
+    pub fds: Vec<i32>,
     pub sequence: u64,
     pub salt: u64,
     pub size: u64,
@@ -84,11 +90,21 @@ impl<P> QueuedBlock<P> {
     }
 }
 
+/// A group commit in flight.
+struct Round {
+    /// The sequence number of its last log write.
+    number: u64,
+    /// The number of the last disk job that it waits for, or 0 if there is none.
+    last_job: u64,
+    /// The end of the log after it, as (segment sequence number, offset).
+    end: (u64, u64),
+}
+
 fn length_of<P: AsRef<[u8]>>(record: &Entry<P>) -> u64 {
     (frame::RECORD_HEADER_BYTES + record.3.as_ref().len()) as u64
 }
 
-/// Queues log writes and turns them into jobs for the disk thread, one group commit at a time. `P` is the payload type.
+/// Queues log writes and turns them into jobs for the disk threads. `P` is the payload type.
 pub struct LogWriter<P> {
     limits: Limits,
     /// The log segment being written, followed by any preallocated empty segments.
@@ -102,9 +118,18 @@ pub struct LogWriter<P> {
     waiting: VecDeque<QueuedBlock<P>>,
     pub waiting_bytes: u64,
     last_number: u64,
-    /// The sequence number of the last log write in the group commit that is in flight. `None` if no group
-    /// commit is in flight.
-    pub in_flight: Option<u64>,
+    /// The number of group commits that may be in flight. The active segment's descriptors limit it further.
+    pub depth: usize,
+    /// The group commits in flight, oldest first.
+    rounds: VecDeque<Round>,
+    /// The index of the entry that extends the log. `None` until a block is written.
+    next_index: Option<u64>,
+    /// Whether the last job is a barrier, which the next block must not overlap.
+    after_barrier: bool,
+    /// The position in `Segment::fds` of the descriptor that the last block used.
+    last_fd: usize,
+    /// The position up to which the log is durable by the time the next block is written.
+    durable_end: (u64, u64),
     /// The sequence number of the first log segment that may contain blocks that are not durable yet.
     pub durable_segment: u64,
     positions: Vec<BlockPosition>,
@@ -122,7 +147,6 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     ) -> Self {
         Self {
             limits,
-            segments: VecDeque::from([segment]),
             previous,
             mark,
             synced_mark: Mark { closed: false, ..mark },
@@ -130,8 +154,14 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             last_number: 0,
-            in_flight: None,
+            depth: 1,
+            rounds: VecDeque::new(),
+            next_index: None,
+            after_barrier: true,
+            last_fd: 0,
+            durable_end: (segment.sequence, segment.end),
             durable_segment: segment.sequence,
+            segments: VecDeque::from([segment]),
             positions: Vec::new(),
             blocks: 0,
             bytes_written: 0,
@@ -162,9 +192,14 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         (length > self.block_bytes_max()).then_some(length)
     }
 
+    /// Returns the sequence number of the last log write in the oldest group commit that is in flight.
+    pub fn in_flight(&self) -> Option<u64> {
+        self.rounds.front().map(|round| round.number)
+    }
+
     /// Returns whether no write is in flight or queued.
     pub fn is_idle(&self) -> bool {
-        self.in_flight.is_none() && self.waiting.is_empty()
+        self.rounds.is_empty() && self.waiting.is_empty()
     }
 
     /// Returns the free space in the last segment, which is the size of the largest block that is guaranteed to fit.
@@ -210,8 +245,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         self.last_number = number;
     }
 
-    /// Starts the next group commit with the queued records that fit in the log. Returns no jobs while another group
-    /// commit is in flight.
+    /// Starts the next group commit with the queued records that fit in the log. While others are in flight, it takes
+    /// one block if that block may overlap them, and otherwise returns no jobs. Pass the jobs' numbers to `await_job`.
     ///
     /// The log's durable position (`Mark`) is written after each block, normally without an fsync. After the first
     /// block of a segment the mark is synced too, so that recovery can detect a missing segment.
@@ -220,51 +255,95 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     /// Fails if a block cannot be encoded; see [`frame::frame`].
     pub fn take_jobs(&mut self) -> Result<Vec<Job>, Malformed> {
         let mut jobs = Vec::new();
-        if self.in_flight.is_some() {
+        let overlaps = !self.rounds.is_empty();
+        if overlaps && !self.may_overlap() {
             return Ok(jobs);
         }
+        let mut number = None;
         while self.waiting.front().is_some_and(|block| block.length <= self.block_bytes_max()) {
             let Some(block) = self.waiting.pop_front() else { break };
             self.waiting_bytes -= block.length;
-            self.in_flight = Some(block.number);
+            number = Some(block.number);
+            self.after_barrier = !self.extends_log(&block);
             jobs.extend(block.hard_state.into_iter().map(|write| Job {
                 write,
                 note: None,
                 is_awaited: true,
+                overlaps: false,
             }));
             if !block.records.is_empty() {
-                let write = self.append_block(&block.records, block.length)?;
+                let write = self.append_block(&block.records, block.length, overlaps)?;
                 let begins_segment = write.offset == SEGMENT_HEADER_BYTES;
-                jobs.push(Job { write, note: Some(self.write_mark(self.mark)), is_awaited: true });
+                let note = Some(self.write_mark(self.mark));
+                jobs.push(Job { write, note, is_awaited: true, overlaps });
                 if begins_segment {
                     jobs.extend(self.sync_mark(false));
                 }
             }
+            if overlaps {
+                break;
+            }
         }
+        let end = self.segments.front().map_or((0, 0), |segment| (segment.sequence, segment.end));
+        self.rounds.extend(number.map(|number| Round { number, last_job: 0, end }));
         Ok(jobs)
     }
 
-    /// Marks the group commit in flight as durable, and returns the sequence number of its last log write.
-    pub fn end_round(&mut self) -> Option<u64> {
-        let number = self.in_flight.take()?;
-        if let Some(segment) = self.segments.front() {
-            self.durable_segment = segment.sequence;
+    /// Returns whether the next queued block may be written while the earlier ones are in flight.
+    fn may_overlap(&self) -> bool {
+        let (Some(block), Some(segment)) = (self.waiting.front(), self.segments.front()) else {
+            return false;
+        };
+        self.rounds.len() < self.depth.min(segment.fds.len())
+            && !self.after_barrier
+            && self.extends_log(block)
+    }
+
+    /// Returns whether a block only appends entries to the active segment, so that it is not a barrier.
+    fn extends_log(&self, block: &QueuedBlock<P>) -> bool {
+        let appends = |first: &Entry<P>| Some(first.0) == self.next_index && first.2 != RESTART;
+        block.hard_state.is_empty()
+            && block.records.first().is_some_and(appends)
+            && self.segments.front().is_some_and(|segment| block.length <= segment.free_bytes())
+    }
+
+    /// Makes the group commit that was started last wait for the disk job with the number `job`.
+    pub fn await_job(&mut self, job: u64) {
+        if let Some(round) = self.rounds.back_mut() {
+            round.last_job = job;
         }
-        Some(number)
+    }
+
+    /// Ends the group commits whose disk jobs are among the first `done`. Returns the sequence number of the last log
+    /// write that became durable.
+    pub fn end_rounds(&mut self, done: u64) -> Option<u64> {
+        let mut number = None;
+        while self.rounds.front().is_some_and(|round| round.last_job <= done) {
+            let Some(round) = self.rounds.pop_front() else { break };
+            number = Some(round.number);
+            self.durable_end = self.durable_end.max(round.end);
+            self.durable_segment = round.end.0;
+        }
+        number
+    }
+
+    /// Stops tracking the group commits in flight, so that `take_jobs` queues all remaining writes behind them.
+    pub fn abandon_rounds(&mut self) {
+        self.rounds.clear();
     }
 
     /// Returns a job that syncs the stored durable position of the log (`Mark`), if it has changed. No log write waits
     /// for this job.
     ///
-    /// The preceding blocks are durable by the time the job runs, because the disk thread runs jobs in order and stops
-    /// at the first failure.
+    /// The job is a barrier, so the preceding blocks are durable by the time it runs.
     pub fn sync_mark(&mut self, closed: bool) -> Option<Job> {
         let mark = Mark { closed, ..self.mark };
         if mark == self.synced_mark {
             return None;
         }
         self.synced_mark = mark;
-        Some(Job { write: self.write_mark(mark), note: None, is_awaited: false })
+        self.after_barrier = true;
+        Some(Job { write: self.write_mark(mark), note: None, is_awaited: false, overlaps: false })
     }
 
     fn write_mark(&self, mark: Mark) -> Write {
@@ -279,7 +358,12 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
 
     /// Encodes a block and assigns its position in the log. `length` excludes padding. The caller must have checked
     /// that the block fits.
-    fn append_block(&mut self, records: &[Entry<P>], length: u64) -> Result<Write, Malformed> {
+    fn append_block(
+        &mut self,
+        records: &[Entry<P>],
+        length: u64,
+        overlaps: bool,
+    ) -> Result<Write, Malformed> {
         while self.segments.len() > 1
             && self.segments.front().is_some_and(|segment| length > segment.free_bytes())
         {
@@ -295,12 +379,21 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
                 payload: payload.as_ref(),
             })
             .collect();
-        let data = frame::frame(&views, segment.salt, &mut self.previous)?;
         let start = segment.end;
+        if overlaps {
+            // The blocks in flight are consecutive, and no more numerous than the descriptors.
+            self.last_fd = (self.last_fd + 1) % segment.fds.len();
+        } else {
+            (self.last_fd, self.durable_end) = (0, (segment.sequence, start));
+        }
+        let fd = *segment.fds.get(self.last_fd).ok_or(Malformed)?;
+        let overlap_bytes = start - self.durable_end.1;
+        let data = frame::frame(&views, segment.salt, &mut self.previous, overlap_bytes)?;
         segment.end += data.len() as u64;
-        let (fd, end) = (segment.fd, (segment.sequence, segment.end));
+        let end = (segment.sequence, segment.end);
         let last = views.last().map_or((0, 0), |record| (record.term, record.index));
         self.mark.advance(end, last);
+        self.next_index = last.1.checked_add(1);
         self.blocks += 1;
         self.bytes_written += data.len() as u64;
         let headers = records.iter().map(|(index, term, kind, _)| (*index, *term, *kind)).collect();
@@ -316,8 +409,10 @@ mod tests {
 
     const SECTOR: u64 = SEGMENT_HEADER_BYTES;
 
-    const fn segment(sequence: u64) -> Segment {
-        Segment { fd: 9, sequence, salt: sequence, size: 8 * SECTOR, end: SECTOR }
+    const ALL_JOBS: u64 = u64::MAX;
+
+    fn segment(sequence: u64) -> Segment {
+        Segment { fds: vec![9, 10, 11], sequence, salt: sequence, size: 8 * SECTOR, end: SECTOR }
     }
 
     fn writer() -> LogWriter<Vec<u8>> {
@@ -348,9 +443,72 @@ mod tests {
             log.add(number, Vec::new(), vec![entry(number, 1, 9)]);
             assert!(log.take_jobs()?.is_empty());
         }
-        assert_eq!(log.end_round(), Some(1));
+        assert_eq!(log.end_rounds(ALL_JOBS), Some(1));
         assert_eq!(blocks(&log.take_jobs()?, 1), [[2, 3, 4]]);
-        assert_eq!((log.end_round(), log.end_round()), (Some(4), None));
+        assert_eq!((log.end_rounds(ALL_JOBS), log.end_rounds(ALL_JOBS)), (Some(4), None));
+        Ok(())
+    }
+
+    /// Returns a writer at depth 4 whose last job, which is in flight, is a block that holds entry 2.
+    fn overlapping_writer() -> Result<LogWriter<Vec<u8>>, Malformed> {
+        let mut log = writer();
+        log.depth = 4;
+        for number in 1..3 {
+            log.end_rounds(ALL_JOBS);
+            log.add(number, Vec::new(), vec![entry(number, 1, 9)]);
+            log.take_jobs()?;
+            log.await_job(number);
+        }
+        Ok(log)
+    }
+
+    #[test]
+    fn overlapping_blocks_use_separate_descriptors_and_record_their_overlap()
+    -> Result<(), Malformed> {
+        let mut log = overlapping_writer()?;
+        let describe = |jobs: Vec<Job>| -> Vec<_> {
+            let overlap = |job: &Job| scan(&job.write.data, 0, 1).map(|block| block.overlap_bytes);
+            jobs.iter().map(|job| (job.overlaps, job.write.fd, overlap(job))).collect()
+        };
+        for (number, fd, overlap) in [(3, 10, 512), (4, 11, 1024)] {
+            log.add(number, Vec::new(), vec![entry(number, 1, 9)]);
+            assert_eq!(describe(log.take_jobs()?), [(true, fd, Some(overlap))]);
+            log.await_job(number);
+        }
+        log.add(5, Vec::new(), vec![entry(5, 1, 9)]);
+        assert!(log.take_jobs()?.is_empty(), "all three descriptors are in use");
+        assert_eq!(
+            (log.in_flight(), log.end_rounds(1), log.end_rounds(3)),
+            (Some(2), None, Some(3))
+        );
+        assert_eq!(describe(log.take_jobs()?), [(true, 9, Some(512))]);
+        Ok(())
+    }
+
+    #[test]
+    fn barrier_overlaps_neither_earlier_nor_later_blocks() -> Result<(), Malformed> {
+        let vote = Write { fd: 7, offset: 0, data: vec![3] };
+        for (hard_state, record) in [
+            (vec![vote], entry(3, 1, 9)),
+            (Vec::new(), entry(2, 2, 9)),
+            (Vec::new(), (3, 1, RESTART, Vec::new())),
+            (Vec::new(), entry(3, 1, 2600)),
+        ] {
+            let mut log = overlapping_writer()?;
+            log.add_segment(segment(2));
+            let next = entry(record.0 + 1, 2, 9);
+            log.add(3, hard_state, vec![record]);
+            assert!(log.take_jobs()?.is_empty());
+            log.end_rounds(ALL_JOBS);
+            let jobs = log.take_jobs()?;
+            assert!(!jobs.is_empty() && jobs.iter().all(|job| !job.overlaps));
+            log.add(4, Vec::new(), vec![next]);
+            assert!(log.take_jobs()?.is_empty());
+        }
+        let mut log = overlapping_writer()?;
+        assert!(log.sync_mark(false).is_some_and(|job| !job.overlaps));
+        log.add(3, Vec::new(), vec![entry(3, 1, 9)]);
+        assert!(log.take_jobs()?.is_empty());
         Ok(())
     }
 
@@ -363,7 +521,7 @@ mod tests {
         let jobs = log.take_jobs()?;
         assert_eq!(blocks(&jobs, 1), [[1], [2]]);
         assert_eq!(jobs.iter().position(|job| job.write == vote), Some(2));
-        assert_eq!(log.end_round(), Some(2));
+        assert_eq!(log.end_rounds(ALL_JOBS), Some(2));
         Ok(())
     }
 
@@ -374,11 +532,17 @@ mod tests {
             log.add(number, Vec::new(), vec![entry(number, 1, 1400)]);
         }
         assert_eq!(blocks(&log.take_jobs()?, 1), [[1], [2]]);
-        assert_eq!((log.end_round(), log.available_bytes(), log.is_idle()), (Some(2), 0, false));
+        assert_eq!(
+            (log.end_rounds(ALL_JOBS), log.available_bytes(), log.is_idle()),
+            (Some(2), 0, false)
+        );
         assert!(log.take_jobs()?.is_empty() && log.needed_segment_bytes() == 8 * SECTOR);
         log.add_segment(segment(2));
         assert_eq!(blocks(&log.take_jobs()?, 2), [[3]]);
-        assert_eq!((log.durable_segment, log.end_round(), log.durable_segment), (1, Some(3), 2));
+        assert_eq!(
+            (log.durable_segment, log.end_rounds(ALL_JOBS), log.durable_segment),
+            (1, Some(3), 2)
+        );
         Ok(())
     }
 }

@@ -269,9 +269,10 @@ class Driver:
 
     def count_fsyncs(self) -> None:
         """Move the log writer's recent fsync durations into the metrics. Called periodically and before reporting."""
-        durations_us = self.writer.fsync_us()
-        self.metrics.count_fsyncs(durations_us)
-        self.disk_latency.record(durations_us)
+        fsyncs = self.writer.collect_fsyncs()
+        self.metrics.count_fsyncs([us for us, _ in fsyncs])
+        # An overlapping fsync may have queued behind our own writes, which says nothing about the disk's health.
+        self.disk_latency.record([us for us, overlapped in fsyncs if not overlapped])
 
     @property
     def is_idle(self) -> bool:

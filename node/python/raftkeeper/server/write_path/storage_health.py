@@ -104,7 +104,7 @@ class StorageHealth:
     def sample(self, core: LogPositions, write: int | None, *, has_leader: bool = True) -> None:
         """Update the health conditions from one sample of the log indexes.
 
-        `write` is the sequence number of the disk write in progress, or None if the disk is idle.
+        `write` is the sequence number of the oldest disk write in progress, or None if the disk is idle.
         """
         committed = max(core.commit_index, self._leader_commit)
         self._samples_since_healthy_leader += 1
