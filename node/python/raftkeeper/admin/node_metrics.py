@@ -158,6 +158,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "raft_term": parts.core.term,
         "raft_election_backoff": parts.core.backoff.factor,
         "log_disk_slow": int(parts.driver.disk_latency.is_slow),
+        "log_write_depth": parts.writer.depth,
         "peer_window_waits": parts.links.metrics.window_waits if parts.links else 0,
         "raft_has_leader": int(bool(parts.core.leader_id)),
         "raft_commit_index": parts.core.commit_index,

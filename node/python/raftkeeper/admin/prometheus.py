@@ -261,6 +261,7 @@ OWN = {
     "http_connections_evicted": "HTTP and admin connections closed because of the connection limit",
     "log_block_seconds": "Time from submitting log entries until they are durable",
     "log_disk_slow": "1 while this member avoids leadership because its disk is much slower than its peers' disks",
+    "log_write_depth": "Log blocks that may be in flight; above 1 on a slow disk that serves concurrent requests",
     "log_fsync_seconds": "Duration of fdatasync calls on the log",
     "log_lines_suppressed": "Log lines dropped by the rate limit",
     "log_stalled": "1 while a log entry has stayed unapplied for five seconds",

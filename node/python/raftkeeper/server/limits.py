@@ -173,12 +173,6 @@ If the snapshot is aborted, the next start replays the log instead.
 
 # Limits on replication and membership
 
-ENTRY_INTERVAL_COMMITS: Final = 2
-"""Under load, the leader waits this many commit latencies between log entries, to batch more writes.
-
-The first latency covers the commit itself. The second gives clients time to send their next writes.
-"""
-
 ENTRY_INTERVAL_US_MAX: Final = 3_000
 """Maximum interval between log entries while writes are waiting.
 

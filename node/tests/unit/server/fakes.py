@@ -113,6 +113,7 @@ class FakeWriter:
 
     def __init__(self) -> None:
         self.fsyncs: list[tuple[int, bool]] = []
+        self.depth = 1
         self.in_flight: list[tuple[int, Any, Sequence[Any]]] = []
         self.written: list[tuple[int, Any, Sequence[Any]]] = []
         self.restarts: list[tuple[int, int]] = []

@@ -259,7 +259,7 @@ def test_delayed_batch_is_flushed_by_a_timer(member: int) -> None:
             node.feed(conn, WRITE)
         nodes.settle()
         node.responses.clear()
-        leader.driver.metrics.commit.add(1_000)  # Make the leader delay the next batch.
+        leader.driver.peering.entry_interval.us = 2_000  # Make the leader delay the next batch.
         node.feed(conns[0], WRITE)
         nodes.settle()
         assert not node.responses

@@ -87,6 +87,7 @@ class Peering:
             record_bytes_max=record_bytes_max,
             log_bytes_max=settings.log_bytes_max,
         )
+        self.entry_interval = self._leading.interval
         self._followed: tuple[Role, MemberId, int] | None = None
         self._reported = (0, "")
         self._leaderless_ticks = 0

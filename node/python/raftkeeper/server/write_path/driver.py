@@ -146,6 +146,7 @@ class Driver:
                 applier.replay(*ready.committed_on_disk)
             if ready.committed:
                 applier.apply(ready.committed)
+                self.peering.entry_interval.on_committed(ready.committed[-1].index)
             if ready.has_rare_parts or ready.hard_state:
                 self._handle_rare_parts(ready)
         if applier.applied_index > core.applied_index:
@@ -272,7 +273,9 @@ class Driver:
         fsyncs = self.writer.collect_fsyncs()
         self.metrics.count_fsyncs([us for us, _ in fsyncs])
         # An overlapping fsync may have queued behind our own writes, which says nothing about the disk's health.
-        self.disk_latency.record([us for us, overlapped in fsyncs if not overlapped])
+        lone_us = [us for us, overlapped in fsyncs if not overlapped]
+        self.disk_latency.record(lone_us)
+        self.peering.entry_interval.on_fsyncs(lone_us, self.writer.depth)
 
     @property
     def is_idle(self) -> bool:

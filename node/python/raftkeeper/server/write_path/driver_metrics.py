@@ -52,7 +52,7 @@ class DriverMetrics:
     apply: Histogram = field(default_factory=Histogram.for_durations)
     """Time to apply the committed entries of one Ready."""
     commit: Histogram = field(default_factory=Histogram.for_durations)
-    """Time from proposing an entry to applying it, on the leader. The latest value sets the batching interval."""
+    """Time from proposing an entry to applying it, on the leader."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
     """Sizes of the entries that were applied as soon as they were committed, without being queued."""
 

@@ -288,6 +288,7 @@ class FakeLogWriter:
 
     def __init__(self) -> None:
         self.available_bytes = 1 << 20
+        self.depth = 1
         self.full = ""
         self.idle = True
         self.first_index = 1

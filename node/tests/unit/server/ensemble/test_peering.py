@@ -217,14 +217,26 @@ def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
 
 
 @pytest.mark.parametrize(
-    ("commit_us", "interval_us"), [(600, 1_200), (1_400, 2_800), (200_000, 3_000)]
+    ("commit_us", "fsync_us", "depth", "interval_us"),
+    [
+        (600, 200, 1, 1_200),
+        (2_600, 2_000, 1, 3_000),
+        (2_600, 2_000, 2, 600),
+        (4_000, 2_000, 4, 2_000),
+        (200_000, 2_000, 4, 3_000),
+    ],
 )
-def test_interval_between_entries_follows_the_commit_latency(
-    fixture: Fixture, commit_us: int, interval_us: int
+def test_interval_between_entries_excludes_an_fsync_only_if_blocks_overlap(
+    fixture: Fixture, commit_us: int, fsync_us: int, depth: int, interval_us: int
 ) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    fixture.metrics.commit.add(commit_us)
+    interval = fixture.peering.entry_interval
+    interval.on_fsyncs([500], 4)
+    interval.on_fsyncs([fsync_us, fsync_us, 1_000_000], depth)
+    interval.on_proposed(1, fixture.clock.us)
+    fixture.clock.us += commit_us
+    interval.on_committed(1)
     assert fixture.propose(b"a")
     fixture.clock.us += interval_us - 1
     assert not fixture.propose(b"b")
@@ -235,7 +247,7 @@ def test_interval_between_entries_follows_the_commit_latency(
 def test_leader_keeps_proposing_throughout_a_long_round_trip(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    fixture.metrics.commit.add(500_000)
+    fixture.peering.entry_interval.us = limits.ENTRY_INTERVAL_US_MAX
     for _ in range(500_000 // limits.ENTRY_INTERVAL_US_MAX):
         assert fixture.propose(b"a")
         fixture.clock.us += limits.ENTRY_INTERVAL_US_MAX
@@ -256,15 +268,23 @@ def test_new_leader_measures_its_commit_latency_with_many_entries_in_flight(
         fixture.clock.us += 1_000
         if index := proposed.get(fixture.clock.us - latency_us):
             fixture.core.commit_index = index
-            fixture.metrics.commit.end(index, fixture.clock.us)
-    assert fixture.metrics.commit.last == latency_us
+            fixture.peering.entry_interval.on_committed(index)
     assert len(proposed) < 700, "the leader paces its entries after the first commit"
+
+
+@pytest.mark.parametrize("depth", [1, 4])
+def test_single_member_has_as_many_entries_in_flight_as_its_disk_takes(depth: int) -> None:
+    fixture = Fixture(voters=(1,))
+    fixture.writer.depth = depth
+    fixture.core.lead(term=6)
+    fixture.peering.sync_role()
+    assert [fixture.propose(b"a") for _ in range(depth + 1)] == [True] * depth + [False]
 
 
 def test_delayed_entry_schedules_one_timer(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    fixture.metrics.commit.add(1_000)
+    fixture.peering.entry_interval.us = 2_000
     assert fixture.propose(b"a")
     fixture.loop.delays.clear()
     assert not fixture.propose(b"b")
@@ -281,7 +301,7 @@ def test_leader_proposes_early_after_a_commit_if_expected_writes_arrived(
 ) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    fixture.metrics.commit.add(1_000)
+    fixture.peering.entry_interval.us = 2_000
     fixture.engine.extra_work = WANTS_WHOLE_BATCH
     assert fixture.propose(b"a")
     assert not fixture.propose(b"b")
