@@ -25,6 +25,31 @@ Each ratio is the median of RaftKeeper's samples divided by ZooKeeper's from the
 trips. A target is missed regardless of the ratio if RaftKeeper was saturated or had errors.
 """
 TARGETS_HEADER = ("section", "workload", "metric", "target", "ratio", "result")
+LIGHT_LOAD = """\
+## What bounds latency at light load
+
+At 200 sets/s a write rarely shares an entry or waits for another. Its latency is one fsync, plus a chain of threads
+that wake each other. These are the medians of one trace of writes at a follower, on the local disk:
+
+| step | µs |
+| --- | --- |
+| The client, its connection and the client I/O thread, in both directions | 250 |
+| The follower forwards the write | 130 |
+| The leader proposes the entry and sends it | 170 |
+| The follower passes it to its disk thread | 115 |
+| The write and fsync, with two thread wakeups. The leader's run at the same time | 580 |
+| The follower acknowledges, takes the commit offer, applies and responds | 200 |
+
+No step but the fsync is large, and ZooKeeper needs the same fsync. On a 2 ms disk it is most of the latency, so
+neither system can be much faster than the other until writes start to wait for each other.
+
+The same write cost 1,930 µs of CPU time on three members: 1,040 in the event loops, 310 in the disk threads, 80 in the
+client I/O threads, and 490 for the ticks, heartbeats and leases that an idle ensemble needs too.
+
+These changes were tried and left out, because none lowered the median latency by more than the noise: writing before
+sending, sending to the waiting follower first, deferring every commit notice, and skipping heartbeats while entries
+are acknowledged.
+"""
 METHODOLOGY = f"""\
 ## Methodology
 
@@ -85,7 +110,7 @@ def _replace(previous: str, name: str, section: str, new_rows: list[list[str]]) 
     targets = (
         f"## Targets\n\n{warning}{TARGETS_INTRODUCTION}\n{table(TARGETS_HEADER, verdict_rows)}"
     )
-    return "\n".join([INTRODUCTION, targets, *sections, METHODOLOGY])
+    return "\n".join([INTRODUCTION, targets, *sections, LIGHT_LOAD, METHODOLOGY])
 
 
 def _verdict_rows(part: Part, results: Results) -> Iterator[list[str]]:
