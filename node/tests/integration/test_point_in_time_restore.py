@@ -402,15 +402,13 @@ def test_whole_tree_is_restored_into_a_data_directory_and_a_backup(
     assert "already belongs" in run(
         "restore", "/", *point, "--to-data-dir", direct.data_directory, code=1
     )
-    run("restore", "/", *point, "--to-backup", tmp_path / "backups")
-    run(
-        "restore",
-        "/",
-        "--from-backup",
-        tmp_path / "backups",
-        "--to-data-dir",
-        from_backup.data_directory,
-    )
+    to_backup = ("restore", "/", *point, "--to-backup", tmp_path / "backups")
+    assert "--cluster-id has no effect" in run(*to_backup, "--cluster-id", "ab", code=2)
+    run(*to_backup)
+    directories = (tmp_path / "backups", "--to-data-dir", from_backup.data_directory)
+    shown = json.loads(run("restore", "/", "--from-backup", *directories, "--dry-run", "--json"))
+    done = json.loads(run("restore", "/", "--from-backup", *directories, "--json"))
+    assert all(shown[key] == done[key] for key in ("location", "from_cluster_id", "znodes"))
     for node in (direct, from_backup):
         with node, owner_client(node.address) as client:
             assert read_subtree(client, incident.path) == incident.contents

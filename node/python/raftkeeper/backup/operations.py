@@ -277,12 +277,15 @@ def restore_member(
         return {"restored": False, "reason": f"{target.data_dir} already contains data"}
     check_unused(target.data_dir)
     repository, name = find_backup(source, cluster_id=cluster_id)
+    selected = {"name": name, "location": f"{repository.url}/{name}.snap"}
     if dry_run:
-        return {"restored": False, "name": name, "reason": "dry run"}
+        record = repository.record(name)
+        origin = {"from_cluster_id": record.cluster_id, "znodes": record.znodes} if record else {}
+        return {"restored": False, **selected, **origin, "reason": "dry run"}
     with _work_directory(target.data_dir) as work:
         file = Path(work) / "snapshot"
         created = create_member(target, fetch_backup(repository, name, file, progress))
-    return {"restored": True, "name": name, **created}
+    return {"restored": True, **selected, **created}
 
 
 def check_unused(data_dir: Path) -> None:

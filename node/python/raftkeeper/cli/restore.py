@@ -204,6 +204,10 @@ def restore(
             "--overwrite, --replace, --plan and --into apply only to a running ensemble, so they cannot be "
             "combined with --to-backup or --to-data-dir"
         )
+    if cluster_id and not isinstance(state, str):
+        raise typer.BadParameter(
+            "--cluster-id has no effect here: the history is that of --endpoints or --from-data-dir"
+        )
     if to_data_dir and path != "/":
         raise typer.BadParameter(f"--to-data-dir restores the whole tree: pass / instead of {path}")
     source, work_dir = sources.source, sources.work_dir
