@@ -1001,6 +1001,9 @@ class StateImport:
             The request's error code. For a multi, the code of the operation that failed.
         """
 
+    def set_election_zxid(self, zxid: int) -> None:
+        """Record the zxid that the source's last leader took without logging it. Call this before `finish`."""
+
     def contains(self, path: str) -> bool:
         """Return whether the znode exists."""
 
@@ -1018,6 +1021,7 @@ class StateImport:
     def ephemeral_owners(self, limit: int) -> list[tuple[int, int, int]]:
         """Return (session ID, timeout in ms, ephemeral count) for up to `limit` sessions with ephemerals."""
 
+    def session_timeouts_ms(self) -> list[int]: ...
     def schemes(self) -> list[str]:
         """Return the sorted names of the schemes used in ACLs."""
 

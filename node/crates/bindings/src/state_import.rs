@@ -101,6 +101,10 @@ impl StateImport {
         self.state.zxid = zxid;
     }
 
+    const fn set_election_zxid(&mut self, zxid: i64) {
+        self.state.election_zxid = zxid;
+    }
+
     fn contains(&self, path: &str) -> bool {
         self.state.find(path).is_some()
     }
@@ -127,6 +131,10 @@ impl StateImport {
         let rows =
             machine.sessions().map(|(id, view)| (id, view.timeout_ms, machine.ephemerals_of(id)));
         rows.filter(|(_, _, ephemerals)| *ephemerals > 0).take(limit).collect()
+    }
+
+    fn session_timeouts_ms(&mut self) -> Vec<i32> {
+        self.state.machine().sessions().map(|(_, view)| view.timeout_ms).collect()
     }
 
     fn schemes(&mut self) -> Vec<String> {

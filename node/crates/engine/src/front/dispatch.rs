@@ -21,7 +21,7 @@ use super::session::is_local;
 use super::{Action, Front};
 use crate::error::ErrorCode;
 use crate::jute::{Reader, Writer};
-use crate::machine::CONFIG_PATH;
+use crate::machine::{CONFIG_PATH, zookeeper_password};
 use crate::ops;
 
 impl Front {
@@ -74,10 +74,11 @@ impl Front {
         if request.session == 0 {
             return self.request_new_session(id, self.granted_timeout_ms(&request), now_us);
         }
-        if !is_owner {
+        // Whether ZooKeeper's password is valid depends on the state of the session, and this member may be lagging.
+        if !is_owner && !passwords_match(zookeeper_password(request.session), request.password) {
             return self.reject_session(id, "wrong password");
         }
-        if request.last_zxid_seen > self.machine.last_zxid() {
+        if !is_owner || request.last_zxid_seen > self.machine.last_zxid() {
             if let Some(connection) = self.connections.get_mut(id) {
                 connection.state = State::Opening;
             }
@@ -110,17 +111,22 @@ impl Front {
         true
     }
 
-    /// Resumes a handshake that was delayed because the client had seen a later zxid than this node. Called
+    /// Resumes a handshake that was delayed because the client may have seen a later state than this node. Called
     /// once a read barrier has confirmed that the node is up to date.
     ///
     /// If the client's zxid is still ahead of this node's, the ensemble must have been restored to an older state.
     /// The client may have seen writes that are now lost, so it is told that its session has expired.
     pub(super) fn resolve_client_ahead(&mut self, id: u64, frame: &[u8], now_us: i64) {
         let Ok(request) = ConnectRequest::decode(frame) else { return };
-        if request.last_zxid_seen > self.machine.last_zxid() {
+        if request.last_zxid_seen > self.machine.last_zxid()
+            || self.machine.has_seen_lost_writes(request.session, request.last_zxid_seen)
+        {
             self.metrics.clients_ahead += 1;
             return self
                 .reject_session(id, "client has seen a zxid that the ensemble has not reached");
+        }
+        if !self.is_owner(&request) {
+            return self.reject_session(id, "the session was not migrated, or has expired");
         }
         self.reattach_session(id, &request, now_us);
     }
@@ -165,10 +171,8 @@ impl Front {
         if request.session == 0 || !self.machine.bootstrapped() {
             return false;
         }
-        let ours = self.machine.password(request.session);
-        let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
-        passwords_match(ours, request.password)
-            || old.is_some_and(|old| passwords_match(old, request.password))
+        passwords_match(self.machine.password(request.session), request.password)
+            && !self.machine.has_seen_lost_writes(request.session, request.last_zxid_seen)
     }
 
     /// Returns the negotiated session timeout. It is renegotiated on every reconnect.

@@ -151,7 +151,7 @@ impl Front {
             SessionOrder::Ephemerals => self.machine.ephemerals_of(connection.session),
         };
         let candidates = self.connections.iter().filter(|c| {
-            c.session > 0
+            self.machine.session(c.session).is_some()
                 && c.state != State::Closed
                 && address.is_none_or(|wanted| *c.address == *wanted)
         });

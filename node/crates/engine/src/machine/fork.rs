@@ -70,8 +70,7 @@ impl Machine {
         }
         self.zxid = epoch << COUNT_BITS;
         let sessions = &mut self.sessions;
-        sessions.allow_imported_resume(0);
-        sessions.identity = Some(identity);
+        sessions.replace_identity(identity);
         let by_clock = id_at(sessions.next_id, now_ms);
         sessions.next_id = if by_clock > sessions.next_id {
             by_clock

@@ -97,7 +97,9 @@ pub use publish::Published;
 pub use reads::{Query, Read, ReadRequest, Viewer, Zxids};
 pub use selection::{Selection, path_offset};
 pub use sequence::Numbering;
-pub use sessions::{CLUSTER_ID_BYTES, ClusterIdentity, SECRET_BYTES, SessionView};
+pub use sessions::{
+    CLUSTER_ID_BYTES, ClusterIdentity, SECRET_BYTES, SessionView, zookeeper_password,
+};
 pub use set::SetAcl;
 pub use snapshot::Corrupt;
 pub use stat::{Kind, Stat, put as put_stat};
@@ -474,9 +476,9 @@ impl Machine {
         self.sessions.password(session)
     }
 
-    /// Returns the password that ZooKeeper issued for an imported session. See `Sessions::zookeeper_password`.
-    pub fn zookeeper_password(&self, session: i64, last_zxid_seen: i64) -> Option<[u8; 16]> {
-        self.sessions.zookeeper_password(session, last_zxid_seen)
+    /// Returns whether the client of an imported session has seen a later zxid than the imported data includes.
+    pub fn has_seen_lost_writes(&self, session: i64, last_zxid_seen: i64) -> bool {
+        self.sessions.has_seen_lost_writes(session, last_zxid_seen)
     }
 
     /// Returns (path, czxid) of the next container or TTL znode that may be deleted at `now_ms`.

@@ -28,6 +28,20 @@ pub struct SessionView {
     pub former_timeout_ms: i32,
     /// The connection that owns the session, as (random ID of the member's process, connection ID).
     pub owner: (u64, u64),
+    /// Whether the session came from ZooKeeper and keeps ZooKeeper's password. Replacing the password would end the
+    /// session if the response with the new one were lost, or after a rollback to ZooKeeper.
+    pub has_zookeeper_password: bool,
+}
+
+impl SessionView {
+    pub(super) const fn new(timeout_ms: i32, owner: (u64, u64)) -> Self {
+        Self { timeout_ms, former_timeout_ms: 0, owner, has_zookeeper_password: false }
+    }
+
+    /// Returns whether the session was imported, and its client has not reconnected yet.
+    pub const fn awaits_client(&self) -> bool {
+        self.owner.0 == IMPORTED_ORIGIN
+    }
 }
 
 /// The cluster ID and secret, set by the first log entry.
@@ -67,7 +81,11 @@ impl Sessions {
     }
 
     /// Derives a session's password from the cluster secret, so that it is unguessable and valid only in this cluster.
+    /// An imported session keeps the password that it had.
     pub fn password(&self, session: i64) -> [u8; 16] {
+        if self.get(session).is_some_and(|view| view.has_zookeeper_password) {
+            return zookeeper_password(session);
+        }
         let mut password = [0; 16];
         let secret: &[u8] = self.identity.as_ref().map_or(&[], |identity| &identity.secret);
         // HMAC accepts keys of any length, so this cannot fail.
@@ -78,29 +96,33 @@ impl Sessions {
         password
     }
 
-    /// Returns the password that ZooKeeper issued for an imported session. The password is valid only until
-    /// the client first reconnects.
-    ///
-    /// Returns `None` if the session is not a resumable imported session, or if the client has seen a later
-    /// zxid than the imported data includes.
-    pub fn zookeeper_password(&self, session: i64, last_zxid_seen: i64) -> Option<[u8; 16]> {
-        let (origin, zxid) = self.get(session)?.owner;
-        let is_kept = origin == IMPORTED_ORIGIN && session > 0 && zxid != 0;
-        (is_kept && last_zxid_seen <= zxid as i64).then(|| java_random(session ^ PASSWORD_SEED))
+    /// Returns whether the client of an imported session has seen a later zxid than the imported data includes.
+    pub fn has_seen_lost_writes(&self, session: i64, last_zxid_seen: i64) -> bool {
+        self.get(session)
+            .is_some_and(|view| view.awaits_client() && last_zxid_seen > view.owner.1 as i64)
     }
 
-    /// Lets clients resume imported sessions if their last seen zxid is at most `zxid`. A `zxid` of 0
-    /// prevents all imported sessions from being resumed.
+    /// Lets clients resume imported sessions if their last seen zxid is at most `zxid`.
     pub(super) fn allow_imported_resume(&mut self, zxid: i64) {
-        let mut digest = self.digest;
-        for (session, view) in
-            self.live.iter_mut().filter(|(_, view)| view.owner.0 == IMPORTED_ORIGIN)
-        {
-            digest = digest.wrapping_sub(digest_of(*session, *view));
-            view.owner.1 = zxid as u64;
-            digest = digest.wrapping_add(digest_of(*session, *view));
+        self.update_all(|view| {
+            if view.awaits_client() {
+                (view.owner.1, view.has_zookeeper_password) = (zxid as u64, true);
+            }
+        });
+    }
+
+    /// Sets a new identity, which invalidates the password of every session.
+    pub(super) fn replace_identity(&mut self, identity: ClusterIdentity) {
+        self.identity = Some(identity);
+        self.update_all(|view| view.has_zookeeper_password = false);
+    }
+
+    fn update_all(&mut self, update: impl Fn(&mut SessionView)) {
+        self.digest = 0;
+        for (session, view) in &mut self.live {
+            update(view);
+            self.digest = self.digest.wrapping_add(digest_of(*session, *view));
         }
-        self.digest = digest;
     }
 
     /// Checks that the session exists and that this connection owns it.
@@ -124,7 +146,7 @@ impl Sessions {
         }
         let session = self.next_id;
         self.next_id = session.wrapping_add(1);
-        let view = SessionView { timeout_ms, former_timeout_ms: 0, owner };
+        let view = SessionView::new(timeout_ms, owner);
         self.live.insert(session, view);
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         effects.session_opened =
@@ -185,7 +207,8 @@ impl Sessions {
     }
 
     /// Inserts or replaces an imported session.
-    pub(super) fn insert_imported(&mut self, session: i64, view: SessionView) {
+    pub(super) fn insert_imported(&mut self, session: i64, timeout_ms: i32) {
+        let view = SessionView::new(timeout_ms, (IMPORTED_ORIGIN, 0));
         self.remove_imported(session);
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         self.live.insert(session, view);
@@ -205,21 +228,23 @@ impl Sessions {
         self.identity = Some(identity);
     }
 
-    pub(super) fn put(&self, out: &mut Vec<u8>) {
-        for (session, view) in &self.live {
-            out.put_i64(*session);
-            out.put_i32(view.timeout_ms);
-            out.put_i32(view.former_timeout_ms);
-            out.put_u64(view.owner.0);
-            out.put_u64(view.owner.1);
+    pub(super) fn put(session: i64, view: SessionView, out: &mut Vec<u8>) {
+        out.put_i64(session);
+        out.put_i32(view.timeout_ms);
+        out.put_i32(view.former_timeout_ms);
+        out.put_u64(view.owner.0);
+        out.put_u64(view.owner.1);
+        if view.has_zookeeper_password {
+            out.put_bool(true);
         }
     }
 
     pub(super) fn restore(&mut self, record: &mut Reader<'_>) -> Result<(), Malformed> {
         let session = record.i64()?;
         let (timeout_ms, former_timeout_ms) = (record.i32()?, record.i32()?);
-        let view =
-            SessionView { timeout_ms, former_timeout_ms, owner: (record.u64()?, record.u64()?) };
+        let owner = (record.u64()?, record.u64()?);
+        let has_zookeeper_password = !record.is_empty() && record.bool()?;
+        let view = SessionView { timeout_ms, former_timeout_ms, owner, has_zookeeper_password };
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         match self.live.insert(session, view) {
             None => Ok(()),
@@ -229,15 +254,16 @@ impl Sessions {
 }
 
 /// A placeholder for the owning process of an imported session, used until its client reconnects. No real process
-/// has this ID.
-pub(super) const IMPORTED_ORIGIN: u64 = 0;
+/// has this ID. The other half of the owner is then the highest zxid that the client may have seen.
+const IMPORTED_ORIGIN: u64 = 0;
 /// The `superSecret` constant from which ZooKeeper derives session passwords.
 const PASSWORD_SEED: i64 = 0xB341_5C00;
 
-/// Returns the first 16 bytes that Java's `Random` generates from `seed`.
-fn java_random(seed: i64) -> [u8; 16] {
+/// Returns the password that ZooKeeper issues for a session: the first 16 bytes of Java's `Random`.
+pub fn zookeeper_password(session: i64) -> [u8; 16] {
     const MULTIPLIER: u64 = 0x5_DEEC_E66D;
     const MASK: u64 = (1 << 48) - 1;
+    let seed = session ^ PASSWORD_SEED;
     let (mut state, mut out) = ((seed as u64 ^ MULTIPLIER) & MASK, [0; 16]);
     for word in out.chunks_exact_mut(4) {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(11) & MASK;
@@ -267,6 +293,7 @@ fn digest_of(session: i64, view: SessionView) -> u64 {
     let timeouts =
         (u64::from(view.former_timeout_ms as u32) << 32) | u64::from(view.timeout_ms as u32);
     digest::of_words(&[session as u64, timeouts, origin, conn])
+        .wrapping_add(view.has_zookeeper_password.into())
 }
 
 fn array<const N: usize>(bytes: Option<&[u8]>) -> Result<[u8; N], Malformed> {
@@ -281,6 +308,6 @@ mod tests {
     #[test]
     fn random_bytes_match_the_java_random_generator() {
         let java = [81, 208, 175, 74, 183, 96, 250, 197, 234, 242, 159, 143, 90, 150, 66, 58];
-        assert_eq!(java_random(5 ^ PASSWORD_SEED), java);
+        assert_eq!(zookeeper_password(5), java);
     }
 }

@@ -5,7 +5,8 @@
 //! 1 header   version u16 (3), index u64, zxid i64, time i64, next session i64,
 //!            bootstrapped bool, [cluster id 16 bytes, secret 32 bytes]
 //! 2 ACL      id u32, ACL in wire format        (all except the open ACL; before any znode)
-//! 3 session  id i64, timeout i32, former timeout i32, origin u64, connection u64
+//! 3 session  id i64, timeout i32, former timeout i32, origin u64, connection u64,
+//!            [true, if it has ZooKeeper's password]
 //! 4 znodes   complete records of the store
 //! 5 trailer  counts: ACLs u32, sessions u32, znodes u64, members u32; digest u64
 //! 6 member   id u32, run u32, origin u64, last batch u64
@@ -125,10 +126,9 @@ impl Machine {
         let mut counts = Counts { znodes: self.tree.store.node_count(), ..Counts::default() };
         let acls: Vec<_> = self.tree.acls.used().map(|(id, list)| (id, Arc::clone(list))).collect();
         counts.acls = acls.len() as u32;
-        let (mut sessions, mut after_acls) = (Vec::new(), Vec::new());
-        self.sessions.put(&mut sessions);
-        for session in sessions.chunks_exact(SESSION_BYTES) {
-            put_frame(SESSION, &mut after_acls, |out| out.extend_from_slice(session));
+        let mut after_acls = Vec::new();
+        for (session, view) in self.sessions() {
+            put_frame(SESSION, &mut after_acls, |out| Sessions::put(session, view, out));
             counts.sessions += 1;
         }
         let mut members = Vec::new();
@@ -391,9 +391,6 @@ impl Machine {
         Ok(())
     }
 }
-
-/// The encoded size of one session record in a snapshot.
-const SESSION_BYTES: usize = 8 + 4 + 4 + 8 + 8;
 
 fn read_trailer(record: &mut Reader<'_>) -> Result<(Counts, u64), Malformed> {
     let (acls, sessions, znodes) = (record.u32()?, record.u32()?, record.u64()?);

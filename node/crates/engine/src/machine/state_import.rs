@@ -16,7 +16,7 @@ use crate::store::{Meta, NodeId, ROOT, Znode};
 use super::acl_list::RawAcl;
 use super::effects::Effects;
 use super::path::CONFIG;
-use super::sessions::{ClusterIdentity, IMPORTED_ORIGIN, SessionView};
+use super::sessions::ClusterIdentity;
 use super::tree::Tree;
 use super::{CLUSTER_ID_BYTES, Machine, Published, SECRET_BYTES, Turn, acl, multi, quota};
 
@@ -61,6 +61,8 @@ pub struct StateImport {
     required_zxid: i64,
     /// Zxid of the last imported transaction.
     pub zxid: i64,
+    /// The zxid that the source's last leader took when it was elected. Clients see it, although it is not logged.
+    pub election_zxid: i64,
     /// Number of log transactions replayed.
     pub transactions: u64,
     /// The number of znodes read from the source, counted before `finish` adds or removes any.
@@ -81,6 +83,7 @@ impl StateImport {
             placeholders: BTreeSet::from([ROOT]),
             without_acl: BTreeSet::new(),
             zxid: 0,
+            election_zxid: 0,
             transactions: 0,
             znodes_read: 0,
             ephemerals_expired: 0,
@@ -146,8 +149,7 @@ impl StateImport {
     }
 
     pub fn put_session(&mut self, session: i64, timeout_ms: i32) {
-        let view = SessionView { timeout_ms, former_timeout_ms: 0, owner: (IMPORTED_ORIGIN, 0) };
-        self.machine.sessions.insert_imported(session, view);
+        self.machine.sessions.insert_imported(session, timeout_ms);
     }
 
     // Methods for replaying a ZooKeeper transaction log.
@@ -352,7 +354,7 @@ impl StateImport {
         quota::count_all(tree);
         machine.tree.acls.sweep();
         machine.tree.digest = machine.tree.compute_digest();
-        (machine.zxid, machine.index) = (self.zxid, 1);
+        (machine.zxid, machine.index) = (self.zxid.max(self.election_zxid), 1);
         machine.sessions.begin_after(ClusterIdentity {
             cluster_id: [0; CLUSTER_ID_BYTES],
             secret: [0; SECRET_BYTES],
@@ -360,12 +362,12 @@ impl StateImport {
         Ok(())
     }
 
-    /// Allows clients to resume their imported sessions. A client is still refused if it has seen a zxid beyond the
-    /// last imported transaction.
+    /// Allows clients to resume their imported sessions. A client is still refused if it has seen a transaction
+    /// that was not imported.
     ///
     /// Call this after `Machine::fork_cluster`, which prevents clients from resuming existing sessions.
     pub fn keep_sessions(&mut self) {
-        self.machine.sessions.allow_imported_resume(self.zxid);
+        self.machine.sessions.allow_imported_resume(self.zxid.max(self.election_zxid));
     }
 
     pub const fn machine(&mut self) -> &mut Machine {

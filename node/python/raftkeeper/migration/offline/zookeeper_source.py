@@ -48,9 +48,6 @@ FIRST_SYNC_S_MAX = 600
 The value is far above a typical initLimit, which bounds that synchronization in ZooKeeper.
 """
 
-SESSIONS_MAX = 1 << 30
-"""The limit passed to `ephemeral_owners`, high enough that it returns all sessions."""
-
 LOG_HEADER_BYTES, ENTRY_HEADER_BYTES = 16, 12
 _ENTRY = struct.Struct(">8xi12xq")
 """The transaction length and zxid in a log entry's header."""
@@ -185,24 +182,19 @@ class ZookeeperSource:
             if warning:
                 loaded.warnings.append(f"{path}: {warning}")
         reject_reserved(state, VIRTUAL)
+        epoch = max(self._read_epoch(), state.zxid // ZXIDS_PER_EPOCH)
+        state.set_election_zxid(epoch * ZXIDS_PER_EPOCH)
         try:
             state.finish()
         except EngineError as error:
             raise CorruptData(f"{loaded.files[-1]}: {error}") from error
         self._change_detector.check()
-        epoch = max(self._read_epoch(), state.zxid // ZXIDS_PER_EPOCH)
         loaded.position = Position((epoch, state.zxid), f"epoch {epoch}, zxid 0x{state.zxid:x}")
         if not self._log_reaches_snapshot:
             loaded.warnings.append(
                 f"WARNING: no transaction log in {self.directories[1]} reaches the newest snapshot. This is normal if"
                 " nothing was written after the member last synchronized with a leader. If zoo.cfg sets a different"
                 " dataLogDir, later writes are MISSING: convert again with --log-dir"
-            )
-        dropped = sum(session < 0 for session, _, _ in state.ephemeral_owners(SESSIONS_MAX))
-        if dropped:
-            loaded.warnings.append(
-                f"{dropped} sessions with ephemeral znodes will expire, because they were "
-                "opened on a server with a myid above 127"
             )
         return loaded
 

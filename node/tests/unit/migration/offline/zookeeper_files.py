@@ -107,6 +107,16 @@ def snapshot(
     return out if last_zxid is None else with_checksum(out + struct.pack(">q", last_zxid))
 
 
+def zookeeper_password(session: int) -> bytes:
+    """Return the password that ZooKeeper derives from a session ID with Java's `Random`."""
+    multiplier, password = 0x5DEECE66D, b""
+    state = session ^ 0xB3415C00 ^ multiplier
+    while len(password) < 16:
+        state = (state * multiplier + 11) % (1 << 48)
+        password += (state >> 16).to_bytes(4, "little")
+    return password
+
+
 def with_checksum(data: bytes) -> bytes:
     return data + struct.pack(">q", zlib.adler32(data)) + END
 

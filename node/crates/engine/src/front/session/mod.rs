@@ -28,8 +28,7 @@ pub struct Sessions {
     lease: MemberLease,
     touches: Touches,
     creators: SessionCreators,
-    /// The most recently assigned ID of a read-only session. These IDs are negative, unlike those of
-    /// replicated sessions.
+    /// The most recently assigned ID of a read-only session. See `is_local`.
     last_local_id: i64,
 }
 
@@ -70,7 +69,7 @@ impl Sessions {
 
     /// Allocates the ID of a read-only session.
     pub const fn next_local_id(&mut self) -> i64 {
-        self.last_local_id -= 1;
+        self.last_local_id = self.last_local_id % LOCAL_IDS - 1;
         self.last_local_id
     }
 
@@ -190,7 +189,12 @@ impl Sessions {
     }
 }
 
+/// The number of IDs for read-only sessions, which count down from -1.
+const LOCAL_IDS: i64 = 1 << 32;
+
 /// Returns whether `session` is a read-only session that exists only on this node.
+///
+/// Other negative IDs belong to sessions that were imported from a ZooKeeper server with an ID above 127.
 pub const fn is_local(session: i64) -> bool {
-    session < 0
+    -LOCAL_IDS <= session && session < 0
 }

@@ -224,3 +224,16 @@ fn load_shedding_skips_clients_that_would_lose_their_session() {
     assert_eq!(node.front.shed(10), 1);
     assert_eq!(node.actions(), [(movable.conn, Action::Close)]);
 }
+
+#[test]
+fn imported_session_with_a_negative_id_is_not_mistaken_for_a_read_only_session() {
+    let mut node = read_only_node();
+    lose_leader(&mut node, 100);
+    for server_id in [128_u8, 201, 255] {
+        let session = i64::from_be_bytes([server_id, 1, 0x9b, 0x5a, 0x3c, 0x7e, 0, 1]);
+        let conn = node.front.connect("::1", 1);
+        let password = crate::machine::zookeeper_password(session);
+        assert_eq!(node.feed_raw(conn, &handshake_frame(session, password, true)), []);
+        assert_eq!(node.actions(), [(conn, Action::Close)]);
+    }
+}

@@ -107,9 +107,8 @@ fn state_restored_from_a_snapshot_has_the_same_size_and_memory_alarm() {
 #[test]
 fn session_count_is_limited_during_a_memory_alarm() {
     let mut world = full();
-    let view = SessionView { timeout_ms: 5000, former_timeout_ms: 0, owner: (1, 1) };
     for session in 1..SESSIONS_MIN {
-        world.machine.sessions.insert_imported(session as i64, view);
+        world.machine.sessions.insert_imported(session as i64, 5000);
     }
     assert_eq!(world.send(ops::CREATE_SESSION, &5000_i32.to_be_bytes()), FULL);
     assert_eq!(world.send(ops::CLOSE_SESSION, &[]), OK);

@@ -23,10 +23,7 @@ fn sessions_get_sequential_ids_and_distinct_passwords() {
     let password = world.machine.password(second);
     assert_eq!(world.effects.session_opened.map(|opened| opened.password), Some(password));
     assert_ne!(password, world.machine.password(FIRST_SESSION));
-    assert_eq!(
-        world.machine.session(second),
-        Some(SessionView { timeout_ms: 5_000, former_timeout_ms: 0, owner: (1, 2) })
-    );
+    assert_eq!(world.machine.session(second), Some(SessionView::new(5_000, (1, 2))));
     let mut body = Vec::new();
     body.put_buf(Some(&[0; 16]));
     body.put_buf(Some(&[0; 32]));
