@@ -1,6 +1,7 @@
 """The `data convert` and `data export` commands."""
 
-from dataclasses import replace
+import time
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -14,7 +15,7 @@ from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.detection import check_stopped, detect_source, load_most_recent
-from raftkeeper.migration.offline.report import Report
+from raftkeeper.migration.offline.report import Outage, Report
 from raftkeeper.migration.offline.source import Loaded, Source
 from raftkeeper.migration.offline.targets import (
     LEFTOVERS,
@@ -56,7 +57,11 @@ def convert(
         str, typer.Option(metavar="HOST:PORT", help="Peer address of the new member.")
     ] = "",
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Read and verify the source without writing anything.")
+        bool,
+        typer.Option(
+            "--dry-run",
+            help="Verify the source and estimate the outage, without writing anything. The source may be running.",
+        ),
     ] = False,
     ignore_digest: Annotated[
         bool,
@@ -88,10 +93,16 @@ def convert(
         for _, source in members:
             check_stopped(source)
     with progress_bar() as progress:
-        report, loaded = _read_members(members, progress, verify_digest=not ignore_digest)
+        started_s = time.monotonic()
+        report, loaded = _read_members(
+            members, progress, verify_digest=not ignore_digest, dry_run=dry_run
+        )
         result: dict[str, Any] = {"converted": False, **report.as_json()}
-        next_step = "Nothing was written."
-        if to is not None and not dry_run:
+        if to is None or dry_run:
+            outage = Outage.of(loaded, time.monotonic() - started_s)
+            result |= asdict(outage)
+            next_step = f"{outage.as_text()}\nNothing was written."
+        else:
             progress("Writing", 0, 0)
             identity, snapshot = write_first_member(loaded.state, to, address)
             result |= {"converted": True, "cluster_id": identity.cluster_id.hex()}
@@ -111,8 +122,8 @@ def export(
 ) -> None:
     """Export a node's data as a ZooKeeper 3.9 snapshot.
 
-    To start a ZooKeeper ensemble, give every member a copy. Sessions are exported too, and expire
-    normally.
+    To start a ZooKeeper ensemble, give every member a copy. Sessions that came from ZooKeeper can be
+    resumed there. The others expire normally.
     """
     check_empty(to)
     with progress_bar() as progress:
@@ -157,7 +168,7 @@ def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path,
 
 
 def _read_members(
-    members: list[tuple[Path, Source]], progress: Progress, *, verify_digest: bool
+    members: list[tuple[Path, Source]], progress: Progress, *, verify_digest: bool, dry_run: bool
 ) -> tuple[Report, Loaded]:
     done, total = 0, sum(source.size for _, source in members)
 
@@ -166,6 +177,8 @@ def _read_members(
         done += count
         progress("Reading", done, total)
 
-    selected, loaded, positions = load_most_recent(members, advance, verify_digest=verify_digest)
+    selected, loaded, positions = load_most_recent(
+        members, advance, verify_digest=verify_digest, dry_run=dry_run
+    )
     report = Report.of(members[0][1].server, loaded)
     return replace(report, members=positions, selected=str(selected)), loaded

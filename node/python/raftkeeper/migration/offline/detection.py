@@ -43,7 +43,11 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
 
 
 def load_most_recent(
-    members: Sequence[tuple[Path, Source]], progress: Progress, *, verify_digest: bool
+    members: Sequence[tuple[Path, Source]],
+    progress: Progress,
+    *,
+    verify_digest: bool,
+    dry_run: bool,
 ) -> tuple[Path, Loaded, dict[str, str]]:
     """Load every member's data, and select the member with the most recent data.
 
@@ -63,7 +67,7 @@ def load_most_recent(
 
     def load(directory: Path, source: Source) -> tuple[Path, Loaded]:
         try:
-            loaded = source.load(progress, verify_digest=verify_digest)
+            loaded = source.load(progress, verify_digest=verify_digest, dry_run=dry_run)
         except ConversionError as error:
             if len(members) == 1:
                 raise

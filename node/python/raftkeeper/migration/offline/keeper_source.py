@@ -186,7 +186,7 @@ class KeeperSource:
         logs, needed = self._files.logs, self._files.needed
         return bool(logs) and (not needed or _find_last_position(self._reader, logs)[1] >= needed)
 
-    def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
+    def load(self, progress: Progress, *, verify_digest: bool, dry_run: bool = False) -> Loaded:
         """Load the snapshot and replay the log. Raise CorruptData if the files are incomplete or corrupt.
 
         `verify_digest` is ignored, because no digest is verified for these formats.
@@ -205,7 +205,8 @@ class KeeperSource:
             state.finish()
         except EngineError as error:
             raise CorruptData(f"{files[0]}: {error}") from error
-        self._change_detector.check()
+        if not dry_run:
+            self._change_detector.check()
         return Loaded(
             state,
             files,

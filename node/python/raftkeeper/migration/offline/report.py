@@ -8,11 +8,17 @@ from typing import Any
 from raftkeeper.migration.offline.source import Loaded
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.transfer.reconciliation import SERVER_METADATA, Reconciliation
+from raftkeeper.wording import duration
 
 EXPIRED = "ephemeral, and the session had already ended"
 
 LISTED_SESSIONS_MAX = 1000
 """Maximum number of sessions listed in the report. Tens of thousands of sessions may own ephemeral znodes."""
+
+READS_PER_OUTAGE = 3
+"""The time to read the source, write the snapshot and load it, as a multiple of the time to read. Rounded up."""
+START_S = 2.0
+"""The time to start the conversion and the server, regardless of the amount of data."""
 
 TITLES = {
     "znodes": "znodes",
@@ -54,6 +60,34 @@ def unsupported_scheme_warnings(schemes: Iterable[str]) -> list[str]:
         for scheme in schemes
         if scheme not in SCHEMES
     ]
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """A dry run's estimate of the time from the start of the conversion until the first member serves."""
+
+    expected_outage_ms: int
+    shortest_session_timeout_ms: int | None
+    """None if there is no session that can be resumed."""
+
+    @classmethod
+    def of(cls, loaded: Loaded, read_s: float) -> "Outage":
+        timeouts = loaded.state.session_timeouts_ms() if loaded.keeps_sessions else []
+        return cls(round((READS_PER_OUTAGE * read_s + START_S) * 1000), min(timeouts, default=None))
+
+    def as_text(self) -> str:
+        text = (
+            f"Expected outage: about {duration(self.expected_outage_ms)} to convert and to start the first member,"
+            " plus the time to stop the old servers."
+        )
+        if (timeout_ms := self.shortest_session_timeout_ms) is None:
+            return text
+        advice = (
+            "Applications can keep running if the whole outage is shorter."
+            if self.expected_outage_ms < timeout_ms
+            else "Its client may give up the session: stop that application first, or migrate live."
+        )
+        return f"{text}\nThe shortest session timeout is {duration(timeout_ms)}. {advice}"
 
 
 @dataclass(frozen=True, slots=True)

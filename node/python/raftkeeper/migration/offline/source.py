@@ -54,8 +54,12 @@ class Source(Protocol):
     def has_log(self) -> bool:
         """Whether the source has a log that extends at least to its newest snapshot."""
 
-    def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
-        """Load the snapshot and replay the log. Raises ConversionError if the data is incomplete or corrupt."""
+    def load(self, progress: Progress, *, verify_digest: bool, dry_run: bool = False) -> Loaded:
+        """Load the snapshot and replay the log.
+
+        Raises:
+            ConversionError: The data is incomplete or corrupt, or it changed meanwhile and this is not a dry run.
+        """
 
 
 def new_state(server: str, *, verify_digest: bool) -> StateImport:

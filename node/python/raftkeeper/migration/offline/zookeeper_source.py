@@ -100,7 +100,7 @@ class ZookeeperSource:
         if not self._logs:
             return ""
         path = self._logs[-1][1]
-        return f"{path.name} up to zxid 0x{_find_last_zxid(path):x}"
+        return f"{path.name} up to zxid 0x{_find_end(path)[0]:x}"
 
     @property
     def has_log(self) -> bool:
@@ -170,14 +170,18 @@ class ZookeeperSource:
         if not self._logs or not self._snapshots:
             return bool(self._logs)
         (first, path), newest = self._logs[-1], self._snapshots[-1][0]
-        return first >= newest or _find_last_zxid(path) >= newest
+        return first >= newest or _find_end(path)[0] >= newest
 
-    def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
+    def load(self, progress: Progress, *, verify_digest: bool, dry_run: bool = False) -> Loaded:
         """Load the snapshot and replay the logs. Raise CorruptData if the files are incomplete or corrupt."""
         loaded = self._load_snapshot(progress, verify_digest=verify_digest)
         state = loaded.state
         for _, path in self._logs_from(state.zxid):
-            warning = load_file(state, "zookeeper log", path, read_chunks(path, progress))
+            chunks = read_chunks(path, progress)
+            if dry_run and path == self._logs[-1][1]:
+                # A running server overwrites the zero padding while it is read, which would look like corruption.
+                chunks = _first_bytes(chunks, _find_end(path)[1])
+            warning = load_file(state, "zookeeper log", path, chunks)
             loaded.files.append(path)
             if warning:
                 loaded.warnings.append(f"{path}: {warning}")
@@ -188,7 +192,8 @@ class ZookeeperSource:
             state.finish()
         except EngineError as error:
             raise CorruptData(f"{loaded.files[-1]}: {error}") from error
-        self._change_detector.check()
+        if not dry_run:
+            self._change_detector.check()
         loaded.position = Position((epoch, state.zxid), f"epoch {epoch}, zxid 0x{state.zxid:x}")
         if not self._log_reaches_snapshot:
             loaded.warnings.append(
@@ -232,9 +237,15 @@ class ZookeeperSource:
         return [(first, path) for first, path in self._logs if first >= start]
 
 
-def _find_last_zxid(log: Path) -> int:
-    """Return the highest zxid in a log, reading only the entry headers. Checksums are verified later."""
-    last = 0
+def _first_bytes(chunks: Iterator[bytes], count: int) -> Iterator[bytes]:
+    while count > 0 and (chunk := next(chunks, b"")):
+        yield chunk[:count]
+        count -= len(chunk)
+
+
+def _find_end(log: Path) -> tuple[int, int]:
+    """Return the highest zxid in a log and the offset after its last entry. Checksums are verified later."""
+    last, end = 0, LOG_HEADER_BYTES
     with log.open("rb") as file:
         file.seek(LOG_HEADER_BYTES)
         while len(head := file.read(_ENTRY.size)) == _ENTRY.size:
@@ -242,8 +253,8 @@ def _find_last_zxid(log: Path) -> int:
             if length < _ENTRY.size:
                 break
             last = max(last, zxid)
-            file.seek(ENTRY_HEADER_BYTES + length + 1 - _ENTRY.size, os.SEEK_CUR)
-    return last
+            end = file.seek(ENTRY_HEADER_BYTES + length + 1 - _ENTRY.size, os.SEEK_CUR)
+    return last, end
 
 
 def _version_directory(directory: Path) -> Path:

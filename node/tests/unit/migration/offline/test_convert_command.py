@@ -12,11 +12,13 @@ from pathlib import Path
 
 import pytest
 from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
-from tests.unit.migration.offline.test_zookeeper_source import run_workload, write_sample_data
+from tests.unit.migration.offline.test_zookeeper_source import load, run_workload, write_sample_data
 from tests.unit.migration.offline.zookeeper_files import Server, log, read_snapshot
 
 from raftkeeper.cli.main import main
-from raftkeeper.migration.offline.report import unsupported_scheme_warnings
+from raftkeeper.migration.offline.content import CHUNK_BYTES, ConversionError
+from raftkeeper.migration.offline.detection import detect_source
+from raftkeeper.migration.offline.report import Outage, unsupported_scheme_warnings
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.startup import lock_data
@@ -71,6 +73,39 @@ def test_dry_run_writes_nothing(
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--dry-run"]) == 0
     assert "znodes" in capsys.readouterr().out
     assert not (tmp_path / "new").exists()
+
+
+def test_dry_run_compares_the_expected_outage_with_the_shortest_session_timeout(
+    old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["data", "convert", str(old), "--dry-run", "--json"]) == 0
+    report = json.loads(capsys.readouterr().out)
+    assert report["shortest_session_timeout_ms"] == 30_000
+    assert report["expected_outage_ms"] > 0
+    loaded = load(old)
+    assert "Applications can keep running" in Outage.of(loaded, read_s=1).as_text()
+    assert "stop that application first" in Outage.of(loaded, read_s=10).as_text()
+
+
+def test_only_a_dry_run_accepts_a_log_that_grows_while_it_is_read(tmp_path: Path) -> None:
+    server = Server()
+    for number in range(3):
+        server.begin()
+        server.record(*server.create(f"/{number}", bytes([1]) * (CHUNK_BYTES * 2 // 3)))
+    path = tmp_path / "log.1"
+
+    def read(*, dry_run: bool) -> int:
+        path.write_bytes(log(server.transactions[:1], zeros=2 * CHUNK_BYTES))
+
+        def append(_: int) -> None:
+            with path.open("r+b") as file:
+                file.write(log(server.transactions))
+
+        return detect_source(tmp_path).load(append, verify_digest=True, dry_run=dry_run).state.zxid
+
+    assert read(dry_run=True) == 1
+    with pytest.raises(ConversionError):
+        read(dry_run=False)
 
 
 def test_conversion_report_shows_the_server_start_command(
